@@ -14,8 +14,12 @@ LINK = re.compile(r"(!?)(\[(?:[^\[\]]|\[[^\]]*\])*\])\((?!\w+:|#)([^)\s]+)\)")
 
 def address_of(environment: Mapping[str, str]) -> str:
     """Return the repository URL from the GitHub Actions environment, or "" outside a workflow."""
-    place = environment.get("GITHUB_REPOSITORY")
-    return f"{environment.get('GITHUB_SERVER_URL', 'https://github.com')}/{place}" if place else ""
+    repository = environment.get("GITHUB_REPOSITORY")
+    return (
+        f"{environment.get('GITHUB_SERVER_URL', 'https://github.com')}/{repository}"
+        if repository
+        else ""
+    )
 
 
 def readable_anywhere(text: str, address: str, version: str) -> str:

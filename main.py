@@ -39,7 +39,7 @@ FAILED = 1
 MISUSED = 2
 INTERRUPTED = 130
 """128 + SIGINT, as shells report it."""
-NOT_FROM_AFAR = (
+REMOTE_UNSUPPORTED = (
     "this command works only on the engine's host; commands that work remotely list "
     "--connect in their --help"
 )
@@ -65,43 +65,43 @@ def read_recording(ledger: Path, progress: Callable[[str], None]) -> object:
     )
 
 
-def open_past(place: Path) -> object:
+def open_past(path: Path) -> object:
     """Open the incident history of the given data directory or ledger, for the console."""
     past = importlib.import_module("engine.reports.incidents.postmortem.history")
-    return past.IncidentHistory(past.ledger_at(place), for_people=True)
+    return past.IncidentHistory(past.ledger_at(path), for_people=True)
 
 
 def answer_question(
-    place: "Path | RemoteEngine", text: str, width: int
+    location: "Path | RemoteEngine", text: str, width: int
 ) -> Generator[str, None, object]:
     """Yield answers to a user's question for the console. Each answer replaces the previous one.
 
     The answers come from a data directory, a ledger or a remote engine. If an LLM wrote the answer,
     the generator returns a callback that records whether it helped.
     """
-    if not isinstance(place, Path):
+    if not isinstance(location, Path):
         yield "waiting for the engine …"
         try:
             there = importlib.import_module("engine.cli.common.engine_selection")
-            yield there.remote_output(place, ("ask", text), width)
+            yield there.remote_output(location, ("ask", text), width)
         except CommandError as error:
             raise ValueError(str(error)) from None
         return None
-    asking = importlib.import_module("engine.reports.assistant.ask.flow")
+    ask_flow = importlib.import_module("engine.reports.assistant.ask.flow")
     loop = importlib.import_module("engine.reports.assistant.investigations.questions")
-    return (yield from asking.generate_answers(place, text, width, loop.investigate_question))
+    return (yield from ask_flow.generate_answers(location, text, width, loop.investigate_question))
 
 
-def request_investigation(place: "Path | RemoteEngine", incident: str) -> str:
+def request_investigation(location: "Path | RemoteEngine", incident: str) -> str:
     """Ask an engine to let a model investigate ``incident``, and return a message for the console."""
     try:
         command = importlib.import_module("engine.cli.incident.investigate")
-        return str(command.request_in_background(place, incident))
+        return str(command.request_in_background(location, incident))
     except CommandError as error:
         raise ValueError(str(error)) from None
 
 
-def name_sender(place: Path, service: str, name: str) -> str:
+def name_sender(data_dir: Path, service: str, name: str) -> str:
     """Make ``name``, an unknown service name seen in telemetry, an alias of ``service``.
 
     If ``service`` is empty, ignore the name instead. The console calls this with the instance's
@@ -110,7 +110,7 @@ def name_sender(place: Path, service: str, name: str) -> str:
     try:
         return str(
             importlib.import_module("engine.cli.fleet.command").resolve_unknown_name(
-                place, service, name
+                data_dir, service, name
             )
         )
     except (CommandError, OSError) as error:
@@ -127,14 +127,14 @@ def run_aws_demo(*, install: bool) -> int:
     return int(importlib.import_module("lab.cli.aws_demo").run_demo(install=install))
 
 
-def measure_deploy(told: Callable[[str], None]) -> object:
+def measure_deploy(on_progress: Callable[[str], None]) -> object:
     """Benchmark a full deployment on the AWS emulator. This function is passed to ``lab bench``."""
     ensure_extras(("aws", "deploy"), ("boto3", "aws_cdk", "ministack"), install=True)
     from lab.bench.aws import BenchmarkStepError
     from lab.bench.aws.figures import figures
 
     try:
-        return figures(told)
+        return figures(on_progress)
     except BenchmarkStepError as error:
         raise CommandError(str(error)) from None
 
@@ -145,17 +145,17 @@ class OneLineParser(argparse.ArgumentParser):
     def error(self, message: str) -> NoReturn:
         """Exit with the error message and a pointer to ``--help``."""
         if message.startswith("unrecognized arguments: --connect"):
-            message = f"argument --connect: {NOT_FROM_AFAR}"
+            message = f"argument --connect: {REMOTE_UNSUPPORTED}"
         self.exit(MISUSED, f"{self.prog}: {message} (see {self.prog} --help)\n")
 
 
-def not_from_afar(_: str) -> NoReturn:
+def reject_remote(_: str) -> NoReturn:
     """Reject ``--connect`` for a command that cannot run remotely.
 
     Raises:
         ArgumentTypeError: Always.
     """
-    raise argparse.ArgumentTypeError(NOT_FROM_AFAR)
+    raise argparse.ArgumentTypeError(REMOTE_UNSUPPORTED)
 
 
 def examples_text(lines: tuple[str, ...]) -> str:
@@ -212,7 +212,7 @@ def command_parser(command: Command) -> tuple[CommandParser, tuple[str, ...]]:
     parser = CommandParser()
     getattr(module, command.add_arguments)(parser)
     with suppress(argparse.ArgumentError):  # The command has its own --connect.
-        parser.add_argument("--connect", type=not_from_afar, help=argparse.SUPPRESS)
+        parser.add_argument("--connect", type=reject_remote, help=argparse.SUPPRESS)
     parser.set_defaults(
         command=command.name,
         run=cast(CommandModule, module).run,
@@ -342,14 +342,14 @@ def make_drills(paths: "DataPaths") -> "DrillController":
     return DrillLauncher(paths)
 
 
-def complain(chosen: str | None, message: str) -> None:
+def print_error(chosen: str | None, message: str) -> None:
     """Print an error as one line on stderr, prefixed with the name of the command that failed.
 
     Control characters are removed, since the message may quote untrusted text.
     """
     name = f"{NAME} {chosen}" if chosen else NAME
-    letters = (it if it.isprintable() else " " for it in redact_output(message))
-    print(f"{name}: {' '.join(''.join(letters).split())}", file=sys.stderr)
+    characters = (it if it.isprintable() else " " for it in redact_output(message))
+    print(f"{name}: {' '.join(''.join(characters).split())}", file=sys.stderr)
 
 
 def internal_error_line(error: BaseException) -> str:
@@ -357,9 +357,9 @@ def internal_error_line(error: BaseException) -> str:
     while isinstance(error, BaseExceptionGroup):
         error = error.exceptions[0]  # Report the task that failed first.
     frames = traceback.extract_tb(error.__traceback__)
-    place = f" at {Path(frames[-1].filename).name}:{frames[-1].lineno}" if frames else ""
+    location = f" at {Path(frames[-1].filename).name}:{frames[-1].lineno}" if frames else ""
     what = f"{type(error).__name__}: {error}".removesuffix(": ")
-    return f"internal error: {what}{place} (for the stack trace, run {NAME} --traceback COMMAND)"
+    return f"internal error: {what}{location} (for the stack trace, run {NAME} --traceback COMMAND)"
 
 
 def main(arguments: list[str]) -> int:
@@ -369,7 +369,7 @@ def main(arguments: list[str]) -> int:
     chosen = command.name if command else None
     why_not = platform_error(sys.platform, chosen)
     if why_not and chosen != "doctor":
-        complain(chosen, why_not)
+        print_error(chosen, why_not)
         return FAILED
     if chosen == "serve engine" and "--config" in arguments:
         # On an overloaded host, importing the engine at normal priority takes minutes.
@@ -386,25 +386,25 @@ def main(arguments: list[str]) -> int:
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return PIPE_CLOSED
     except CommandError as error:
-        complain(chosen, str(error))
+        print_error(chosen, str(error))
         return error.exit_code
     except ModuleNotFoundError as error:
         if why_not := platform_error(sys.platform, "serve engine"):
-            complain(chosen, f"{error.name} is missing: {why_not}")
+            print_error(chosen, f"{error.name} is missing: {why_not}")
             return FAILED
-        mend = "run make venv, then use .venv/bin/python"
+        remedy = "run make venv, then use .venv/bin/python"
         if INSTALLED:
-            mend = str(importlib.import_module("engine.cli.common.extras").install_command())
-        complain(chosen, f"{error.name} is not installed: {mend}")
+            remedy = str(importlib.import_module("engine.cli.common.extras").install_command())
+        print_error(chosen, f"{error.name} is not installed: {remedy}")
         return FAILED
     except Exception as error:  # The last-resort handler of the whole program.
         if isinstance(error, OSError) and str(error):
-            complain(chosen, str(error))
+            print_error(chosen, str(error))
             return FAILED
         # An internal error. Report it in one line.
         if "--traceback" in arguments:
             raise
-        complain(chosen, internal_error_line(error))
+        print_error(chosen, internal_error_line(error))
         return FAILED
     return code
 

@@ -64,13 +64,13 @@ def _environment_from(name: str, file: Path | None) -> Environment:
     return replace(found, owner=inputs.owner, staged_settings=staged, facts=inputs.facts)
 
 
-def synthesise(place: Environment, build: str, out: Path, *, unhealthy: bool = False) -> Path:
+def synthesise(environment: Environment, build: str, out: Path, *, unhealthy: bool = False) -> Path:
     """Write the CDK cloud assembly for an environment to the output directory and return that path.
 
     This takes 4 to 10 s. The CDK library and its Node process are not loaded until this call.
 
     Args:
-        place: The environment to synthesise.
+        environment: The environment to synthesise.
         build: The build identifier, for example a commit hash.
         out: The output directory, which is created.
         unhealthy: Simulate a bad update whose health check returns 503. Emulator only.
@@ -80,16 +80,16 @@ def synthesise(place: Environment, build: str, out: Path, *, unhealthy: bool = F
         ValueError: ``unhealthy`` was set for an environment that is not emulated.
         SynthesisFailed: A rule is violated or the app is inconsistent. The message names each construct.
     """
-    if unhealthy and not place.emulated:
-        raise ValueError(f"{place.name}: a bad update can only be simulated on the emulator")
-    if place.scribe is None:
-        place = replace(place, scribe=read_llm_config(place.settings_file))
+    if unhealthy and not environment.emulated:
+        raise ValueError(f"{environment.name}: a bad update can only be simulated on the emulator")
+    if environment.llm_worker is None:
+        environment = replace(environment, llm_worker=read_llm_config(environment.settings_file))
     use_bundled_node()
     from infra.cdk_app import build_cdk_app
 
     try:
         with tempfile.TemporaryDirectory() as scratch:
-            build_cdk_app(place, build, out, Path(scratch), unhealthy=unhealthy).synth()
+            build_cdk_app(environment, build, out, Path(scratch), unhealthy=unhealthy).synth()
     except RuntimeError as error:
         # The CDK reports a JavaScript error whose message includes the stack trace.
         raise SynthesisFailed(_rule_violations(out) or str(error).partition("\n")[0]) from error
@@ -128,11 +128,11 @@ def main(arguments: list[str]) -> int:
     parser.add_argument("folder", type=Path)
     args = parser.parse_args(arguments)
     try:
-        place = _environment_from(args.environment, args.inputs)
-        if args.operator and not place.owner.operators:
-            owner = structs.replace(place.owner, operators=dict([args.operator]))
-            place = replace(place, owner=owner)
-        synthesise(place, args.build, args.folder, unhealthy=args.unhealthy)
+        environment = _environment_from(args.environment, args.inputs)
+        if args.operator and not environment.owner.operators:
+            owner = structs.replace(environment.owner, operators=dict([args.operator]))
+            environment = replace(environment, owner=owner)
+        synthesise(environment, args.build, args.folder, unhealthy=args.unhealthy)
     except (Malformed, SynthesisFailed, ValueError) as error:
         sys.stderr.write(f"infra.app: {error}\n")
         return 1

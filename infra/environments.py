@@ -15,7 +15,7 @@ import msgspec
 
 from engine.core.codec import Malformed
 from engine.core.io.toml_files import read_toml
-from engine.llm.settings import LlmConfig as ScribeModels
+from engine.llm.settings import LlmConfig as LlmWorkerConfig
 from infra.account_facts import AccountFacts
 from infra.models import DEFAULT_MODELS, BedrockModelIds
 from infra.placement import Placement, ResourceSizes, place_agents
@@ -137,7 +137,7 @@ class Environment:
     removal: DataRemovalPolicy
     clean_tree_only: bool
     """Whether a deployment requires a working tree without uncommitted changes."""
-    scribe: ScribeModels | None = None
+    llm_worker: LlmWorkerConfig | None = None
     """The LLM worker's model settings, from the swarm's settings. None if no LLM is configured."""
     placement: Placement = field(init=False)
     is_single_task: bool = False
@@ -156,7 +156,9 @@ class Environment:
         """
         if objection := self._objection():
             raise ValueError(f"environment {self.name}: {objection}")
-        object.__setattr__(self, "placement", place_agents(self.agents, self.traitors, self.zones))
+        object.__setattr__(
+            self, "placement", place_agents(self.agents, self.max_faulty, self.zones)
+        )
         if self.must_survive_zone_loss and not self.placement.survives_zone_loss:
             raise ValueError(
                 f"environment {self.name}: {self.agents} agents in {len(self.zones)} "
@@ -192,20 +194,25 @@ class Environment:
         return (self.staged_settings or SWARM_SETTINGS_DIR / self.name) / SETTINGS_NAME
 
     @property
-    def scribe_is_guarded(self) -> bool:
+    def llm_worker_has_guardrail(self) -> bool:
         """Whether to create a Bedrock guardrail for the LLM calls.
 
         This is true if the account settings ask for one and the LLM settings do not name an existing one.
         """
-        scribe = self.scribe
-        return bool(self.owner.guardrail and scribe and scribe.bedrock and not scribe.guardrail)
+        llm_config = self.llm_worker
+        return bool(
+            self.owner.guardrail and llm_config and llm_config.bedrock and not llm_config.guardrail
+        )
 
     @property
-    def scribe_has_knowledge(self) -> bool:
+    def llm_worker_has_knowledge_base(self) -> bool:
         """Whether the LLM worker searches the knowledge base that this environment creates."""
-        scribe = self.scribe
+        llm_config = self.llm_worker
         return bool(
-            self.owner.knowledge_base and scribe and scribe.bedrock and not scribe.knowledge_base
+            self.owner.knowledge_base
+            and llm_config
+            and llm_config.bedrock
+            and not llm_config.knowledge_base
         )
 
     @property
@@ -214,8 +221,13 @@ class Environment:
 
         This is true if the account settings ask for one and the LLM settings do not name an existing one.
         """
-        scribe = self.scribe
-        return bool(self.owner.bedrock_agents and scribe and scribe.bedrock and not scribe.harness)
+        llm_config = self.llm_worker
+        return bool(
+            self.owner.bedrock_agents
+            and llm_config
+            and llm_config.bedrock
+            and not llm_config.harness
+        )
 
     @property
     def account(self) -> str:
@@ -235,7 +247,7 @@ class Environment:
         )
 
     @property
-    def traitors(self) -> int:
+    def max_faulty(self) -> int:
         """The number of faulty or malicious agents that this environment's swarm tolerates (f in PBFT)."""
         return (self.agents - 1) // 3
 

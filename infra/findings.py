@@ -54,9 +54,9 @@ def read_rule_violations(assembly: Path) -> list[CdkRuleViolation]:
         raise Malformed(f"{path}: {error}; synthesise again") from None
     return [
         CdkRuleViolation(
-            violation.rule_name, violation.severity, place.construct_path, violation.description
+            violation.rule_name, violation.severity, construct.construct_path, violation.description
         )
         for plugin in report.plugin_reports
         for violation in plugin.violations
-        for place in violation.violating_constructs or [_Construct()]
+        for construct in violation.violating_constructs or [_Construct()]
     ]

@@ -33,7 +33,9 @@ class BedrockModelAccess(NamedTuple):
     """The only inference profiles through which the models in ``behind`` may be called."""
 
 
-def required_model_access(models: Iterable[str], place: AccountRegion) -> BedrockModelAccess:
+def required_model_access(
+    models: Iterable[str], account_region: AccountRegion
+) -> BedrockModelAccess:
     """Return the ARNs that an IAM policy must allow to call ``models`` from an account and region.
 
     Each Bedrock model is given as a model ID, an inference profile ID or an ARN.
@@ -44,10 +46,10 @@ def required_model_access(models: Iterable[str], place: AccountRegion) -> Bedroc
         if model.startswith("arn:"):
             arn, answers = model, "*"
         elif geography in _GEOGRAPHIES:
-            arn = f"arn:aws:bedrock:{place.region}:{place.account}:inference-profile/{model}"
+            arn = f"arn:aws:bedrock:{account_region.region}:{account_region.account}:inference-profile/{model}"
             answers = rest
         else:
-            arn, answers = f"arn:aws:bedrock:{place.region}::foundation-model/{model}", ""
+            arn, answers = f"arn:aws:bedrock:{account_region.region}::foundation-model/{model}", ""
         called.append(arn)
         if answers and "inference-profile/" in arn:
             profiles.append(arn)

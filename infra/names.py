@@ -48,8 +48,8 @@ class ResourceNames:
 
     def arn(self, service: str, resource: str) -> str:
         """Return the ARN of a resource in this account and region."""
-        place = self.environment
-        return f"arn:aws:{service}:{place.region}:{place.account}:{resource}"
+        environment = self.environment
+        return f"arn:aws:{service}:{environment.region}:{environment.account}:{resource}"
 
     # --- storage --------------------------------------------------------------------------------
 

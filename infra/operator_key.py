@@ -25,13 +25,13 @@ def with_first_operators(
     return replace(environment, owner=structs.replace(environment.owner, operators=operators))
 
 
-def local_operator_entry(place: Environment, engines: SavedEngines) -> tuple[str, str]:
+def local_operator_entry(environment: Environment, engines: SavedEngines) -> tuple[str, str]:
     """Return the user's operator name and public key for the given deployment environment.
 
     The key is created on first use.
     """
-    name = ResourceNames(place).prefix
-    engines.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+    name = ResourceNames(environment).prefix
+    engines.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     signer = Ed25519Signer.load_or_create(engines.key_file(name))
     user = re.sub(r"[^a-z0-9_]", "_", getpass.getuser().lower())[:32].lstrip("_0123456789")
     return user or "operator", signer.public_key.hex()

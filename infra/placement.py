@@ -32,7 +32,7 @@ class Placement:
         return self.spare_after_zone_loss >= 0
 
 
-def place_agents(agents: int, traitors: int, zones: tuple[str, ...]) -> Placement:
+def place_agents(agents: int, max_byzantine: int, zones: tuple[str, ...]) -> Placement:
     """Assign the agents to availability zones round-robin, as evenly as possible.
 
     The arguments give the number of agents and how many faulty ones must be tolerated. Agents with
@@ -46,7 +46,7 @@ def place_agents(agents: int, traitors: int, zones: tuple[str, ...]) -> Placemen
         raise ValueError(
             f"zones {', '.join(zones) or '(none)'}: list at least one zone, and each only once"
         )
-    quorum = quorum_of(agents, traitors)
+    quorum = quorum_of(agents, max_byzantine)
     zone_of = {
         agent: zones[number % len(zones)] for number, (agent, _) in enumerate(agent_roster(agents))
     }

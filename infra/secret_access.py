@@ -121,8 +121,8 @@ def _describe_parameter(service: AwsClient, identifier: str) -> tuple[str, str]:
 def secret_problems(settings: EngineSettings) -> list[str]:
     """Return each reason against putting ``settings`` into an image, with its fix and no value."""
     needed = settings.secret_variables("checks", "llm", "mcp", "ingest")
-    if settings.tell is not None:
-        needed.update(map(variable_of, required_secrets(settings.tell)))
+    if settings.notify is not None:
+        needed.update(map(variable_of, required_secrets(settings.notify)))
     problems = [
         f"{it} has no reference. Add it to [secrets], with the name or ARN of a secret in AWS, "
         'such as "ssm:/prod/name"'
@@ -136,7 +136,7 @@ def secret_problems(settings: EngineSettings) -> list[str]:
         for name, server in settings.mcp.items()
         if any(map(is_secret_name, server.environment))
     ]
-    if settings.tell and any(it.by == "ntfy" and it.to for it in settings.tell.steps):
+    if settings.notify and any(it.by == "ntfy" and it.to for it in settings.notify.steps):
         problems.append("notify.page names an ntfy topic, which is a secret. Remove the step's to")
     renamed = standard_names("settings")[()]
     for table, content in msgspec.to_builtins(settings).items():

@@ -29,29 +29,29 @@ def stage_functions(scratch: Path) -> Path:
 
     The copy keeps the path ``infra/functions``, so that the functions' imports still work.
     """
-    folder = scratch / "functions"
-    (folder / "infra").mkdir(parents=True)
+    directory = scratch / "functions"
+    (directory / "infra").mkdir(parents=True)
     # Use an empty ``__init__``: the real one imports the engine for renamed modules, and Lambdas do
     # not have it.
-    (folder / "infra" / "__init__.py").touch()
+    (directory / "infra" / "__init__.py").touch()
     shutil.copytree(
-        REPOSITORY / "infra" / "functions", folder / "infra" / "functions", ignore=_IGNORED_FILES
+        REPOSITORY / "infra" / "functions", directory / "infra" / "functions", ignore=_IGNORED_FILES
     )
-    return folder
+    return directory
 
 
 def stage_image(scratch: Path, settings: Path | None = None) -> Path:
     """Stage the image's build context (code, pinned requirements, ``Dockerfile``) and return it."""
-    folder = scratch / "image"
-    folder.mkdir(parents=True)
+    directory = scratch / "image"
+    directory.mkdir(parents=True)
     for name in IMAGE_PARTS:
         source = REPOSITORY / name
         if source.is_dir():
-            shutil.copytree(source, folder / name, ignore=_IGNORED_FILES)
+            shutil.copytree(source, directory / name, ignore=_IGNORED_FILES)
         else:
-            (folder / name).parent.mkdir(exist_ok=True)
-            shutil.copy(source, folder / name)
+            (directory / name).parent.mkdir(exist_ok=True)
+            shutil.copy(source, directory / name)
     if settings is not None:
-        shutil.copytree(settings, folder / IMAGE_USER_SETTINGS)
-    shutil.copy(REPOSITORY / "infra" / "image" / "Dockerfile", folder)
-    return folder
+        shutil.copytree(settings, directory / IMAGE_USER_SETTINGS)
+    shutil.copy(REPOSITORY / "infra" / "image" / "Dockerfile", directory)
+    return directory

@@ -25,7 +25,7 @@ class BedrockServer:
     def __init__(self) -> None:
         self.documents: dict[str, str] = {}
         """Documents by URI. Each is one passage."""
-        self.asked: list[tuple[str, dict[str, Any]]] = []
+        self.requests: list[tuple[str, dict[str, Any]]] = []
         self.faults: list[tuple[int, str]] = []
         """Status and error code of the next responses. Later requests succeed."""
         self.without_vector = False
@@ -66,18 +66,18 @@ class BedrockServer:
         if "serviceTier" in body and "nova" in model:
             raise Invalid("The provided service tier is not supported for this model")
         thinks = "anthropic" in model and fields.get("thinking", {}).get("type") != "disabled"
-        said = (
+        content_block = (
             {"reasoningContent": {"reasoningText": {"text": "hm"}}} if thinks else {"text": "well"}
         )
         return {
-            "output": {"message": {"role": "assistant", "content": [said]}},
+            "output": {"message": {"role": "assistant", "content": [content_block]}},
             "stopReason": "max_tokens" if thinks else "end_turn",
             "usage": {"inputTokens": 9, "outputTokens": 3, "totalTokens": 12},
             "metrics": {"latencyMs": 1},
         }
 
     def _retrieve(self, _name: str, body: dict[str, Any]) -> dict[str, Any]:
-        most = body["retrievalConfiguration"]["vectorSearchConfiguration"]["numberOfResults"]
+        max_results = body["retrievalConfiguration"]["vectorSearchConfiguration"]["numberOfResults"]
         question = vector(body["retrievalQuery"]["text"])
         scored = [
             (sum(a * b for a, b in zip(question, vector(text), strict=True)), address, text)
@@ -90,7 +90,7 @@ class BedrockServer:
                     "location": {"type": "S3", "s3Location": {"uri": address}},
                     "score": score,
                 }
-                for score, address, text in sorted(scored, reverse=True)[:most]
+                for score, address, text in sorted(scored, reverse=True)[:max_results]
                 if score > 0
             ]
         }
@@ -105,15 +105,17 @@ def bedrock_server() -> Generator[BedrockServer]:
         def do_POST(self) -> None:
             path = unquote(self.path)
             body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-            server.asked.append((path, body))
+            server.requests.append((path, body))
             while server.silent.wait(0.01):
                 pass
             status, code = server.faults.pop(0) if server.faults else (200, "")
             try:
-                said = {"message": server.reason or code} if code else server.answer(path, body)
+                response_body = (
+                    {"message": server.reason or code} if code else server.answer(path, body)
+                )
             except Invalid as error:
-                status, code, said = 400, "ValidationException", {"message": str(error)}
-            data = json.dumps(said).encode()
+                status, code, response_body = 400, "ValidationException", {"message": str(error)}
+            data = json.dumps(response_body).encode()
             self.send_response(status)
             if code:
                 self.send_header("x-amzn-ErrorType", code)

@@ -77,12 +77,12 @@ AGENTS = tuple(AgentId(AuthorId(f"{role}-1")) for role in ROLES)
 DETECTION, DIAGNOSIS, PREDICTION, RESOLUTION, COMMUNICATION = AGENTS
 OPERATOR = AuthorId("alice")
 OTHER_OPERATOR = AuthorId("bob")
-STRANGER = AuthorId("mallory")
+UNKNOWN_AUTHOR = AuthorId("mallory")
 CHECKOUT = IncidentKey("shop/checkout#1")
 PAYMENTS = ServiceName("payments")
 CATALOG = ServiceName("catalog")
 NOT_AFTER_MS = 1_000_000
-GENERATION = InstanceId(4711, 1_000, "1.1.0")
+PROCESS_INSTANCE = InstanceId(4711, 1_000, "1.1.0")
 VERIFIER = Ed25519Verifier()
 
 ANOMALY = Anomaly(SignalId(PAYMENTS, SignalKind.ERRORS, "orders"), 900, 10, 200, 990)
@@ -150,7 +150,7 @@ class ClusterHarness:
 
     rules: Rules = DRILL_RULES
     probe: bool = False
-    convict: EvidenceChecker | None = None
+    evidence_checker: EvidenceChecker | None = None
     name: str = "test"
     log: list[tuple[int, Submission, bytes]] = field(default_factory=list)
     key: IncidentKey = CHECKOUT
@@ -158,15 +158,17 @@ class ClusterHarness:
 
     def __post_init__(self) -> None:
         self.genesis = make_genesis(self.rules, probe=self.probe, name=self.name)
-        self.council = self.new_council()
+        self.state_machine = self.new_state_machine()
         self._counter = 0
         self._command = 0
 
-    def new_council(self) -> IncidentStateMachine:
+    def new_state_machine(self) -> IncidentStateMachine:
         """Return a new state machine at genesis, for replaying the same log."""
-        if self.convict is None:
+        if self.evidence_checker is None:
             return IncidentStateMachine(self.genesis, self.rules, MANIFEST, VERIFIER)
-        return IncidentStateMachine(self.genesis, self.rules, MANIFEST, VERIFIER, self.convict)
+        return IncidentStateMachine(
+            self.genesis, self.rules, MANIFEST, VERIFIER, self.evidence_checker
+        )
 
     # --- submitting -------------------------------------------------------------------------------
 
@@ -180,31 +182,33 @@ class ClusterHarness:
         signature = signer_of(author, self.name).sign(Domain.SUBMISSION, payload)
         return submission, encode(Signed(payload, signature))
 
-    def say(self, author: AuthorId, *operations: Operation) -> list[StateEvent]:
+    def submit(self, author: AuthorId, *operations: Operation) -> list[StateEvent]:
         """Submit and apply the operations."""
         submission, signed = self.sign(author, *operations)
         self.log.append((len(self.log) + 1, submission, signed))
-        return self.council.apply(*self.log[-1])
+        return self.state_machine.apply(*self.log[-1])
 
-    def all_say(self, authors: tuple[AgentId, ...], operation: Operation) -> list[StateEvent]:
+    def submit_from_all(
+        self, authors: tuple[AgentId, ...], operation: Operation
+    ) -> list[StateEvent]:
         """Submit the operation from each of ``authors``, and return the last one's events."""
-        happenings: list[StateEvent] = []
+        events: list[StateEvent] = []
         for author in authors:
-            happenings = self.say(author, operation)
-        return happenings
+            events = self.submit(author, operation)
+        return events
 
     def ignored(self, author: AuthorId, operation: Operation) -> str:
         """Submit the operation, assert that it changes nothing, and return the reason."""
-        before = self.council.digest()
-        sequence_number = self.council.sequence_number
-        happenings = self.say(author, operation)
-        assert [happening.kind for happening in happenings] == ["ignored"], happenings
-        now = self.council.sequence_number
-        self.council.sequence_number = sequence_number
+        before = self.state_machine.digest()
+        sequence_number = self.state_machine.sequence_number
+        events = self.submit(author, operation)
+        assert [event.kind for event in events] == ["ignored"], events
+        now = self.state_machine.sequence_number
+        self.state_machine.sequence_number = sequence_number
         if not isinstance(getattr(operation, "command", None), str):
-            assert self.council.digest() == before, "an ignored operation left a trace"
-        self.council.sequence_number = now
-        return happenings[0].note
+            assert self.state_machine.digest() == before, "an ignored operation left a trace"
+        self.state_machine.sequence_number = now
+        return events[0].note
 
     def command(self) -> CommandId:
         """Return an unused command ID."""
@@ -214,34 +218,34 @@ class ClusterHarness:
     def replaced(self, agent: AgentId, key: str = "successor") -> AgentKeyReplaced:
         """Return a command that replaces an agent's key with one derived from ``key``."""
         signer = signer_of(AuthorId(f"{agent} {key}"), self.name)
-        constitution = self.council.genesis
-        signature = claim(agent, constitution, signer)
+        epoch_config = self.state_machine.genesis
+        signature = claim(agent, epoch_config, signer)
         return AgentKeyReplaced(self.command(), agent, signer.public_key, signature)
 
     def appointed(
-        self, name: AuthorId, duty: OperatorRole | None = OperatorRole.RESPOND
+        self, name: AuthorId, role: OperatorRole | None = OperatorRole.RESPOND
     ) -> RoleGranted:
         """Return a command that grants ``name`` a key."""
         signer = signer_of(name)
-        held = claim(AgentId(name), self.council.genesis, signer)
-        return RoleGranted(self.command(), name, signer.public_key, held, duty)
+        held = claim(AgentId(name), self.state_machine.genesis, signer)
+        return RoleGranted(self.command(), name, signer.public_key, held, role)
 
     def key_of(self, name: AuthorId, held_by: str = "") -> tuple[bytes, bytes]:
         """Return the key for ``name`` and its signed claim to that name."""
         signer = signer_of(AuthorId(held_by or name))
-        return signer.public_key, claim(AgentId(name), self.council.genesis, signer)
+        return signer.public_key, claim(AgentId(name), self.state_machine.genesis, signer)
 
     def edited(self, wanted: Manifest) -> FleetEdited:
         """Return a command that changes the current fleet to ``wanted``."""
-        edits = Edits(edits_between(self.council.manifest, wanted), encode(MANIFEST))
+        edits = Edits(edits_between(self.state_machine.manifest, wanted), encode(MANIFEST))
         return FleetEdited(self.command(), encode(edits))
 
     def begin_epoch(self) -> EpochConfig:
         """Start a new epoch, so that pending changes take effect."""
-        charter = self.council.changes.charter(bytes(32))
-        self.council.begin(charter)
-        self.genesis = charter
-        return charter
+        epoch_config = self.state_machine.changes.build_next_config(bytes(32))
+        self.state_machine.begin(epoch_config)
+        self.genesis = epoch_config
+        return epoch_config
 
     def configured(self, rules: Rules) -> PolicyChanged:
         """Return a command that sets the policy to ``rules``."""
@@ -252,7 +256,7 @@ class ClusterHarness:
     @property
     def incident(self) -> IncidentLifecycleState:
         """The incident that operations refer to."""
-        return self.council.incidents[self.key]
+        return self.state_machine.incidents[self.key]
 
     def status(self) -> IncidentStatus:
         """The status of the first incident."""
@@ -274,12 +278,12 @@ class ClusterHarness:
 
     def open(self) -> None:
         """Have two agents report an incident at the checkout."""
-        self.say(DETECTION, IncidentOpened(self.key, (ANOMALY,)))
-        self.say(PREDICTION, IncidentCorroborated(self.key, (ANOMALY,)))
+        self.submit(DETECTION, IncidentOpened(self.key, (ANOMALY,)))
+        self.submit(PREDICTION, IncidentCorroborated(self.key, (ANOMALY,)))
 
     def propose(self, plan: RemediationPlan, author: AuthorId = RESOLUTION) -> ProposalState:
         """Propose a plan in the current attempt."""
-        self.say(author, PlanProposed(self.key, self.attempt.number, plan))
+        self.submit(author, PlanProposed(self.key, self.attempt.number, plan))
         (proposal,) = (p for p in self.attempt.proposals.values() if p.plan == plan)
         return proposal
 
@@ -292,7 +296,7 @@ class ClusterHarness:
     ) -> list[StateEvent]:
         """Submit an agent's assessment."""
         digest = self.proposal.digest if proposal is None else proposal
-        return self.say(author, PlanAssessed(self.key, digest, verdict, score))
+        return self.submit(author, PlanAssessed(self.key, digest, verdict, score))
 
     def accept(self, *authors: AuthorId) -> None:
         """Have each of ``authors`` accept the live proposal."""
@@ -303,7 +307,7 @@ class ClusterHarness:
     def approve(self, author: AuthorId = OPERATOR) -> list[StateEvent]:
         """Have an operator approve the current plan."""
         plan = self.proposal.plan
-        return self.say(
+        return self.submit(
             author,
             PlanApproved(
                 self.command(),
@@ -331,7 +335,7 @@ class ClusterHarness:
     def certify(self, *agents: AgentId) -> None:
         """Have the given agents, or a quorum by default, sign the decision."""
         for agent in agents or AGENTS[:4]:
-            self.say(agent, self.certification(agent))
+            self.submit(agent, self.certification(agent))
 
     def act(
         self,
@@ -341,7 +345,7 @@ class ClusterHarness:
     ) -> list[StateEvent]:
         """Submit the actuator's report."""
         name = self.certificate_name if certificate is None else certificate
-        return self.say(ACTUATOR, StepExecuted(name, step, outcome))
+        return self.submit(ACTUATOR, StepExecuted(name, step, outcome))
 
     @property
     def certificate_name(self) -> Digest:
@@ -352,7 +356,7 @@ class ClusterHarness:
 
     def run_to_acted(self, plan: RemediationPlan) -> None:
         """Open an incident and take it through to the execution of ``plan``."""
-        if not self.council.open_incidents:
+        if not self.state_machine.open_incidents:
             self.open()
         self.decide(plan)
         self.certify()
@@ -360,31 +364,37 @@ class ClusterHarness:
 
     def elapse(self, step: IncidentStep, *authors: AgentId) -> list[StateEvent]:
         """Have the given agents, or two by default, report that a step timed out."""
-        return self.all_say(
+        return self.submit_from_all(
             authors or (DETECTION, PREDICTION), StepTimedOut(self.key, self.attempt.number, step)
         )
 
     def recover(self, *authors: AgentId) -> list[StateEvent]:
         """Have the given agents, or three by default, report recovery."""
-        return self.all_say(authors or AGENTS[:3], IncidentRecovered(self.key, self.attempt.number))
+        return self.submit_from_all(
+            authors or AGENTS[:3], IncidentRecovered(self.key, self.attempt.number)
+        )
 
     def end_probation(self) -> None:
         """Have two agents report that every fix on probation has lasted."""
-        for key in list(self.council.probation):
-            self.all_say(AGENTS[:2], AttributeReported(key, "recovery", ("lasted",)))
+        for key in list(self.state_machine.probation):
+            self.submit_from_all(AGENTS[:2], AttributeReported(key, "recovery", ("lasted",)))
 
     def worsen(self, *authors: AgentId) -> list[StateEvent]:
         """Have the given agents, or two by default, report that the incident got worse."""
-        return self.all_say(authors or AGENTS[:2], IncidentWorsened(self.key, self.attempt.number))
+        return self.submit_from_all(
+            authors or AGENTS[:2], IncidentWorsened(self.key, self.attempt.number)
+        )
 
-    def probe_says(self, *, green: bool, held_ms: int) -> list[StateEvent]:
+    def submit_probe_result(self, *, green: bool, held_ms: int) -> list[StateEvent]:
         """Submit a result from the SLO probe."""
-        return self.say(PROBE, SloProbeReported("checkout", len(self.log), green, held_ms))
+        return self.submit(PROBE, SloProbeReported("checkout", len(self.log), green, held_ms))
 
 
-def charter_with(amendments: Amendments) -> EpochConfig:
+def epoch_config_with(amendments: Amendments) -> EpochConfig:
     """Return the configuration of an epoch in which ``amendments`` are in effect."""
     genesis = make_genesis()
     fields = {name: getattr(genesis, name) for name in genesis.__struct_fields__}
     begins = AmendedEpochStart(genesis.cluster, amendments)
-    return EpochConfig(**fields | {"epoch": 1}, founded=genesis.cluster, after=8, begins=begins)
+    return EpochConfig(
+        **fields | {"epoch": 1}, genesis_digest=genesis.cluster, after=8, begins=begins
+    )

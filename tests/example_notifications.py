@@ -41,7 +41,7 @@ from engine.outputs.notify.message import NotificationMessage, lines_of
 from engine.outputs.notify.pages import phone_lines
 from engine.outputs.summary.impact import ImpactTracker
 from engine.reports.incidents.postmortem.ledger_reader import LedgerFileReplayer
-from engine.reports.incidents.views.situation import closed_incident_summaries, troubles
+from engine.reports.incidents.views.situation import closed_incident_summaries, open_problems
 from engine.reports.incidents.views.timelines import IncidentTimelines
 from engine.stream.state import ScreenState, SloRow
 from tests.cluster_harness import (
@@ -70,7 +70,7 @@ class ExampleIncident:
         self.harness = ClusterHarness(rules) if rules is not None else ClusterHarness()
         self.window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
         self.feelings = ImpactTracker()
-        self.board = NotificationGrouper()
+        self.grouper = NotificationGrouper()
 
     def breaks(self, kind: FaultKind, permille: int, line: str = "", cause: str = "") -> None:
         """Make calls to payments fail, and have the agents diagnose the cause."""
@@ -80,7 +80,7 @@ class ExampleIncident:
             self.window.add(LogObservation(BEGAN_MS, PAYMENTS, "error", line, 5, cause))
             evidence.insert(0, HypothesisEvidence(SignalId(PAYMENTS, SignalKind.LOGS), 8_000, line))
         suspect = Hypothesis(PAYMENTS, kind, permille, tuple(evidence))
-        self.harness.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (suspect,)))
+        self.harness.submit(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (suspect,)))
 
     def users_feel(self, failing: float) -> None:
         """Record ten seconds of user impact at the checkout."""
@@ -89,88 +89,94 @@ class ExampleIncident:
             state = ScreenState(at_ms=BEGAN_MS + 1_000 * second, slo=slo)
             self.feelings.see(state, [CHECKOUT])
 
-    def told(self, after_s: int = 20) -> NotificationMessage:
+    def notification(self, after_s: int = 20) -> NotificationMessage:
         """Return the notification as it is after ``after_s`` seconds."""
-        council, now_ms = self.harness.council, BEGAN_MS + 1_000 * after_s
-        found, _ = troubles(
-            council, self.window, {CHECKOUT: BEGAN_MS}, now_ms=now_ms, feelings=self.feelings
+        state_machine, now_ms = self.harness.state_machine, BEGAN_MS + 1_000 * after_s
+        found, _ = open_problems(
+            state_machine, self.window, {CHECKOUT: BEGAN_MS}, now_ms=now_ms, feelings=self.feelings
         )
-        over = closed_incident_summaries(council, self._timelines(), self.feelings)
-        situation = EngineStatusReport(now_ms, "shop", "00", 0, troubles=found, ended=over)
-        (message,) = self.board.step(situation, (), now_ms)
+        over = closed_incident_summaries(state_machine, self._timelines(), self.feelings)
+        situation = EngineStatusReport(now_ms, "shop", "00", 0, problems=found, ended=over)
+        (message,) = self.grouper.step(situation, (), now_ms)
         return message
 
     def _timelines(self) -> IncidentTimelines:
         """Return the timelines that the engine would build from the log, at one entry per second."""
-        with TemporaryDirectory() as folder:
-            fold = LedgerFileReplayer(write_ledger(self.harness, Path(folder)))
-            replay = fold.replay()
-            story = IncidentTimelines(replay.council, after=replay.epochs)
-            for step in fold.follow(replay):
-                story.ordered(*step)
-            return story
+        with TemporaryDirectory() as directory:
+            replayer = LedgerFileReplayer(write_ledger(self.harness, Path(directory)))
+            replay = replayer.replay()
+            timelines = IncidentTimelines(replay.state_machine, after=replay.epochs)
+            for step in replayer.follow(replay):
+                timelines.ordered(*step)
+            return timelines
 
 
 def refused() -> NotificationMessage:
     """Return the notification for an expired password."""
-    scene = ExampleIncident()
-    scene.breaks(FaultKind.REFUSED, 950, REFUSED, "credential-refused")
-    scene.users_feel(0.4)
-    for _ in range(scene.harness.rules.limits.attempts):
-        scene.harness.elapse(IncidentStep.PLAN)
-    return scene.told()
+    example = ExampleIncident()
+    example.breaks(FaultKind.REFUSED, 950, REFUSED, "credential-refused")
+    example.users_feel(0.4)
+    for _ in range(example.harness.rules.limits.attempts):
+        example.harness.elapse(IncidentStep.PLAN)
+    return example.notification()
 
 
 def approval_required() -> NotificationMessage:
     """Return the notification for a fix that awaits approval."""
-    scene = ExampleIncident(Rules(automation=Automation(low=Policy.ASK)))
-    scene.breaks(FaultKind.CRASH, 970)
-    scene.users_feel(0.93)
-    scene.harness.propose(replace(restart(), not_after_ms=BEGAN_MS + 900_000))
-    scene.harness.accept(*AGENTS[:4])
-    return scene.told()
+    example = ExampleIncident(Rules(automation=Automation(low=Policy.ASK)))
+    example.breaks(FaultKind.CRASH, 970)
+    example.users_feel(0.93)
+    example.harness.propose(replace(restart(), not_after_ms=BEGAN_MS + 900_000))
+    example.harness.accept(*AGENTS[:4])
+    return example.notification()
 
 
 def unknown_cause() -> NotificationMessage:
     """Return the notification for an external alert that no agent can explain."""
-    scene = ExampleIncident()
-    scene.window.add(AlertObservation(BEGAN_MS, PAYMENTS, "b5", firing=True, name="HighErrorRate"))
+    example = ExampleIncident()
+    example.window.add(
+        AlertObservation(BEGAN_MS, PAYMENTS, "b5", firing=True, name="HighErrorRate")
+    )
     seen = (Anomaly(SignalId(PAYMENTS, SignalKind.ALERT), 0, 1_000, 1, 970),)
-    scene.harness.say(DETECTION, IncidentOpened(CHECKOUT, seen))
-    scene.harness.say(PREDICTION, IncidentCorroborated(CHECKOUT, seen))
-    scene.harness.all_say(AGENTS[:2], SymptomSourcesCited(CHECKOUT, sources_of(scene.window, seen)))
+    example.harness.submit(DETECTION, IncidentOpened(CHECKOUT, seen))
+    example.harness.submit(PREDICTION, IncidentCorroborated(CHECKOUT, seen))
+    example.harness.submit_from_all(
+        AGENTS[:2], SymptomSourcesCited(CHECKOUT, sources_of(example.window, seen))
+    )
     guess = Hypothesis(PAYMENTS, FaultKind.HANG, 300)
-    scene.harness.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (guess,)))
-    for _ in range(scene.harness.rules.limits.attempts):
-        scene.harness.elapse(IncidentStep.PLAN)
-    return scene.told()
+    example.harness.submit(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (guess,)))
+    for _ in range(example.harness.rules.limits.attempts):
+        example.harness.elapse(IncidentStep.PLAN)
+    return example.notification()
 
 
 def fixed() -> NotificationMessage:
     """Return the notification for an automatic fix."""
-    scene = ExampleIncident()
-    scene.breaks(FaultKind.CRASH, 970)
-    scene.users_feel(0.7)
-    scene.told()
-    scene.harness.run_to_acted(restart())
-    scene.harness.recover()
-    return scene.told(31)
+    example = ExampleIncident()
+    example.breaks(FaultKind.CRASH, 970)
+    example.users_feel(0.7)
+    example.notification()
+    example.harness.run_to_acted(restart())
+    example.harness.recover()
+    return example.notification(31)
 
 
 def unsuccessful_fix() -> NotificationMessage:
     """Return the notification for an unsuccessful fix, followed by a manual one."""
-    scene = ExampleIncident()
-    scene.breaks(FaultKind.HANG, 850)
-    scene.told()
-    scene.harness.run_to_acted(restart())
-    scene.harness.elapse(IncidentStep.RECOVER)
+    example = ExampleIncident()
+    example.breaks(FaultKind.HANG, 850)
+    example.notification()
+    example.harness.run_to_acted(restart())
+    example.harness.elapse(IncidentStep.RECOVER)
     by_hand = ServiceChangeObserved(
         "postgres", ServiceChangeKind.RESTARTED, ChangeInitiator.PERSON, BEGAN_MS + 12_000
     )
-    scene.harness.all_say(AGENTS[:2], by_hand)
-    scene.harness.say(OPERATOR, NoteAdded(scene.harness.command(), CHECKOUT, "postgres was stuck"))
-    scene.harness.recover()
-    return scene.told(30)
+    example.harness.submit_from_all(AGENTS[:2], by_hand)
+    example.harness.submit(
+        OPERATOR, NoteAdded(example.harness.command(), CHECKOUT, "postgres was stuck")
+    )
+    example.harness.recover()
+    return example.notification(30)
 
 
 EXAMPLES = (refused, approval_required, unknown_cause, fixed, unsuccessful_fix)
@@ -178,8 +184,8 @@ EXAMPLES = (refused, approval_required, unknown_cause, fixed, unsuccessful_fix)
 
 def written(*, for_phone: bool = False) -> Iterator[str]:
     """Yield each notification as email text or in its short form, as an installed copy sends it."""
-    for scene in EXAMPLES:
-        message = scene()
+    for make_example in EXAMPLES:
+        message = make_example()
         lines = phone_lines(message, UTC) if for_phone else lines_of(message, UTC)
         facts = [f"{it.label}: {it.words}" for it in lines]
         yield "\n".join([message.headline(), *facts]).replace(COMMAND, PACKAGE)

@@ -52,13 +52,13 @@ class FastClock:
         """Return the events of ``selector`` within ``timeout_s`` of accelerated time."""
         if not timeout_s or self._is_held():
             return _select(selector, timeout_s)
-        turn_s = min(timeout_s / FASTER, POLL_S)
+        sleep_s = min(timeout_s / FASTER, POLL_S)
         if ready := _select(selector, 0):
             return ready
-        time.sleep(turn_s)
+        time.sleep(sleep_s)
         if ready := _select(selector, 0):
             return ready
-        self.ahead_ns += round(turn_s * (FASTER - 1) * 1e9)
+        self.ahead_ns += round(sleep_s * (FASTER - 1) * 1e9)
         return []
 
     def _is_held(self) -> bool:

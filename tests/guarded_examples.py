@@ -15,13 +15,13 @@ from engine.core.types import (
     StartService,
     StopQuery,
 )
-from tests.cluster_harness import GENERATION, PAYMENTS
+from tests.cluster_harness import PAYMENTS, PROCESS_INSTANCE
 
 ONE, TWO = digest_of("example", b"1"), digest_of("example", b"2")
 REVERT = RevertChange(PAYMENTS, ONE, ONE, TWO)
 STOP_QUERY = StopQuery(PAYMENTS, ObjectRef("session", "4242", started_ms=7))
 CLOSE_IDLE = CloseIdleConnections(PAYMENTS, ObjectRef("client", "sha256:ab"), 40)
-RESTART_REPLICA = RestartReplica(PAYMENTS, ObjectRef("replica", "web-2"), GENERATION)
+RESTART_REPLICA = RestartReplica(PAYMENTS, ObjectRef("replica", "web-2"), PROCESS_INSTANCE)
 START = StartService(PAYMENTS, 7)
 FREE_DISK = FreeDiskSpace(PAYMENTS, ObjectRef("mount", "/var"), "rotated-logs", ONE, 3 << 29)
 RUN_COMMAND = RunCommand(PAYMENTS, "flag-off", ONE, has_undo=True)
@@ -30,10 +30,10 @@ EXAMPLES: tuple[GuardedAction, ...] = (
     STOP_QUERY,
     CLOSE_IDLE,
     RESTART_REPLICA,
-    DrainReplica(PAYMENTS, ObjectRef("replica", "web-2"), GENERATION),
+    DrainReplica(PAYMENTS, ObjectRef("replica", "web-2"), PROCESS_INSTANCE),
     START,
     FREE_DISK,
-    ReloadService(PAYMENTS, GENERATION, "ab12"),
+    ReloadService(PAYMENTS, PROCESS_INSTANCE, "ab12"),
     RenewCertificate(PAYMENTS, "ab12"),
     RUN_COMMAND,
 )

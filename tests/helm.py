@@ -34,9 +34,9 @@ class Refused(Exception):
 
 def rendered(values, name="incident-commander", namespace="shop", chart=CHART):
     """Render the chart with ``values``, and return the objects by kind, name and namespace."""
-    asked = json.dumps([str(chart), [values, name, namespace]])
+    request = json.dumps([str(chart), [values, name, namespace]])
     done = subprocess.run(
-        [sys.executable, "-c", PROGRAM], input=asked, capture_output=True, text=True, check=False
+        [sys.executable, "-c", PROGRAM], input=request, capture_output=True, text=True, check=False
     )
     if done.returncode:
         raise Refused(done.stderr)

@@ -63,8 +63,8 @@ RATES = {
 def calm(at_ms: int = START_MS) -> ScreenState:
     """Return a healthy shop with a ready swarm."""
     services = {
-        name: ServiceRow(name, Health.OK, "1.0.0", 4100 + place, rate, 0.0, 3.0 + 2 * place)
-        for place, (name, rate) in enumerate(RATES.items())
+        name: ServiceRow(name, Health.OK, "1.0.0", 4100 + index, rate, 0.0, 3.0 + 2 * index)
+        for index, (name, rate) in enumerate(RATES.items())
     }
     links = {
         f"{caller}>{callee}": LinkRow(caller, callee, RATES[callee] / 2, 0.0, 4.0)
@@ -289,7 +289,7 @@ def recovered(state: ScreenState) -> ScreenState:
     )
 
 
-def story() -> list[ScreenState]:
+def all_states() -> list[ScreenState]:
     """Return all states in order."""
     frames = [calm()]
     for step in (failing, opened, corroborated, diagnosed, proposed):

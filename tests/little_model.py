@@ -51,8 +51,8 @@ def main() -> None:
     wanted.n_ctx, wanted.n_parallel, wanted.warmup = CONTEXT_TOKENS, 1, False
     wanted.hostnames, wanted.port = ["127.0.0.1"], int(sys.argv[1])
     wanted.cpuparams.n_threads = wanted.cpuparams_batch.n_threads = 1
-    with TemporaryDirectory() as folder:
-        wanted.model.path = str(Path(folder) / "model.gguf")
+    with TemporaryDirectory() as directory:
+        wanted.model.path = str(Path(directory) / "model.gguf")
         write_weights(Path(wanted.model.path))
         server = xllamacpp.Server(wanted)
     sys.stdout.write(f"{server.listening_address}\n")

@@ -59,17 +59,17 @@ class ServiceFailure:
 
 
 def records(
-    trouble: ServiceFailure | None = None, seed: int = 1, *, spans: bool = True, logs: bool = True
+    failure: ServiceFailure | None = None, seed: int = 1, *, spans: bool = True, logs: bool = True
 ) -> Iterator[Record]:
     """Yield twenty minutes of telemetry in order of arrival."""
     rng = random.Random(seed)
-    trouble = trouble or ServiceFailure()
+    failure = failure or ServiceFailure()
     for step in range(STEPS):
         came: list[Record] = []
         for _ in range(3):
             begin_s = step * STEP_S + rng.uniform(0, STEP_S * 0.6)
-            _request(came, rng, trouble, step, begin_s)
-        metrics = list(_metrics(rng, trouble, step, came))
+            _request(came, rng, failure, step, begin_s)
+        metrics = list(_metrics(rng, failure, step, came))
         kept = [
             r
             for r in came
@@ -81,13 +81,13 @@ def records(
 
 
 def _request(
-    came: list[Record], rng: random.Random, trouble: ServiceFailure, step: int, begin_s: float
+    came: list[Record], rng: random.Random, failure: ServiceFailure, step: int, begin_s: float
 ) -> None:
     trace = f"{step}-{begin_s}"
 
     def visit(service: str, parent: str, at_s: float) -> tuple[float, bool]:
-        own = WORK_MS[service] * rng.lognormvariate(0.0, 0.15) * trouble.slows(service, step)
-        failed = rng.random() < trouble.fails(service, step)
+        own = WORK_MS[service] * rng.lognormvariate(0.0, 0.15) * failure.slows(service, step)
+        failed = rng.random() < failure.fails(service, step)
         if failed:
             came.append(
                 LogRecord(
@@ -102,18 +102,27 @@ def _request(
         spent = own
         span_id = f"{service}{parent}"
         for caller, callee in CALLS:
-            if caller != service or trouble.skips(caller, callee, step):
+            if caller != service or failure.skips(caller, callee, step):
                 continue
-            way = trouble.delays_ms(caller, callee, step) * rng.lognormvariate(0.0, 0.1)
+            network_delay_ms = failure.delays_ms(caller, callee, step) * rng.lognormvariate(
+                0.0, 0.1
+            )
             call_id = f"{span_id}>{callee}"
             below, bad = visit(callee, call_id, at_s + spent / 1_000)
             begun = at_s + spent / 1_000
             came.append(
                 TraceSpan(
-                    begun, service, f"call {callee}", trace, call_id, span_id, below + way, bad
+                    begun,
+                    service,
+                    f"call {callee}",
+                    trace,
+                    call_id,
+                    span_id,
+                    below + network_delay_ms,
+                    bad,
                 )
             )
-            spent += below + way
+            spent += below + network_delay_ms
             failed |= bad
         came.append(TraceSpan(at_s, service, "serve", trace, span_id, parent, spent, failed))
         return spent, failed
@@ -122,7 +131,7 @@ def _request(
 
 
 def _metrics(
-    rng: random.Random, trouble: ServiceFailure, step: int, came: list[Record]
+    rng: random.Random, failure: ServiceFailure, step: int, came: list[Record]
 ) -> Iterator[MetricPoint]:
     at_s = (step + 1) * STEP_S - 0.01
     for service in SERVICES:
@@ -136,14 +145,14 @@ def _metrics(
         yield MetricPoint(at_s, service, "request_latency_ms", sum(took) / len(took))
         yield MetricPoint(at_s, service, "requests_total", float(len(served)) + rng.uniform(0, 0.1))
         yield MetricPoint(at_s, service, "error_ratio", failed / max(1, len(served)))
-        hot = trouble.kind == "hot" and trouble.service == service and step >= ONSET_STEP
+        hot = failure.kind == "hot" and failure.service == service and step >= ONSET_STEP
         yield MetricPoint(
             at_s, service, "cpu_pct", (92.0 if hot else 20.0) * rng.uniform(0.95, 1.05)
         )
 
 
 def history(
-    trouble: ServiceFailure | None = None,
+    failure: ServiceFailure | None = None,
     seed: int = 1,
     change: Callable[[Record], Record] = lambda record: record,
     names: Mapping[str, str] | None = None,
@@ -157,6 +166,6 @@ def history(
         [called.get(name, name) for name in SERVICES],
         [(called.get(a, a), called.get(b, b)) for a, b in CALLS],
     )
-    for record in records(trouble, seed, spans=spans, logs=logs):
+    for record in records(failure, seed, spans=spans, logs=logs):
         seen.add(change(record))
     return seen

@@ -104,7 +104,7 @@ class ModelServer:
 
     def __init__(self) -> None:
         self.writer: Writer = copyist
-        self.asked: list[dict[str, object]] = []
+        self.requests: list[dict[str, object]] = []
         self.keys: list[str] = []
         self.faults: deque[str] = deque()
         """Failures of the next requests. Later requests succeed."""
@@ -120,11 +120,11 @@ class ModelServer:
 
     async def complete(self, request: web.Request) -> web.StreamResponse:
         body = await request.json()
-        self.asked.append(body)
+        self.requests.append(body)
         self.keys.append(request.headers.get("Authorization", ""))
         fault = self.faults.popleft() if self.faults else ""
-        said = "\n".join(it["content"] for it in body["messages"])
-        tokens = len(said) // 4
+        prompt = "\n".join(it["content"] for it in body["messages"])
+        tokens = len(prompt) // 4
         if fault == "busy":
             return web.json_response(
                 {"error": {"message": "slow down"}}, status=429, headers={"Retry-After": "1"}
@@ -134,33 +134,33 @@ class ModelServer:
             return web.json_response({"error": error}, status=429)
         if fault in REFUSED_SCHEMAS and "response_format" in body:
             self.faults.appendleft(fault)
-            status, said_so = REFUSED_SCHEMAS[fault]
-            if isinstance(said_so, str):
-                return web.Response(text=said_so, status=status)
-            return web.json_response(said_so, status=status)
+            status, error_body = REFUSED_SCHEMAS[fault]
+            if isinstance(error_body, str):
+                return web.Response(text=error_body, status=status)
+            return web.json_response(error_body, status=status)
         if fault == "no-options" and "stream_options" in body:
             self.faults.appendleft(fault)
-            place = {"type": "extra_forbidden", "loc": ["body", "stream_options"]}
-            return web.json_response({"detail": [place]}, status=422)
+            error_detail = {"type": "extra_forbidden", "loc": ["body", "stream_options"]}
+            return web.json_response({"detail": [error_detail]}, status=422)
         if fault == "newer" and "max_tokens" in body:
             self.faults.appendleft(fault)
             words = "Unsupported parameter: 'max_tokens'. Use 'max_completion_tokens' instead."
             return web.json_response({"error": {"message": words}}, status=400)
         if fault == "overflow" or tokens > CONTEXT_TOKENS:
-            complaint = TOO_LONG[self.speaks_as](tokens)
+            too_long_error = TOO_LONG[self.speaks_as](tokens)
             if not self.fails_in_stream:
-                return web.json_response(complaint, status=400)
+                return web.json_response(too_long_error, status=400)
             response = web.StreamResponse(headers={"Content-Type": "text/event-stream"})
             await response.prepare(request)
             await response.write(b"event: error\n")
-            await _send(response, complaint)
+            await _send(response, too_long_error)
             return response
         return await self._stream(request, body, fault, tokens)
 
     async def embed(self, request: web.Request) -> web.Response:
         """Return the same vectors as ``tests.bedrock_server``."""
         body = await request.json()
-        self.asked.append(body)
+        self.requests.append(body)
         if len(body["input"]) > 4 * CONTEXT_TOKENS // 10:
             return web.json_response(TOO_LONG[self.speaks_as](len(body["input"])), status=400)
         usage = {"prompt_tokens": len(body["input"].split())}

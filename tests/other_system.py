@@ -105,7 +105,7 @@ def become(system: str) -> None:
     if system == "win32":
         names |= MODULES_OF_UNIX
         taken.append(OF_UNIX)
-        _have_the_ways_of_windows()
+        _emulate_windows()
     for module, words in ((module, words) for it in taken for module, words in it.items()):
         for word in words.split():
             if hasattr(module, word):
@@ -116,7 +116,7 @@ def become(system: str) -> None:
     sys.platform = system
 
 
-def _have_the_ways_of_windows() -> None:
+def _emulate_windows() -> None:
     pair, family = socket.socketpair, socket.AF_UNIX
     socket.socketpair = lambda *_: pair(family)  # Windows emulates a socket pair.
 

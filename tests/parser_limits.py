@@ -11,10 +11,10 @@ from pathlib import Path
 from typing import Any
 
 ROOM_BYTES = 2 << 30
-PATIENCE_S = 10
+TIMEOUT_S = 10
 RUNS = 5
 TRIES = 3
-LEAST_S = 0.01
+MIN_TIME_S = 0.01
 """Shorter times are negligible and depend on the cache state of a busy machine."""
 GROWTH = 40
 """The CPU time that ten times the input may cost, as a factor.
@@ -48,26 +48,26 @@ def costs_s(parse: Callable[[Any], object], build: Callable[[float], Any]) -> tu
         _measure(parse, build, writing)
     os.close(writing)
     with os.fdopen(reading, "rb") as answer:
-        said = answer.read()
+        result_bytes = answer.read()
     _, status = os.waitpid(child, 0)
-    if not said:
+    if not result_bytes:
         raise AssertionError(f"the parser was ended: {os.waitstatus_to_exitcode(status)}")
-    result = pickle.loads(said)
+    result = pickle.loads(result_bytes)
     if isinstance(result, str):
         raise AssertionError(result)
     return result
 
 
 def _allowed_s(tenth_s: float) -> float:
-    return GROWTH * max(tenth_s, LEAST_S)
+    return GROWTH * max(tenth_s, MIN_TIME_S)
 
 
-def _least_s(parse: Callable[[Any], object], given: object, enough_s: float) -> float:
+def _min_time_s(parse: Callable[[Any], object], given: object, enough_s: float) -> float:
     gc.collect()
     gc.freeze()  # Exclude the tests' own objects from garbage collection.
     runs = []
     for _ in range(RUNS):
-        signal.alarm(PATIENCE_S)
+        signal.alarm(TIMEOUT_S)
         begun = time.process_time()
         parse(given)
         runs.append(time.process_time() - begun)
@@ -89,8 +89,8 @@ def _measure(parse: Callable[[Any], object], build: Callable[[float], Any], writ
     signal.signal(signal.SIGALRM, signal.SIG_DFL)
     result: object
     try:
-        tenth = _least_s(parse, build(0.1), LEAST_S)
-        result = _least_s(parse, build(1.0), _allowed_s(tenth)), tenth
+        tenth = _min_time_s(parse, build(0.1), MIN_TIME_S)
+        result = _min_time_s(parse, build(1.0), _allowed_s(tenth)), tenth
     except BaseException as error:  # The parent reports the error.
         result = f"{type(error).__name__}: {error}"[:1000]
     with os.fdopen(writing, "wb") as answer:

@@ -10,16 +10,16 @@ Row = tuple[float, str, str, float]
 
 
 def write_recording(
-    folder: Path,
+    directory: Path,
     samples: Iterable[Row] = (),
     logs: Iterable[dict[str, Any]] | None = None,
     spans: Iterable[dict[str, Any]] | None = None,
     **header: object,
 ) -> Path:
-    """Write a recording into ``folder``. ``header`` overrides the default header fields."""
-    folder.mkdir(parents=True, exist_ok=True)
+    """Write a recording into ``directory``. ``header`` overrides the default header fields."""
+    directory.mkdir(parents=True, exist_ok=True)
     usual: dict[str, Any] = {
-        "id": folder.name,
+        "id": directory.name,
         "source": "test",
         "licence": "none",
         "step_s": 60,
@@ -28,13 +28,13 @@ def write_recording(
         "services": ["a", "b", "c"],
         "calls": [["a", "b"], ["b", "c"]],
     }
-    (folder / "recording.json").write_text(json.dumps(usual | header))
+    (directory / "recording.json").write_text(json.dumps(usual | header))
     rows = ["t,service,metric,value", *(f"{t},{s},{m},{v}" for t, s, m, v in samples)]
-    write_lines(folder / "metrics.csv.gz", rows)
+    write_lines(directory / "metrics.csv.gz", rows)
     for name, records in (("logs", logs), ("spans", spans)):
         if records is not None:
-            write_lines(folder / f"{name}.jsonl.gz", map(json.dumps, records))
-    return folder
+            write_lines(directory / f"{name}.jsonl.gz", map(json.dumps, records))
+    return directory
 
 
 def write_lines(path: Path, lines: Iterable[str]) -> None:

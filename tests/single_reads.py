@@ -18,7 +18,7 @@ async def check_once(checker: HealthChecker, session: aiohttp.ClientSession) -> 
     """Run each health check of ``checker`` once, without a schedule or retries."""
     for check in checker.questions():
         response = await run_health_check(session, check.url, check.host, check.trust, check.expect)
-        check.hear((RequestOutcome(response.answer, 0, reason=response.reason),), response)
+        check.on_result((RequestOutcome(response.answer, 0, reason=response.reason),), response)
 
 
 async def fetch_status(socket: Path) -> FleetStatus:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import yaml
 
-FOLDER = Path(__file__).with_name("formats")
+DIRECTORY = Path(__file__).with_name("formats")
 RELEASES = ("9c4f98e", "9e0981e", "7098983c", "38a4ac97", "2699cd78", "bc234a9f")
 """The released commits, oldest first."""
 _UNIT_COMMAND = re.compile(r"^ExecStart(?:Pre)?=\S+ \S+/main\.py (.*)$", re.MULTILINE)
@@ -17,7 +17,7 @@ _UNIT_COMMAND = re.compile(r"^ExecStart(?:Pre)?=\S+ \S+/main\.py (.*)$", re.MULT
 
 def archive_of(release: str) -> Path:
     """Return the archive of a release."""
-    return FOLDER / f"installation-{release}.tar.xz"
+    return DIRECTORY / f"installation-{release}.tar.xz"
 
 
 def stored_files(release: str) -> dict[str, bytes]:

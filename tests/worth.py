@@ -13,7 +13,13 @@ from engine.observe.telemetry.cadence import UNDECLARED
 
 Cases = Iterator[tuple[str, Callable[[], float]]]
 SEEDS = 24
-TROUBLES = {"way": "store", "hot": "pay", "slow": "pay", "failing": "pay", "mute": "shop"}
+FAULTY_SERVICE_BY_KIND = {
+    "way": "store",
+    "hot": "pay",
+    "slow": "pay",
+    "failing": "pay",
+    "mute": "shop",
+}
 """The fault kinds of the small simulated system, each with its faulty service."""
 
 
@@ -23,7 +29,7 @@ def log_lines() -> Cases:
     from engine.observe.telemetry.known_causes import cause_in, dependency_in
     from engine.observe.telemetry.logs import TemplateCounter
     from tests.unit.telemetry.adapters.test_everyday_lines import LINES
-    from tests.unit.telemetry.test_known_causes import BLAMED, QUIET, TELLING
+    from tests.unit.telemetry.test_known_causes import BLAMED, CAUSE_BY_LINE, QUIET
 
     def as_printed(severity: str, cause: str, line: str) -> float:
         record = read(line.encode(), LogFormat.PLAIN, "orders", 1_766_387_521.0)
@@ -35,7 +41,7 @@ def log_lines() -> Cases:
 
     for row in LINES.strip("\n").split("\n"):
         yield row, partial(as_printed, *row.split(" ", 2))
-    for line, cause in (TELLING | dict.fromkeys(QUIET, "")).items():
+    for line, cause in (CAUSE_BY_LINE | dict.fromkeys(QUIET, "")).items():
         yield line, lambda line=line, cause=cause: float(cause_in(line) == cause)
     for line, name in BLAMED.items():
         yield f"who? {line}", lambda line=line, name=name: float(dependency_in(line) == name)
@@ -46,7 +52,7 @@ def reported_clusters() -> Cases:
     from tests.reported_clusters.all_reports import SEEN
     from tests.unit.remediation.kubernetes.test_reported_clusters import is_right
 
-    yield from ((f"{place} {it.link}", partial(is_right, it)) for place, it in enumerate(SEEN))
+    yield from ((f"{index} {it.link}", partial(is_right, it)) for index, it in enumerate(SEEN))
 
 
 def unseen_clusters() -> Cases:
@@ -63,7 +69,7 @@ def unseen_clusters() -> Cases:
         return found.startswith(tuple(f"{one} " for one in it.at_fault))
 
     for name, them in ({"reported": JUDGES} | COLLECTIONS).items():
-        yield from ((f"{name} {place}", partial(is_right, it)) for place, it in enumerate(them))
+        yield from ((f"{name} {index}", partial(is_right, it)) for index, it in enumerate(them))
     for part in ("pods", "places"):
         yield from (
             (f"real {it.name}", partial(is_named, it)) for it in read(HERE / f"{part}.json.xz")
@@ -73,7 +79,7 @@ def unseen_clusters() -> Cases:
 def healthy_clusters() -> Cases:
     """Return healthy clusters, some during routine changes, which must produce no findings."""
     from tests.broken_clusters.snapshots import HERE, read
-    from tests.unit.remediation.kubernetes.test_broken_clusters import complaints
+    from tests.unit.remediation.kubernetes.test_broken_clusters import findings_of
     from tests.unit.remediation.kubernetes.test_made_up_clusters import (
         CALM,
         SLOW_START,
@@ -81,7 +87,7 @@ def healthy_clusters() -> Cases:
     )
 
     for it in read(HERE / "healthy.json.xz"):
-        yield it.name, lambda it=it: float(not any(complaints(it).values()))
+        yield it.name, lambda it=it: float(not any(findings_of(it).values()))
     for name, it in (("calm", CALM), ("slow start", SLOW_START)):
         yield name, lambda it=it: float(not first_named(it))
 
@@ -89,7 +95,7 @@ def healthy_clusters() -> Cases:
 def rare_clusters() -> Cases:
     """Return synthetic clusters for rules no other case covers, scored on first finding and start."""
     from engine.observe.fleet.findings import OrchestratorFindingKind
-    from tests.reported_clusters.objects import LATER, container, pod, said, waits, workload
+    from tests.reported_clusters.objects import LATER, container, make_event, pod, waits, workload
     from tests.unit.remediation.kubernetes import test_findings as judged
 
     ends = container("CrashLoopBackOff", restarts=9, last=(1, "Error"))
@@ -98,15 +104,15 @@ def rare_clusters() -> Cases:
     def is_missing(*pods: dict[str, object]) -> float:
         """Check the finding, without which a useless restart is tried or operators just wait."""
         return float(
-            judged.told(workload("orders", *pods))["orders"][0].kind
+            judged.findings_for(workload("orders", *pods))["orders"][0].kind
             is OrchestratorFindingKind.MISSING
         )
 
     def is_given_its_time() -> float:
-        refused = said("FailedCreate", 'pods "orders-2-x" is forbidden: exceeded quota: shop')
+        refused = make_event("FailedCreate", 'pods "orders-2-x" is forbidden: exceeded quota: shop')
         things = workload("orders", events=(refused,))
         things[-1]["firstTimestamp"] = LATER
-        return float(judged.told(things)["orders"][0].since_ms == judged.NOW_MS - 60_000)
+        return float(judged.findings_for(things)["orders"][0].since_ms == judged.NOW_MS - 60_000)
 
     yield "one container ends, another lacks a secret", partial(is_missing, pod(ends, lacks))
     yield "one pod ends, another lacks a secret", partial(is_missing, pod(ends), pod(lacks))
@@ -114,7 +120,7 @@ def rare_clusters() -> Cases:
     key = {"name": "key", "secret": {"secretName": "key"}}
     yield (
         "a secret lacks a key",
-        partial(is_missing, waits(said("FailedMount", no_key), volumes=(key,))),
+        partial(is_missing, waits(make_event("FailedMount", no_key), volumes=(key,))),
     )
     yield "an old workload has just been refused a pod", is_given_its_time
     hangs = judged.test_a_pod_that_loses_readiness_gets_no_new_grace_period
@@ -127,16 +133,16 @@ def little_system() -> Cases:
     """Return cases of five simulated services, scored on timely detection and the top suspect."""
     from tests.unit.analysis.detection import test_kinds_of_fault as broken
 
-    def half_each(service: str, make: Callable[[], broken.Told]) -> float:
+    def half_each(service: str, make: Callable[[], broken.Records]) -> float:
         alarms, suspect = broken.noticed(make())
         in_time = bool(alarms) and 0 < alarms[0].at_s - broken.ONSET_S < 180
         return (in_time + (suspect == service)) / 2
 
     for name, (service, make) in broken.KINDS.items():
         yield name, partial(half_each, service, make)
-    for place, (severity, lines) in enumerate(broken.CRIES):
+    for index, (severity, lines) in enumerate(broken.CRIES):
         yield (
-            f"cry {place}",
+            f"cry {index}",
             partial(half_each, "pay", partial(broken.crying, "pay", severity, lines)),
         )
     for seed in (1, 2, 3):
@@ -159,22 +165,26 @@ def one_source() -> Cases:
         for it in make():
             if isinstance(it, source):
                 history.add(it)
-        found = find_root_cause(history, ONSET_S, END_S, None, told=True)
+        found = find_root_cause(history, ONSET_S, END_S, None, is_onset_known=True)
         return float(found.conclusive and found.ranking.suspects[0].service == service)
 
     for source in (TraceSpan, MetricPoint, LogRecord):
-        for kind, service in TROUBLES.items():
+        for kind, service in FAULTY_SERVICE_BY_KIND.items():
             make = partial(records, ServiceFailure(service, kind))
             yield f"{source.__name__} {kind}", partial(is_first, service, source, make)
         yield f"{source.__name__} killed", partial(is_first, "pay", source, partial(killed, "pay"))
 
     def is_noticed(kind: str) -> float:
         traces = (
-            it for it in records(ServiceFailure(TROUBLES[kind], kind)) if isinstance(it, TraceSpan)
+            it
+            for it in records(ServiceFailure(FAULTY_SERVICE_BY_KIND[kind], kind))
+            if isinstance(it, TraceSpan)
         )
         return float(bool(noticed(traces)[0]))
 
-    yield from ((f"traces, {kind}, noticed", partial(is_noticed, kind)) for kind in TROUBLES)
+    yield from (
+        (f"traces, {kind}, noticed", partial(is_noticed, kind)) for kind in FAULTY_SERVICE_BY_KIND
+    )
     for line in ("cannot reach pay: connection refused", "connect to pay:8080 failed"):
         yield line, partial(is_first, "pay", LogRecord, partial(crying, "shop", "ERROR", (line,)))
 
@@ -187,9 +197,9 @@ def _holds(test: Callable[[], None]) -> float:
     return 1.0
 
 
-def _soon(took_s: float | None, most_s: float) -> float:
-    """Return 1 for an immediate result, falling to 0 at ``most_s`` or without a result."""
-    return 0.0 if took_s is None else max(0.0, 1.0 - took_s / most_s)
+def _soon(took_s: float | None, max_s: float) -> float:
+    """Return 1 for an immediate result, falling to 0 at ``max_s`` or without a result."""
+    return 0.0 if took_s is None else max(0.0, 1.0 - took_s / max_s)
 
 
 def counted_alarms() -> Cases:
@@ -200,14 +210,14 @@ def counted_alarms() -> Cases:
     from tests.little_system import ONSET_S, Record, ServiceFailure, records
     from tests.unit.analysis.detection.test_kinds_of_fault import noticed
 
-    def half_each(trouble: ServiceFailure, *busy: str) -> float:
-        def told(it: Record) -> Record:
+    def half_each(failure: ServiceFailure, *busy: str) -> float:
+        def add_cpu_load(it: Record) -> Record:
             is_hit = isinstance(it, MetricPoint) and it.service in busy and it.metric == "cpu_pct"
             return replace(it, value=4 * it.value) if is_hit and it.t >= ONSET_S else it
 
-        alarms, _ = noticed(map(told, records(trouble, spans=False, logs=False)))
+        alarms, _ = noticed(map(add_cpu_load, records(failure, spans=False, logs=False)))
         took_s = alarms[0].at_s - ONSET_S if alarms else None
-        return ((len(alarms) == bool(trouble.kind) + len(busy)) + _soon(took_s, 180)) / 2
+        return ((len(alarms) == bool(failure.kind) + len(busy)) + _soon(took_s, 180)) / 2
 
     for kind in ("hot", "slow", "failing"):
         yield kind, partial(half_each, ServiceFailure("pay", kind))
@@ -302,18 +312,18 @@ def guards() -> Cases:
     )
 
     def refused(it: Machine, kind: FaultKind, repair: str = "restart", quote: str = "") -> float:
-        run, now_ms = it.stream.status[CATALOG].generation, it.stream.now_ms
-        assert run is not None
+        process_instance, now_ms = it.stream.status[CATALOG].process_instance, it.stream.now_ms
+        assert process_instance is not None
         repairs: dict[str, Repair] = {
-            "restart": RestartService(CATALOG, run),
-            "back": RollBack(CATALOG, run, "1.0.0"),
+            "restart": RestartService(CATALOG, process_instance),
+            "back": RollBack(CATALOG, process_instance, "1.0.0"),
             "way": SetParameter(CATALOG, RuntimeParameterKind.ROUTE, "first", "standby", "gateway"),
         }
         why = HypothesisEvidence(SignalId(CATALOG, SignalKind.ERRORS, "gateway"), 4_000, quote)
         claim = Hypothesis(CATALOG, kind, 900, (why,))
         plan = action_catalogue.plan((repairs[repair],), claim, SHOP, now_ms + 9_000)
-        said = [assess(it.window, SHOP, plan, now_ms).verdict for assess in ASSESSORS.values()]
-        return said.count(AssessmentVerdict.REJECT) / len(said)
+        verdicts = [assess(it.window, SHOP, plan, now_ms).verdict for assess in ASSESSORS.values()]
+        return verdicts.count(AssessmentVerdict.REJECT) / len(verdicts)
 
     def broken(harm: ServiceImpairment, released_s: int | None = None) -> Machine:
         it = Machine()
@@ -347,15 +357,15 @@ def whole_incidents() -> Cases:
     """Return full five-agent incidents, scored on correct, prompt diagnosis and no useless action."""
     from lab.bench.scenarios import MAX_SCENARIO_S, SCENARIOS, ShopScenario, run_shop_scenario
 
-    def third_each(scene: ShopScenario) -> float:
-        seen = run_shop_scenario(scene)
-        took_s = seen.named_s if scene.causes else 0
-        is_mended = sorted(seen.done) == sorted(scene.repairs)
+    def third_each(scenario: ShopScenario) -> float:
+        seen = run_shop_scenario(scenario)
+        took_s = seen.named_s if scenario.causes else 0
+        is_fixed = sorted(seen.done) == sorted(scenario.repairs)
         return (
-            (seen.incidents == len(scene.causes)) + _soon(took_s, MAX_SCENARIO_S) + is_mended
+            (seen.incidents == len(scenario.causes)) + _soon(took_s, MAX_SCENARIO_S) + is_fixed
         ) / 3
 
-    yield from ((name, partial(third_each, scene)) for name, scene in SCENARIOS.items())
+    yield from ((name, partial(third_each, scenario)) for name, scenario in SCENARIOS.items())
 
 
 def drawn_faults() -> Cases:

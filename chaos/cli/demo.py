@@ -202,11 +202,11 @@ async def _up(args: argparse.Namespace, *, plain: bool) -> int:
     summary: list[str] = []
     harm = args.against_swarm or (experiment.against_swarm if experiment is not None else None)
     size = swarm_size_for(args.agents, harm)
-    traitor = byzantine_agent_of(harm, size)
+    byzantine_agent = byzantine_agent_of(harm, size)
     mode = "--plain" if plain else "--ask-to-stop"
     async with (
         environment.running_environment(
-            paths, with_swarm=True, traitor=traitor, size=size
+            paths, with_swarm=True, byzantine_agent=byzantine_agent, size=size
         ) as running,
         foreground_process(*_ui_client(running, "console", mode)) as console,
     ):
@@ -246,7 +246,7 @@ async def _full_tour(args: argparse.Namespace, *, plain: bool) -> int:
     report = _print_line if plain else held_back.append
     async with (
         environment.running_environment(
-            paths, with_swarm=True, traitor=byzantine, size=size
+            paths, with_swarm=True, byzantine_agent=byzantine, size=size
         ) as running,
         AsyncExitStack() as cleanup,
     ):
@@ -302,9 +302,9 @@ def _prepare(
     """Create the data directory, and return it with an event that a stop signal sets."""
     _validate_config_files(args)
     paths = environment.prepare_data_dir(environment.manifest_path(args.fleet), rules)
-    for file, place in ((args.tell, paths.tell), (args.models, paths.models)):
+    for file, destination in ((args.tell, paths.notify_settings), (args.models, paths.llm)):
         if file is not None:
-            shutil.copyfile(file, place)
+            shutil.copyfile(file, destination)
     stop = asyncio.Event()
     loop = asyncio.get_running_loop()
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):

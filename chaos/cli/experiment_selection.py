@@ -20,7 +20,7 @@ def print_experiments() -> int:
     return 0
 
 
-def supported_experiments(asked: Sequence[str], *, every: bool) -> list[str]:
+def supported_experiments(requested: Sequence[str], *, every: bool) -> list[str]:
     """Return the requested experiments that this machine supports.
 
     If ``every`` is true, all experiments count as requested. Unsupported ones are reported on stderr.
@@ -28,7 +28,7 @@ def supported_experiments(asked: Sequence[str], *, every: bool) -> list[str]:
     Raises:
         CommandError: None of the requested experiments is supported.
     """
-    names = [it.name for it in list_experiments()] if every else list(asked)
+    names = [it.name for it in list_experiments()] if every else list(requested)
     needs = {
         name: missing_requirements(find_experiment(name).extension.needs)
         for name in names

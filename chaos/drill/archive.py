@@ -39,22 +39,22 @@ class DrillArchive:
         """Prepare to archive a drill's data directory, given its paths and a reader of its ledger."""
         self._paths = paths
         self._watch = watch
-        self._folder = results_dir() / paths.root.name
-        self._keys = self._folder / paths.genesis.name
-        self.ledger = self._folder / "ledger.sqlite"
+        self._directory = results_dir() / paths.root.name
+        self._keys = self._directory / paths.genesis.name
+        self.ledger = self._directory / "ledger.sqlite"
 
     def keep_files(self) -> None:
         """Copy the files needed to verify the ledger into the archive.
 
         Also delete the oldest archived drill runs if there are more than ``MAX_ARCHIVED_RUNS``.
         """
-        self._folder.mkdir(parents=True, exist_ok=True)
-        for old in oldest_over_limit(self._folder.parent, MAX_ARCHIVED_RUNS):
+        self._directory.mkdir(parents=True, exist_ok=True)
+        for old in oldest_over_limit(self._directory.parent, MAX_ARCHIVED_RUNS):
             shutil.rmtree(old, ignore_errors=True)
         for path in (self._paths.genesis, self._paths.policy, self._paths.manifest):
-            shutil.copyfile(path, self._folder / path.name)
+            shutil.copyfile(path, self._directory / path.name)
 
-    def keep_evidence(self, convicted: Collection[AgentId]) -> bool:
+    def keep_evidence(self, quarantined: Collection[AgentId]) -> bool:
         """Write each proof of an agent's misbehaviour from the ledger to its own file.
 
         Returns:
@@ -62,10 +62,10 @@ class DrillArchive:
         """
         held = []
         for culprit, proof in self._watch.proofs.items():
-            path = self._folder / f"evidence-{culprit}.json"
+            path = self._directory / f"evidence-{culprit}.json"
             write_proof(evidence_of(proof), path)
             held.append(_passes_verification(path, self._keys))
-        return all(held) and len(held) == len(convicted)
+        return all(held) and len(held) == len(quarantined)
 
     async def keep_ledger(self) -> bool:
         """Copy the engine's ledger into the archive once a quorum of agents has signed the latest entry.
@@ -75,7 +75,9 @@ class DrillArchive:
         with suppress(FileNotFoundError):
             # Needed to verify single certificates from later epochs. The ledger verifies without
             # it.
-            shutil.copyfile(self._paths.charters, self._folder / self._paths.charters.name)
+            shutil.copyfile(
+                self._paths.epoch_configs, self._directory / self._paths.epoch_configs.name
+            )
         deadline = asyncio.get_running_loop().time() + SEAL_TIMEOUT_S
         verified = False
         while not verified and asyncio.get_running_loop().time() < deadline:
@@ -85,23 +87,23 @@ class DrillArchive:
                 copy_database(self._paths.engine_ledger, self.ledger)
                 copy_archives(self._paths.engine_ledger, self.ledger)
                 verified = _passes_verification(self.ledger, self._keys)
-        for beside in (self._paths.trace, self._paths.sightings, self._paths.tape):
+        for beside in (self._paths.trace, self._paths.state_history, self._paths.telemetry_buffer):
             # These files are only for replays. Verification uses the ledger.
             with suppress(sqlite3.Error):
-                copy_database(beside, self._folder / beside.name)
+                copy_database(beside, self._directory / beside.name)
         return verified
 
 
-def oldest_over_limit(folder: Path, most: int) -> list[Path]:
+def oldest_over_limit(directory: Path, max_files: int) -> list[Path]:
     """Return the oldest entries of a directory that must be deleted to stay within a maximum count.
 
     The oldest entry comes first.
     """
     found = []
-    for path in folder.iterdir():
+    for path in directory.iterdir():
         with suppress(FileNotFoundError):
             found.append((path.stat().st_mtime_ns, path))
-    return [path for _, path in sorted(found)[: max(0, len(found) - most)]]
+    return [path for _, path in sorted(found)[: max(0, len(found) - max_files)]]
 
 
 def copy_database(source: Path, target: Path) -> None:

@@ -136,9 +136,9 @@ class ByzantineBehavior:
                 return (honest,)
 
     def _flipped(self, payload: bytes) -> bytes:
-        place = self._chance.randrange(_FRAME_PREFIX_BYTES, len(payload))
-        changed = payload[place] ^ (1 << self._chance.randrange(8))
-        return payload[:place] + bytes([changed]) + payload[place + 1 :]
+        offset = self._chance.randrange(_FRAME_PREFIX_BYTES, len(payload))
+        changed = payload[offset] ^ (1 << self._chance.randrange(8))
+        return payload[:offset] + bytes([changed]) + payload[offset + 1 :]
 
     def _forgeries(self, subject: str, payload: bytes) -> Sequence[OutgoingBusMessage]:
         """Return a forged copy of a vote in the name of every agent, with invalid signatures."""
@@ -146,8 +146,8 @@ class ByzantineBehavior:
         if message is None:
             return ()
         forged = []
-        for place in range(self._committee.n):
-            lie = msgspec.structs.replace(message, replica=place, digest=bytes(32))
+        for replica_index in range(self._committee.n):
+            lie = msgspec.structs.replace(message, replica=replica_index, digest=bytes(32))
             frame = encode(Signed(encode(lie), self._chance.randbytes(64)))
             forged.append(OutgoingBusMessage(subject, payload[:_FRAME_PREFIX_BYTES] + frame))
         return forged
@@ -172,8 +172,8 @@ class ByzantineBehavior:
         other = payload[:_FRAME_PREFIX_BYTES] + encode_packet(lie)
         half = len(self._peers) // 2
         return [
-            OutgoingBusMessage(f"{subject}.{peer}", payload if place < half else other)
-            for place, peer in enumerate(self._peers)
+            OutgoingBusMessage(f"{subject}.{peer}", payload if index < half else other)
+            for index, peer in enumerate(self._peers)
         ]
 
     def _lie(self, packet: Packet) -> Packet | None:
@@ -206,15 +206,17 @@ class ByzantineBehavior:
 
     def _other_assessments(self, payload: bytes) -> Sequence[OutgoingBusMessage]:
         """Return a signed message that reverses each of this agent's votes on a plan in ``payload``."""
-        said = submission_in(payload)
+        submission = submission_in(payload)
         lies = tuple(
             msgspec.structs.replace(it, verdict=_opposite(it.verdict))
-            for it in said.operations
+            for it in submission.operations
             if isinstance(it, PlanAssessed)
         )
         if not lies:
             return ()
-        return (OutgoingBusMessage(f"submit.{self._me}", self._submission(lies, said.counter)),)
+        return (
+            OutgoingBusMessage(f"submit.{self._me}", self._submission(lies, submission.counter)),
+        )
 
     def _accusations(self, payload: bytes) -> Sequence[OutgoingBusMessage]:
         """Return a message that falsely accuses another agent of voting twice, a different one per call.
@@ -225,16 +227,18 @@ class ByzantineBehavior:
             return ()
         victim = self._peers[self._framed]
         self._framed += 1
-        place = self._committee.place_of(victim)
-        assert place is not None, "the peers are members"
-        head = (self._committee.cluster, self._committee.epoch, place, 0, 1)
+        replica_index = self._committee.index_of(victim)
+        assert replica_index is not None, "the peers are members"
+        head = (self._committee.cluster, self._committee.epoch, replica_index, 0, 1)
         frames = [
             self._committee.sign(self._signer, Commit(*head, bytes([byte]) * 32)) for byte in (1, 2)
         ]
         charge = EquivocationProven(victim, "double-commit", *sorted(frames))
-        said = submission_in(payload)
+        submission = submission_in(payload)
         return (
-            OutgoingBusMessage(f"submit.{self._me}", self._submission((charge,), said.counter)),
+            OutgoingBusMessage(
+                f"submit.{self._me}", self._submission((charge,), submission.counter)
+            ),
         )
 
 
@@ -254,7 +258,7 @@ class ByzantineBus:
         self._bus = bus
         self._treason = treason
         self._begun = False
-        self._under_way: set[asyncio.Task[None]] = set()
+        self._in_flight: set[asyncio.Task[None]] = set()
 
     def begin(self) -> None:
         """Start altering outgoing messages."""
@@ -269,10 +273,10 @@ class ByzantineBus:
         for parcel in self._treason.outgoing(subject, payload):
             if not parcel.delay_ms:
                 await self._bus.publish(parcel.subject, parcel.payload)
-            elif len(self._under_way) < MAX_DELAYED_MESSAGES:
+            elif len(self._in_flight) < MAX_DELAYED_MESSAGES:
                 task = asyncio.create_task(self._later(parcel))
-                self._under_way.add(task)
-                task.add_done_callback(self._under_way.discard)
+                self._in_flight.add(task)
+                task.add_done_callback(self._in_flight.discard)
 
     async def _later(self, parcel: OutgoingBusMessage) -> None:
         await asyncio.sleep(parcel.delay_ms / 1000)
@@ -289,7 +293,7 @@ class ByzantineBus:
 
     async def close(self) -> None:
         """Cancel the delayed messages and close the underlying bus."""
-        for task in self._under_way:
+        for task in self._in_flight:
             task.cancel()
         await self._bus.close()
 

@@ -67,11 +67,13 @@ class DrillLauncher:
 
     def _status(self) -> DrillRow:
         runs = self._busy
-        if self._process is None and self._offered() and (told := read_narration(self._paths)):
-            if runs and told.passed is None:
-                return DrillRow(runs, told.text, self._offered(), target=told.target)
-            if not runs and told.passed is not None:
-                return DrillRow(runs, told.banner, self._offered(), told.text, told.passed)
+        if self._process is None and self._offered() and (narration := read_narration(self._paths)):
+            if runs and narration.passed is None:
+                return DrillRow(runs, narration.text, self._offered(), target=narration.target)
+            if not runs and narration.passed is not None:
+                return DrillRow(
+                    runs, narration.banner, self._offered(), narration.text, narration.passed
+                )
         if runs:
             if self._listening is None or self._listening.done():
                 self._times = None  # ``lab drill`` started this drill, and reports its own times.
@@ -182,14 +184,14 @@ class DrillLauncher:
     async def _listen(self, process: asyncio.subprocess.Process) -> None:
         """Store the times that the drill reports, and its last other line as the result."""
         assert process.stdout is not None
-        said = ""
+        last_line = ""
         with suppress(ValueError):  # the drill never writes a line this long
             while line := await process.stdout.readline():
                 try:
                     self._times = msgspec.json.decode(line, type=DrillTimes)
                 except msgspec.DecodeError:
-                    said = line.decode(errors="replace").strip()
+                    last_line = line.decode(errors="replace").strip()
         await process.wait()
-        self._last = said or "the drill exited without a result"
+        self._last = last_line or "the drill exited without a result"
         self._passed = process.returncode == 0
         log.info("drill_over", code=process.returncode)

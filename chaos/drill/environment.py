@@ -101,13 +101,13 @@ class DrillEnvironment:
         paths: DataPaths,
         *,
         with_swarm: bool,
-        traitor: ByzantineAgentSpec | None = None,
+        byzantine_agent: ByzantineAgentSpec | None = None,
         size: int = DEFAULT_SWARM_SIZE,
     ) -> None:
         """Configure the environment without starting any process. See ``running_environment``."""
         self.paths = paths
         self.size = size
-        self.traitor = traitor
+        self.byzantine_agent = byzantine_agent
         self.with_swarm = with_swarm
         self.fleet: asyncio.subprocess.Process | None = None
         self.supervisor = Supervisor(SystemClock(), lambda _: None)
@@ -130,7 +130,7 @@ class DrillEnvironment:
             )
         os.kill(pid, signal.SIGUSR1)
 
-    async def end_traitor(self) -> None:
+    async def stop_byzantine_agent(self) -> None:
         """Stop the misbehaving (Byzantine) agent's process. Call this after the agent has been replaced."""
         await self.supervisor.retire("traitor")
 
@@ -163,17 +163,17 @@ class DrillEnvironment:
             await self._wait_for(demo_settings_file(self.paths), deadline)
             argv = [sys.executable, str(PROJECT / "main.py"), "serve", "engine"]
             argv += ["--data-dir", str(self.paths.root), "--agents", str(self.size)]
-            if self.traitor is not None:
-                argv += ["--external", self.traitor.agent]
+            if self.byzantine_agent is not None:
+                argv += ["--external", self.byzantine_agent.agent]
                 lying = [
                     sys.executable,
                     "-m",
                     "chaos.drill.byzantine_agent",
                     "--kind",
-                    self.traitor.kind,
+                    self.byzantine_agent.kind,
                 ]
-                lying += ["--data-dir", str(self.paths.root), "--id", self.traitor.agent]
-                log_file = self.paths.agents / f"{self.traitor.agent}.err"
+                lying += ["--data-dir", str(self.paths.root), "--id", self.byzantine_agent.agent]
+                log_file = self.paths.agents / f"{self.byzantine_agent.agent}.err"
                 environment = {**without_secrets(), **PYTHONPATH}
                 self.supervisor.add(Child("traitor", lying, log_file, environment))
             self.supervisor.add(Child("engine", argv, self.paths.engine / "engine.err"))
@@ -208,17 +208,19 @@ async def running_environment(
     paths: DataPaths,
     *,
     with_swarm: bool,
-    traitor: ByzantineAgentSpec | None = None,
+    byzantine_agent: ByzantineAgentSpec | None = None,
     size: int = DEFAULT_SWARM_SIZE,
 ) -> AsyncGenerator[DrillEnvironment]:
     """Run a demo fleet and its agents inside the context, then delete the data directory.
 
-    If one of the agents is chosen to misbehave (``traitor``), it behaves honestly until
+    If one of the agents is chosen to misbehave (``byzantine_agent``), it behaves honestly until
     ``DrillEnvironment.begin_treason`` is called.
     """
     try:
         with logging_to(paths.root / "launcher.err", "launcher"):
-            world = DrillEnvironment(paths, with_swarm=with_swarm, traitor=traitor, size=size)
+            world = DrillEnvironment(
+                paths, with_swarm=with_swarm, byzantine_agent=byzantine_agent, size=size
+            )
             registration = local_instances.register(paths, os.getpid())
             try:
                 await world.start()

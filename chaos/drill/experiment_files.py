@@ -199,13 +199,13 @@ def read_experiment(path: Path) -> ExperimentFile:
         raise Malformed(f"{path}: {error.strerror}") from None
 
 
-def read_experiments(folder: Path = EXPERIMENTS_DIR) -> dict[str, ExperimentFile]:
+def read_experiments(directory: Path = EXPERIMENTS_DIR) -> dict[str, ExperimentFile]:
     """Read all experiment files in a directory, and return the experiments by name.
 
     Raises:
         Malformed: A file is unreadable or is not a valid experiment.
     """
-    return {path.stem: read_experiment(path) for path in sorted(folder.glob("*.yaml"))}
+    return {path.stem: read_experiment(path) for path in sorted(directory.glob("*.yaml"))}
 
 
 class _Provider(msgspec.Struct, frozen=True):

@@ -110,11 +110,11 @@ class FaultRunnerClient:
             raise FaultRunnerFailed("the fault runner has exited") from None
 
     async def _wait_for(
-        self, wanted: RunnerEventKind, within_s: float = REPLY_TIMEOUT_S
+        self, wanted: RunnerEventKind, timeout_s: float = REPLY_TIMEOUT_S
     ) -> RunnerEvent:
         # Faults are also reverted in cancelled tasks. There, ``asyncio.timeout`` on Debian 12's
         # Python raises a cancellation instead of a timeout.
-        return await asyncio.wait_for(self._next(wanted), within_s)
+        return await asyncio.wait_for(self._next(wanted), timeout_s)
 
     async def _next(self, wanted: RunnerEventKind) -> RunnerEvent:
         assert self._process.stdout is not None

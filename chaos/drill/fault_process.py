@@ -82,13 +82,13 @@ def _emit(kind: RunnerEventKind, effect: FaultEffect | None = None, reason: str 
 class FaultRunner:
     """Runs the life cycle of one fault, from the request to the revert."""
 
-    def __init__(self, door: FaultSocketClient, order: InjectionRequest) -> None:
+    def __init__(self, fault_client: FaultSocketClient, order: InjectionRequest) -> None:
         """Store the injection request and the client that sends faults to the demo shop."""
-        self._faults = door
+        self._faults = fault_client
         self._order = order
         self._id = secrets.token_hex(8)
         self._injected = False
-        self.asked: asyncio.Queue[RunnerCommand] = asyncio.Queue(maxsize=64)
+        self.commands: asyncio.Queue[RunnerCommand] = asyncio.Queue(maxsize=64)
 
     async def run(self) -> None:
         """Inject the fault after its delay, answer commands, and revert the fault when the drill ends.
@@ -101,14 +101,14 @@ class FaultRunner:
         if not over and self._order.fault is not None:
             self._injected = True
             _emit(RunnerEventKind.INJECTING)
-            answer = await self._faults.say(InjectFault(self._id, self._order.fault))
+            answer = await self._faults.send(InjectFault(self._id, self._order.fault))
             _emit(RunnerEventKind.INJECTED, answer.effect)
         while not over:
-            over = await self.asked.get() is RunnerCommand.OVER
+            over = await self.commands.get() is RunnerCommand.OVER
             if not over:
                 _emit(RunnerEventKind.PRESENT, await self._effect())
         if self._injected:
-            answer = await self._faults.say(UndoFault(self._id))
+            answer = await self._faults.send(UndoFault(self._id))
             if answer.effect is not None and answer.effect.present:
                 raise ConnectionError("the fault is still active after it was reverted")
         _emit(RunnerEventKind.UNDONE, await self._effect())
@@ -117,7 +117,7 @@ class FaultRunner:
         """Wait until the injection is due. Return whether the drill ended before then."""
         try:
             async with asyncio.timeout(self._order.onset_ms / 1000):
-                while await self.asked.get() is not RunnerCommand.OVER:
+                while await self.commands.get() is not RunnerCommand.OVER:
                     _emit(RunnerEventKind.PRESENT)
         except TimeoutError:
             return False
@@ -126,17 +126,17 @@ class FaultRunner:
     async def _effect(self) -> FaultEffect | None:
         if not self._injected:
             return None
-        return (await self._faults.say(FaultEffectQuery(self._id))).effect
+        return (await self._faults.send(FaultEffectQuery(self._id))).effect
 
 
-def start_watchdog(run_dir: Path) -> subprocess.Popen[bytes]:
+def start_watchdog(data_dir: Path) -> subprocess.Popen[bytes]:
     """Start a watchdog that reverts active faults if this process dies, and wait until it is ready.
 
     Raises:
         OSError: The watchdog did not start.
     """
     watchdog = subprocess.Popen(
-        python("chaos.drill.watchdog", "--data-dir", str(run_dir)),
+        python("chaos.drill.watchdog", "--data-dir", str(data_dir)),
         cwd=CODE_ROOT,
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
@@ -156,13 +156,13 @@ async def _read_commands(runner: FaultRunner) -> None:
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
     while line := await reader.readline():
         try:
-            await runner.asked.put(msgspec.json.decode(line, type=RunnerCommand))
+            await runner.commands.put(msgspec.json.decode(line, type=RunnerCommand))
         except msgspec.DecodeError as error:
             _emit(RunnerEventKind.FAILED, reason=f"invalid command: {error}")
-    await runner.asked.put(RunnerCommand.OVER)
+    await runner.commands.put(RunnerCommand.OVER)
 
 
-async def run_with_watchdog(run_dir: Path, order: InjectionRequest) -> None:
+async def run_with_watchdog(data_dir: Path, order: InjectionRequest) -> None:
     """Inject the requested fault, and revert it when the drill ends.
 
     A watchdog process reverts the fault if this process dies first.
@@ -170,12 +170,12 @@ async def run_with_watchdog(run_dir: Path, order: InjectionRequest) -> None:
     Raises:
         OSError: The watchdog or the demo shop failed.
     """
-    watchdog = start_watchdog(run_dir)
-    runner = FaultRunner(FaultSocketClient(DataPaths(run_dir)), order)
+    watchdog = start_watchdog(data_dir)
+    runner = FaultRunner(FaultSocketClient(DataPaths(data_dir)), order)
     listening = asyncio.ensure_future(_read_commands(runner))
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
         asyncio.get_running_loop().add_signal_handler(
-            number, runner.asked.put_nowait, RunnerCommand.OVER
+            number, runner.commands.put_nowait, RunnerCommand.OVER
         )
     try:
         await runner.run()

@@ -146,7 +146,7 @@ class KillMatrixRunner:
         if moment in PHASE_EVENTS:
             wanted = PHASE_EVENTS[moment]
             seen = await self._watch.until(
-                lambda s: s.received_ns >= injected_ns and s.happening.kind == wanted,
+                lambda s: s.received_ns >= injected_ns and s.event.kind == wanted,
                 PHASE_TIMEOUT_S,
             )
             if seen is None:
@@ -172,13 +172,13 @@ class KillMatrixRunner:
     async def _strike(self, victim: str, rehearsal: FaultRunnerClient, second: str) -> bool:
         """Send SIGKILL to ``victim``. Return False if it was already down."""
         if victim in self._services:
-            status = (await self._faults.say(FleetStateQuery())).status
+            status = (await self._faults.send(FleetStateQuery())).status
             alive = status is not None and any(
                 service.alive for service in status.services if service.name == victim
             )
             if not alive:
                 return False
-            effect = (await self._faults.say(InjectFault(second, KillService(victim)))).effect
+            effect = (await self._faults.send(InjectFault(second, KillService(victim)))).effect
             return effect is not None and effect.took_effect
         if victim == RUNNER:
             pid = rehearsal.pid
@@ -200,7 +200,7 @@ class KillMatrixRunner:
         port = read_wiring(wiring_path(self._paths.fleet)).services["payments"]
         while time.monotonic() - since_s <= WATCHDOG_TIMEOUT_S:
             with suppress(OSError):
-                if await get_status(port, "/health", within_s=0.5) == 200:
+                if await get_status(port, "/health", timeout_s=0.5) == 200:
                     return round(time.monotonic() - since_s, 2)
             await asyncio.sleep(FINE_POLL_S)
         raise CellFailed(
@@ -230,15 +230,17 @@ class KillMatrixRunner:
         if len(last) < GREEN_SECONDS or not all(second.green for second in last):
             return "the SLO is red"
         try:
-            status = (await self._faults.say(FleetStateQuery())).status
+            status = (await self._faults.send(FleetStateQuery())).status
         except OSError as error:
             return f"the orchestrator does not respond: {error}"
         dead = [str(s.name) for s in status.services if not s.alive] if status else ["all"]
         if dead:
             return f"{', '.join(dead)} is down"
-        council = self._watch.council
-        if council is None or council.open_incidents:
-            keys = [incident.key for incident in council.open_incidents] if council else []
+        state_machine = self._watch.state_machine
+        if state_machine is None or state_machine.open_incidents:
+            keys = (
+                [incident.key for incident in state_machine.open_incidents] if state_machine else []
+            )
             return f"incident open: {', '.join(keys)}"
         down = [
             state.name for state in read_states(self._paths.processes).values() if not state.pid
@@ -255,7 +257,7 @@ class KillMatrixRunner:
             else:
                 await rehearsal.over()
         with suppress(OSError):
-            await self._faults.say(UndoFault(second))
+            await self._faults.send(UndoFault(second))
 
     # --- invariants -------------------------------------------------------------------------------
 
@@ -299,7 +301,7 @@ class KillMatrixRunner:
 
     async def _integrity(self) -> OrderIntegrity | None:
         with suppress(OSError):
-            return (await self._faults.say(OrderIntegrityQuery())).integrity
+            return (await self._faults.send(OrderIntegrityQuery())).integrity
         return None
 
     async def settled(self) -> str:
@@ -309,7 +311,7 @@ class KillMatrixRunner:
             ``""`` on success. Otherwise a description of the orders that are still pending, or of a
             mismatch between acknowledged and stored orders.
         """
-        await self._faults.say(SetTraffic(on=False))
+        await self._faults.send(SetTraffic(on=False))
         integrity: OrderIntegrity | None = None
         # Customers retry more slowly when the shop is slow, so extend the deadline while the
         # backlog shrinks.
@@ -318,11 +320,11 @@ class KillMatrixRunner:
             integrity = await self._integrity()
             if integrity is not None and integrity.quiet:
                 break
-            if integrity is not None and integrity.under_way < fewest:
-                fewest, deadline = integrity.under_way, time.monotonic() + SETTLE_S
+            if integrity is not None and integrity.in_flight < fewest:
+                fewest, deadline = integrity.in_flight, time.monotonic() + SETTLE_S
             await asyncio.sleep(POLL_S)
         if integrity is None or not integrity.quiet:
-            left = "unknown how many" if integrity is None else f"{integrity.under_way}"
+            left = "unknown how many" if integrity is None else f"{integrity.in_flight}"
             return (
                 f"orders were still pending at the end, with no progress for {SETTLE_S:.0f} "
                 f"s: {left}"
@@ -346,7 +348,9 @@ def cell_line(record: CellRecord) -> str:
     return " · ".join(parts)
 
 
-async def run_cells(cells: list[KillMatrixCell], tell: Callable[[str], None]) -> list[CellRecord]:
+async def run_cells(
+    cells: list[KillMatrixCell], on_progress: Callable[[str], None]
+) -> list[CellRecord]:
     """Run the given crash test cases, and report a result line for each through a callback.
 
     The cases share one demo fleet and swarm, which are replaced after a case fails.
@@ -361,7 +365,7 @@ async def run_cells(cells: list[KillMatrixCell], tell: Callable[[str], None]) ->
                 while waiting:
                     record = await arena.play(waiting.pop(0))
                     records.append(record)
-                    tell(f"[{len(records)}/{len(cells)}] {cell_line(record)}")
+                    on_progress(f"[{len(records)}/{len(cells)}] {cell_line(record)}")
                     if record.failure:
                         break
                 else:

@@ -54,9 +54,9 @@ class RunRecord(msgspec.Struct, frozen=True):
     orders_acknowledged: int
     orders_lost: int
     needless_actions: int
-    handed_over: bool
+    escalated: bool = msgspec.field(name="handed_over")
     ledger: str | None
-    convicted: tuple[str, ...] = ()
+    quarantined: tuple[str, ...] = msgspec.field(name="convicted", default=())
     """Agents that the ledger proves to be Byzantine."""
     killed: tuple[str, ...] = ()
     """Agents whose processes the drill killed, including the primary."""
@@ -119,7 +119,7 @@ def aborted_run_record(
         orders_acknowledged=0,
         orders_lost=0,
         needless_actions=0,
-        handed_over=False,
+        escalated=False,
         ledger=None,
         failure=why,
         carried_out=False,
@@ -150,7 +150,7 @@ def finished_drill_of(record: RunRecord) -> FinishedDrill:
         times_of(record),
         record.failure,
         bool(record.prevented),
-        record.convicted,
+        record.quarantined,
     )
 
 

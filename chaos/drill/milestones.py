@@ -40,14 +40,14 @@ class Milestone(NamedTuple):
 
 
 def milestones(
-    log: Iterable[ReceivedStateEvent], machine: IncidentStateMachine, injected_ns: int
+    log: Iterable[ReceivedStateEvent], state_machine: IncidentStateMachine, injected_ns: int
 ) -> list[Milestone]:
     """Return the steps since ``injected_ns``, oldest first. A longer log only adds to the list."""
     found: dict[tuple[int, str, str], Milestone] = {}
     certificates = Counter[object]()
     symptoms: dict[object, str] = {}
     for received in log:
-        event = received.happening
+        event = received.event
         if isinstance(event.operation, IncidentOpened) and event.operation.anomalies:
             symptoms.setdefault(event.incident, anomaly_in_words(event.operation.anomalies[0]))
         certificates[event.incident] += event.kind == "certificate"
@@ -56,7 +56,7 @@ def milestones(
         attempt = certificates[event.incident]
         if event.kind == "open":
             step = "detected", symptoms.get(event.incident, "an incident was opened")
-        elif (later := _later_step(event, machine, attempt)) is not None:
+        elif (later := _later_step(event, state_machine, attempt)) is not None:
             step = later
         else:
             continue
@@ -66,7 +66,7 @@ def milestones(
 
 
 def _later_step(
-    event: StateEvent, machine: IncidentStateMachine, attempt: int
+    event: StateEvent, state_machine: IncidentStateMachine, attempt: int
 ) -> tuple[str, str] | None:
     """Return the stage and the text of an event after the detection, or None for a minor event.
 
@@ -76,7 +76,7 @@ def _later_step(
         case StateEvent(kind="diagnosed", operation=IncidentDiagnosed(hypotheses=(best, *_))):
             return "diagnosed", _diagnosis(best)
         case StateEvent(kind="certificate"):
-            return _agreement(_certified_attempt(event, machine, attempt), machine)
+            return _agreement(_certified_attempt(event, state_machine, attempt), state_machine)
         case StateEvent(kind="acted", operation=StepExecuted(outcome=outcome)):
             return (
                 "acted",
@@ -102,16 +102,18 @@ def _diagnosis(best: Hypothesis) -> str:
 
 
 def _certified_attempt(
-    event: StateEvent, machine: IncidentStateMachine, number: int
+    event: StateEvent, state_machine: IncidentStateMachine, number: int
 ) -> Attempt | None:
-    incident = machine.incidents.get(event.incident) if event.incident is not None else None
+    incident = state_machine.incidents.get(event.incident) if event.incident is not None else None
     attempts = incident.attempts if incident is not None else ()
     return next(
         islice((it for it in attempts if it.certificate is not None), number - 1, None), None
     )
 
 
-def _agreement(attempt: Attempt | None, machine: IncidentStateMachine) -> tuple[str, str] | None:
+def _agreement(
+    attempt: Attempt | None, state_machine: IncidentStateMachine
+) -> tuple[str, str] | None:
     if attempt is None or attempt.certificate is None:
         return None
     actions = [
@@ -120,5 +122,5 @@ def _agreement(attempt: Attempt | None, machine: IncidentStateMachine) -> tuple[
         else describe_action(it, over=False)
         for it in attempt.certificate.plan.actions
     ]
-    signers = f"{len(attempt.certificate.signatures)} of {len(machine.genesis.agents)} agents"
+    signers = f"{len(attempt.certificate.signatures)} of {len(state_machine.genesis.agents)} agents"
     return "agreed", f"{signers} signed: {join_with_and(actions)}"

@@ -39,12 +39,12 @@ class LedgerTail:
         self.log: list[ReceivedStateEvent] = []
 
     @property
-    def council(self) -> IncidentStateMachine | None:
+    def state_machine(self) -> IncidentStateMachine | None:
         """The incident state machine, with all ledger entries read so far applied.
 
         None until the cluster is bootstrapped.
         """
-        return self._replay.council if self._replay else None
+        return self._replay.state_machine if self._replay else None
 
     @property
     def proofs(self) -> Mapping[AgentId, EquivocationProven]:
@@ -75,18 +75,15 @@ class LedgerTail:
         new: list[ReceivedStateEvent] = []
         for entry, received_ns in rows:
             self._next = entry.sequence_number + 1
-            new += [
-                ReceivedStateEvent(received_ns, happening)
-                for happening in self._replay.apply(entry)
-            ]
+            new += [ReceivedStateEvent(received_ns, event) for event in self._replay.apply(entry)]
         self.log += new
         return new
 
     async def until(
-        self, wanted: Callable[[ReceivedStateEvent], bool], within_s: float
+        self, wanted: Callable[[ReceivedStateEvent], bool], timeout_s: float
     ) -> ReceivedStateEvent | None:
         """Wait for the next incident event that satisfies the given predicate. Return None on timeout."""
-        deadline = asyncio.get_running_loop().time() + within_s
+        deadline = asyncio.get_running_loop().time() + timeout_s
         while asyncio.get_running_loop().time() < deadline:
             for stamped in self.poll():
                 if wanted(stamped):
@@ -97,9 +94,9 @@ class LedgerTail:
     @property
     def working(self) -> bool:
         """Whether the swarm is working on an incident."""
-        if self.council is None:
+        if self.state_machine is None:
             return False
-        return any(incident.status.is_automatic for incident in self.council.open_incidents)
+        return any(incident.status.is_automatic for incident in self.state_machine.open_incidents)
 
 
 class EngineStateFollower:

@@ -48,7 +48,7 @@ def run_line(record: RunRecord) -> str:
         parts.append(f"replaced {', '.join(record.replaced)} in {_seconds(record.replace_s)}")
     if record.fault_budget is not None:
         parts.append(f"fault budget {record.fault_budget}")
-    if record.handed_over:
+    if record.escalated:
         parts.append("escalated")
     parts.append(f"orders {record.orders_acknowledged}, lost {record.orders_lost}")
     if record.failure:

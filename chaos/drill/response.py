@@ -16,7 +16,7 @@ from engine.core.types import FaultKind, IncidentDiagnosed, OutcomeKind, Service
 class RemediableFailure(Protocol):
     """A failure that certain actions can fix."""
 
-    def mended_by(self, action: str, service: str) -> bool:
+    def managed_by(self, action: str, service: str) -> bool:
         """Check whether running ``action`` on ``service`` fixes the failure."""
         ...
 
@@ -38,7 +38,7 @@ class Expectation(msgspec.Struct, frozen=True):
     instead: tuple[str, ...] = ()
     """Alternative actions that also fix the fault."""
 
-    def mended_by(self, action: str, service: str) -> bool:
+    def managed_by(self, action: str, service: str) -> bool:
         """Check whether running ``action`` on ``service`` fixes the fault."""
         known = {
             f"{repair} {self.service}" if " " not in repair else repair for repair in self.repairs
@@ -55,7 +55,7 @@ class ReceivedStateEvent(msgspec.Struct, frozen=True):
     """An incident event and the time at which the engine received the ledger entry that caused it."""
 
     received_ns: int
-    happening: StateEvent
+    event: StateEvent = msgspec.field(name="happening")
 
 
 class ResponseTimeline(msgspec.Struct, frozen=True):
@@ -75,12 +75,12 @@ class ResponseTimeline(msgspec.Struct, frozen=True):
     """Whether the last diagnosis before the first action was correct. None if there was none."""
     actions: tuple[ActionTaken, ...]
     needless_actions: int
-    handed_over: bool
+    escalated: bool = msgspec.field(name="handed_over")
 
 
 def swarm_timeline(
     log: Sequence[ReceivedStateEvent],
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     truth: Expectation | None,
     injected_ns: int,
     also: Sequence[Expectation] = (),
@@ -89,19 +89,19 @@ def swarm_timeline(
 
     Args:
         log: All events that the ledger produced.
-        council: The state machine with the ledger applied.
+        state_machine: The state machine with the ledger applied.
         truth: The injected failure, or None if there was none.
         injected_ns: The injection time.
         also: Any additional injected failures.
     """
     truths = (*([truth] if truth is not None else []), *also)
     after = [stamped for stamped in log if stamped.received_ns >= injected_ns]
-    actions = tuple(_actions(after, council, injected_ns))
+    actions = tuple(_actions(after, state_machine, injected_ns))
     return ResponseTimeline(
         warned_ns=_first(after, "warned"),
         detected_ns=_first(after, "open"),
         diagnosed_ns=next(
-            (s.received_ns for s in after if _diagnosed_truth(s.happening, truths) is not None),
+            (s.received_ns for s in after if _diagnosed_truth(s.event, truths) is not None),
             None,
         ),
         decided_ns=_first(after, "decided"),
@@ -111,8 +111,9 @@ def swarm_timeline(
         else _last_diagnosis_right(after, truths),
         actions=actions,
         needless_actions=count_needless_actions(actions, truth, also),
-        handed_over=any(
-            incident.status is IncidentStatus.HANDED_OVER for incident in council.incidents.values()
+        escalated=any(
+            incident.status is IncidentStatus.ESCALATED
+            for incident in state_machine.incidents.values()
         )
         or _first(after, "handed over") is not None,
     )
@@ -142,7 +143,7 @@ def scripted_timeline(
         diagnosis_right=None,
         actions=actions,
         needless_actions=count_needless_actions(actions, truth, also),
-        handed_over=False,
+        escalated=False,
     )
 
 
@@ -157,24 +158,26 @@ def count_needless_actions(
     for action in actions:
         if action.outcome != OutcomeKind.DONE:
             continue
-        mended = next((it for it in left if it.mended_by(action.action, action.service)), None)
-        if mended is None:
+        fixed_failure = next(
+            (it for it in left if it.managed_by(action.action, action.service)), None
+        )
+        if fixed_failure is None:
             found += 1
         else:
-            left.remove(mended)
+            left.remove(fixed_failure)
     return found
 
 
 def _first(log: Iterable[ReceivedStateEvent], kind: str) -> int | None:
-    return next((s.received_ns for s in log if s.happening.kind == kind), None)
+    return next((s.received_ns for s in log if s.event.kind == kind), None)
 
 
-def _diagnosed_truth(happening: StateEvent, truths: Sequence[Expectation]) -> Expectation | None:
+def _diagnosed_truth(event: StateEvent, truths: Sequence[Expectation]) -> Expectation | None:
     """Return the injected failure that the given diagnosis event names as the most likely cause.
 
     Return None if the event is a wrong diagnosis or not a diagnosis.
     """
-    match happening:
+    match event:
         case StateEvent(kind="diagnosed", operation=IncidentDiagnosed(hypotheses=(best, *_))):
             return next(
                 (it for it in truths if (it.service, it.kind) == (best.service, best.kind)), None
@@ -192,9 +195,9 @@ def _last_diagnosis_right(
     """
     right: bool | None = None
     for stamped in log:
-        if stamped.happening.kind == "diagnosed":
-            right = _diagnosed_truth(stamped.happening, truths) is not None
-        elif stamped.happening.kind == "acted on":
+        if stamped.event.kind == "diagnosed":
+            right = _diagnosed_truth(stamped.event, truths) is not None
+        elif stamped.event.kind == "acted on":
             break
     return right
 
@@ -206,21 +209,21 @@ def _all_diagnosed(log: Sequence[ReceivedStateEvent], truths: Sequence[Expectati
     """
     if _first(log, "diagnosed") is None:
         return None
-    found = [_diagnosed_truth(stamped.happening, truths) for stamped in log]
+    found = [_diagnosed_truth(stamped.event, truths) for stamped in log]
     return all(truth in found for truth in truths)
 
 
 def _actions(
-    log: Iterable[ReceivedStateEvent], council: IncidentStateMachine, injected_ns: int
+    log: Iterable[ReceivedStateEvent], state_machine: IncidentStateMachine, injected_ns: int
 ) -> Iterable[ActionTaken]:
     plans = {
         certificate_digest(attempt.body): attempt.certificate.plan
-        for incident in council.incidents.values()
+        for incident in state_machine.incidents.values()
         for attempt in incident.attempts
         if attempt.body is not None and attempt.certificate is not None
     }
     for stamped in log:
-        match stamped.happening:
+        match stamped.event:
             case StateEvent(kind="acted", operation=StepExecuted() as acted):
                 action = plans[acted.certificate].actions[acted.step]
                 yield ActionTaken(

@@ -98,7 +98,7 @@ class DrillObservations(msgspec.Struct):
     interventions: tuple[Intervention, ...] = ()
     """The actions of the fleet's scripted responder."""
     evidence_holds: bool = True
-    convicted: tuple[AgentId, ...] = ()
+    quarantined: tuple[AgentId, ...] = msgspec.field(name="convicted", default=())
     """The agents quarantined before any replacement, because a replacement clears the quarantine."""
     harmed: AgentFaultResult | None = None
     replaced: AgentId | None = None
@@ -129,7 +129,7 @@ class Drill:
         self._responder: Responder = responder
         self._against_swarm = against_swarm
         # A tour runs other drills before the one in which its Byzantine agent misbehaves.
-        self._byzantine = world.traitor if against_swarm is not None else None
+        self._byzantine = world.byzantine_agent if against_swarm is not None else None
         self._cap_s = cap_s
         self._faults = FaultSocketClient(world.paths)
         self._watch = LedgerTail(world.paths)
@@ -179,17 +179,17 @@ class Drill:
         try:
             await self._break(found)
             await self._until_over(found)
-            await self._mend(found)
+            await self._fix(found)
         except (FaultRunnerFailed, OSError, TimeoutError) as error:
             raise DrillFailed(str(error) or type(error).__name__) from error
         await self._settle(found)
         if self._responder == "swarm":
-            await self._until_convicted()
+            await self._until_quarantined()
             archive = DrillArchive(self._paths, self._watch)
             archive.keep_files()
-            found.convicted = self._convicted()
-            found.evidence_holds = archive.keep_evidence(found.convicted)
-            await self._replace_traitor(found)
+            found.quarantined = self._quarantined()
+            found.evidence_holds = archive.keep_evidence(found.quarantined)
+            await self._replace_byzantine_agent(found)
             if self._aftermath is not None:
                 await self._aftermath
             found.ledger = archive.ledger
@@ -204,14 +204,14 @@ class Drill:
         """
         if self._responder == "swarm" and self._following is None:
             self._following = asyncio.create_task(self._screen.run())
-        within_s = ready_timeout_s(self._world.size)
+        timeout_s = ready_timeout_s(self._world.size)
         try:
-            async with asyncio.timeout(within_s):
+            async with asyncio.timeout(timeout_s):
                 await self._until_ready()
                 fleets_own = "off" if self._responder == "swarm" else self._responder
-                await self._faults.say(SetResponder(fleets_own))
+                await self._faults.send(SetResponder(fleets_own))
         except (TimeoutError, OSError) as error:
-            raise DrillFailed(f"fleet and swarm were not ready in {within_s:.0f} s") from error
+            raise DrillFailed(f"fleet and swarm were not ready in {timeout_s:.0f} s") from error
 
     async def _until_ready(self) -> None:
         # Poll, because the state comes from another process's log and stream, with no event to
@@ -262,7 +262,7 @@ class Drill:
         if self._against_swarm is None:
             return
         try:
-            if self._world.traitor is not None:
+            if self._world.byzantine_agent is not None:
                 self._world.begin_treason()
                 return
             harming = (AgentDisruptor if self._against_swarm in DISRUPTIONS else AgentKiller)(
@@ -298,7 +298,7 @@ class Drill:
             if self._plan.expectation is None:
                 pass  # No fault was injected, so watch for unnecessary actions until the deadline.
             elif (found.recovered and not self._watch.working) or (
-                self._plan.hopeless and self._story(found.injected_ns).handed_over
+                self._plan.hopeless and self._response_timeline(found.injected_ns).escalated
             ):
                 return
             await asyncio.sleep(POLL_S)
@@ -311,9 +311,9 @@ class Drill:
         """
         if not self._plan.foreseeable or not await self._present():
             return False
-        done = (await self._faults.say(FleetStateQuery())).interventions
+        done = (await self._faults.send(FleetStateQuery())).interventions
         scripted = any(step.at_ns >= self._found.injected_ns for step in done)
-        return not scripted and self._story(self._found.injected_ns).acted_ns is None
+        return not scripted and self._response_timeline(self._found.injected_ns).acted_ns is None
 
     async def _was_spared(self, seconds: Sequence[SloProbeSecond]) -> bool:
         """Check whether the fault was fixed before it affected any customer."""
@@ -324,7 +324,7 @@ class Drill:
 
     def _green_since_acting(self, seconds: Sequence[SloProbeSecond]) -> int | None:
         """Return when the SLO probe began ten consecutive healthy seconds after the first fix, or None."""
-        acted_ns = self._story(self._found.injected_ns).acted_ns
+        acted_ns = self._response_timeline(self._found.injected_ns).acted_ns
         return None if acted_ns is None else recovery_ns(seconds, acted_ns)
 
     async def _present(self) -> bool | None:
@@ -332,7 +332,7 @@ class Drill:
         effect = await self._rehearsal.present()
         return None if effect is None else effect.present and not effect.harmless
 
-    async def _mend(self, found: DrillObservations) -> None:
+    async def _fix(self, found: DrillObservations) -> None:
         assert self._rehearsal is not None
         effect = await self._rehearsal.over()
         found.undone = effect is None or not effect.present
@@ -342,12 +342,12 @@ class Drill:
     async def _settle(self, found: DrillObservations) -> None:
         """Stop the traffic, wait for pending shop orders, and check that no acknowledged order was lost."""
         with suppress(OSError):
-            found.interventions = (await self._faults.say(SetResponder("off"))).interventions
-            await self._faults.say(SetTraffic(on=False))
+            found.interventions = (await self._faults.send(SetResponder("off"))).interventions
+            await self._faults.send(SetTraffic(on=False))
         deadline = asyncio.get_running_loop().time() + SETTLE_TIMEOUT_S
         while asyncio.get_running_loop().time() < deadline:
             with suppress(OSError):
-                found.integrity = (await self._faults.say(OrderIntegrityQuery())).integrity
+                found.integrity = (await self._faults.send(OrderIntegrityQuery())).integrity
             if found.integrity is not None and found.integrity.quiet:
                 return
             await asyncio.sleep(POLL_S)
@@ -355,48 +355,50 @@ class Drill:
     async def let_customers_return(self) -> None:
         """Resume customer traffic, for a user who keeps watching the demo."""
         with suppress(OSError):
-            await self._faults.say(SetTraffic(on=True))
+            await self._faults.send(SetTraffic(on=True))
 
     # --- the Byzantine agent ----------------------------------------------------------------------
 
-    async def _until_convicted(self) -> None:
+    async def _until_quarantined(self) -> None:
         """Wait until the Byzantine agent is quarantined, if its misbehaviour can be proven."""
-        traitor = self._byzantine
-        if traitor is None or traitor.kind not in PROVABLE_KINDS:
+        byzantine_agent = self._byzantine
+        if byzantine_agent is None or byzantine_agent.kind not in PROVABLE_KINDS:
             return
         deadline = asyncio.get_running_loop().time() + QUARANTINE_TIMEOUT_S
-        while not self._convicted() and asyncio.get_running_loop().time() < deadline:
+        while not self._quarantined() and asyncio.get_running_loop().time() < deadline:
             await asyncio.sleep(POLL_S)
             self._watch.poll()
 
-    async def _replace_traitor(self, found: DrillObservations) -> None:
+    async def _replace_byzantine_agent(self, found: DrillObservations) -> None:
         """Replace the Byzantine agent with one that has a new key, as an operator would."""
-        traitor = self._byzantine
-        if traitor is None:
+        byzantine_agent = self._byzantine
+        if byzantine_agent is None:
             return
-        told: list[str] = []
+        progress_lines: list[str] = []
         began_s = asyncio.get_running_loop().time()
         try:
-            replacement = AgentReplacementRequest(self._paths, traitor.agent, told.append)
-            standing = await replacement.carry_out(REPLACE_TIMEOUT_S)
+            replacement = AgentReplacementRequest(
+                self._paths, byzantine_agent.agent, progress_lines.append
+            )
+            status = await replacement.carry_out(REPLACE_TIMEOUT_S)
         except (CommandError, Malformed, KeyFileError) as error:
-            found.not_replaced = f"{traitor.agent} was not replaced: {error}"
+            found.not_replaced = f"{byzantine_agent.agent} was not replaced: {error}"
             return
         found.replace_s = round(asyncio.get_running_loop().time() - began_s, 3)
-        found.replaced = traitor.agent
-        await self._world.end_traitor()
-        full = self._watch.council.genesis.f if self._watch.council is not None else 0
+        found.replaced = byzantine_agent.agent
+        await self._world.stop_byzantine_agent()
+        full = self._watch.state_machine.genesis.f if self._watch.state_machine is not None else 0
         deadline = began_s + REPLACE_TIMEOUT_S
         while asyncio.get_running_loop().time() < deadline:
             swarm = self._screen.state.swarm
-            found.fault_budget = swarm.budget if swarm is not None else standing.fault_budget
+            found.fault_budget = swarm.budget if swarm is not None else status.fault_budget
             if found.fault_budget >= full:
                 return
             await asyncio.sleep(POLL_S)
 
-    def _convicted(self) -> tuple[AgentId, ...]:
-        council = self._watch.council
-        return tuple(sorted(council.proven)) if council is not None else ()
+    def _quarantined(self) -> tuple[AgentId, ...]:
+        state_machine = self._watch.state_machine
+        return tuple(sorted(state_machine.proven)) if state_machine is not None else ()
 
     # --- the record -----------------------------------------------------------------------------
 
@@ -406,8 +408,12 @@ class Drill:
 
     def milestones(self) -> list[Milestone]:
         """Return the steps that the agents have taken since the injection."""
-        machine, injected_ns = self._watch.council, self._found.injected_ns
-        return milestones(self._watch.log, machine, injected_ns) if machine and injected_ns else []
+        state_machine, injected_ns = self._watch.state_machine, self._found.injected_ns
+        return (
+            milestones(self._watch.log, state_machine, injected_ns)
+            if state_machine and injected_ns
+            else []
+        )
 
     def not_carried_out(self, why: str) -> RunRecord:
         """Return the record of an aborted drill, with its partial results and the reason for the failure."""
@@ -416,13 +422,15 @@ class Drill:
     def _record(self, found: DrillObservations) -> RunRecord:
         plan, origin = self._plan, found.injected_ns
         seconds = probe_seconds(self._paths)
-        felt_from = max(origin, found.calm_ns)
-        impact = impact_ns(seconds, felt_from) if plan.expectation is not None and origin else None
+        impact_from_ns = max(origin, found.calm_ns)
+        impact = (
+            impact_ns(seconds, impact_from_ns) if plan.expectation is not None and origin else None
+        )
         if found.prevented:
             recovery = self._green_since_acting(seconds)
         else:
             recovery = None if impact is None else recovery_ns(seconds, impact)
-        story = self._story(origin)
+        timeline = self._response_timeline(origin)
         integrity = found.integrity
         record = RunRecord(
             experiment=plan.name,
@@ -432,25 +440,25 @@ class Drill:
             target=plan.target,
             took_effect=found.took_effect,
             impact_s=seconds_since(impact, origin),
-            warned_s=seconds_since(story.warned_ns, origin),
-            detect_s=seconds_since(story.detected_ns, origin),
-            diagnose_s=seconds_since(story.diagnosed_ns, origin),
-            decide_s=seconds_since(story.decided_ns, origin),
-            act_s=seconds_since(story.acted_ns, origin),
+            warned_s=seconds_since(timeline.warned_ns, origin),
+            detect_s=seconds_since(timeline.detected_ns, origin),
+            diagnose_s=seconds_since(timeline.diagnosed_ns, origin),
+            decide_s=seconds_since(timeline.decided_ns, origin),
+            act_s=seconds_since(timeline.acted_ns, origin),
             recover_s=seconds_since(recovery, origin) if found.recovered else None,
             recovered=found.recovered,
             prevented=found.prevented if plan.foreseeable else None,
             fault_present_at_recovery=found.present_at_recovery,
-            diagnosis_right=story.diagnosis_right if plan.expectation is not None else None,
-            actions=story.actions,
+            diagnosis_right=timeline.diagnosis_right if plan.expectation is not None else None,
+            actions=timeline.actions,
             undone=found.undone,
-            certificate_verified=found.verified if story.actions else None,
+            certificate_verified=found.verified if timeline.actions else None,
             orders_acknowledged=integrity.orders_acknowledged if integrity else 0,
             orders_lost=integrity.orders_lost if integrity else 0,
-            needless_actions=story.needless_actions,
-            handed_over=story.handed_over,
+            needless_actions=timeline.needless_actions,
+            escalated=timeline.escalated,
             ledger=str(found.ledger) if found.ledger else None,
-            convicted=found.convicted or self._convicted(),
+            quarantined=found.quarantined or self._quarantined(),
             killed=found.harmed.victims if found.harmed is not None else (),
             noticed_s=found.harmed.noticed_s if found.harmed is not None else None,
             back_s=found.harmed.back_s if found.harmed is not None else None,
@@ -463,7 +471,7 @@ class Drill:
         failure = failure_of(record, integrity) or quarantine_failure(record, self._byzantine)
         if not failure and not found.evidence_holds:
             failure = "the evidence for a quarantine does not verify"
-        whole = self._watch.council.genesis.f if self._watch.council is not None else 0
+        whole = self._watch.state_machine.genesis.f if self._watch.state_machine is not None else 0
         failure = (
             failure
             or found.not_replaced
@@ -471,14 +479,14 @@ class Drill:
         )
         return msgspec.structs.replace(record, failure=failure)
 
-    def _story(self, origin: int) -> ResponseTimeline:
-        council = self._watch.council
-        if council is None:
+    def _response_timeline(self, origin: int) -> ResponseTimeline:
+        state_machine = self._watch.state_machine
+        if state_machine is None:
             return scripted_timeline(
                 self._found.interventions, self._plan.expectation, origin, self._plan.also
             )
         return swarm_timeline(
-            self._watch.log, council, self._plan.expectation, origin, self._plan.also
+            self._watch.log, state_machine, self._plan.expectation, origin, self._plan.also
         )
 
 

@@ -15,7 +15,7 @@ TRUTH_DIR = "truth"
 
 
 def save_drill_recording(
-    plan: ExperimentPlan, injected_s: float | None, paths: DataPaths, folder: str
+    plan: ExperimentPlan, injected_s: float | None, paths: DataPaths, directory: str
 ) -> Path:
     """Save a drill's telemetry as a recording, and the true cause of its fault beside it.
 
@@ -27,10 +27,14 @@ def save_drill_recording(
         Malformed: The recording already exists, or the telemetry buffer is unreadable.
     """
     identity = f"{plan.name}-{plan.seed}"
-    recording, beside = Path(folder) / identity, Path(folder) / TRUTH_DIR / f"{identity}.json"
+    recording, beside = Path(directory) / identity, Path(directory) / TRUTH_DIR / f"{identity}.json"
     manifest = read_manifest(paths.manifest)
     export_recording(
-        paths.tape, manifest, *buffer_time_range(paths.tape), recording, identity=identity
+        paths.telemetry_buffer,
+        manifest,
+        *buffer_time_range(paths.telemetry_buffer),
+        recording,
+        identity=identity,
     )
     expected = plan.expectation
     culprit = plan.fault

@@ -41,7 +41,7 @@ def put_in(fault: dict[str, Any]) -> str:
         OSError: The shop is unreachable or rejects the request.
     """
     faults = FaultSocketClient(EngineLocator().paths())
-    answer = faults.say_now(InjectFault(secrets.token_hex(8), msgspec.convert(fault, Fault)))
+    answer = faults.send_blocking(InjectFault(secrets.token_hex(8), msgspec.convert(fault, Fault)))
     if answer.effect is None or not answer.effect.took_effect:
         raise RuntimeError("the fault did not take effect")
     return answer.effect.measured
@@ -54,5 +54,5 @@ def take_out() -> str:
         NotFound: No demo shop is running.
         OSError: The shop is unreachable or rejects the request.
     """
-    FaultSocketClient(EngineLocator().paths()).say_now(UndoAllFaults())
+    FaultSocketClient(EngineLocator().paths()).send_blocking(UndoAllFaults())
     return "all faults are reverted"

@@ -119,8 +119,8 @@ def conclusion(number: int, record: RunRecord, stops: Sequence[TourStop] = STOPS
         f"Incident {number} is over. The agents {stops[number - 1].fix}. "
         f"{impact}, and {record.orders_lost} orders were lost."
     )
-    if record.convicted:
-        text += f" They quarantined {', '.join(record.convicted)}, which the demo then replaced."
+    if record.quarantined:
+        text += f" They quarantined {', '.join(record.quarantined)}, which the demo then replaced."
     return text
 
 
@@ -131,7 +131,7 @@ def banner(number: int, record: RunRecord, stops: Sequence[TourStop]) -> str:
     if number < len(stops):
         return conclusion(number, record, stops)
     quarantine = "".join(
-        f" and quarantined the faulty {it}, which is now replaced" for it in record.convicted
+        f" and quarantined the faulty {it}, which is now replaced" for it in record.quarantined
     )
     return (
         f"The tour is over. The agents fixed all {len(stops)} incidents{quarantine}. "

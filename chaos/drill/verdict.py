@@ -27,7 +27,7 @@ def _swarm_failure(record: RunRecord) -> str:
     if record.target is None:
         return ""
     if record.to_hand_over and not record.recovered:
-        if not record.handed_over:
+        if not record.escalated:
             return "neither recovered nor escalated"
         return "" if record.diagnosis_right else "escalated without the correct cause"
     if not record.recovered:
@@ -41,20 +41,26 @@ def _swarm_failure(record: RunRecord) -> str:
     return ""
 
 
-def quarantine_failure(record: RunRecord, traitor: ByzantineAgentSpec | None) -> str:
+def quarantine_failure(record: RunRecord, byzantine_agent: ByzantineAgentSpec | None) -> str:
     """Describe any agent that was wrongly quarantined or wrongly left in the swarm. No I/O.
 
     Only the agent that the drill made misbehave, if any, may be quarantined. Return ``""`` if all is correct.
     """
     if record.policy != "swarm":
         return ""
-    right = {traitor.agent} if traitor is not None and traitor.kind in PROVABLE_KINDS else set()
-    honest = set(record.convicted) - ({traitor.agent} if traitor is not None else set())
+    right = (
+        {byzantine_agent.agent}
+        if byzantine_agent is not None and byzantine_agent.kind in PROVABLE_KINDS
+        else set()
+    )
+    honest = set(record.quarantined) - (
+        {byzantine_agent.agent} if byzantine_agent is not None else set()
+    )
     if honest:
         return f"honest agents were quarantined: {', '.join(sorted(honest))}"
-    if set(record.convicted) - right:
-        return f"{', '.join(record.convicted)} was quarantined without proof"
-    return f"{', '.join(right)} was not quarantined" if right - set(record.convicted) else ""
+    if set(record.quarantined) - right:
+        return f"{', '.join(record.quarantined)} was quarantined without proof"
+    return f"{', '.join(right)} was not quarantined" if right - set(record.quarantined) else ""
 
 
 def swarm_recovery_failure(budget: int | None, whole: int, harmed: AgentFaultResult | None) -> str:

@@ -22,7 +22,7 @@ RETRY_TIMEOUT_S = 30.0
 RETRY_INTERVAL_S = 0.1
 
 
-def watch_runner(door: FaultSocketClient) -> bool:
+def watch_runner(fault_client: FaultSocketClient) -> bool:
     """Wait for the fault runner process to exit, and revert all faults if it died before finishing.
 
     The exit shows as the end of stdin. Faults are reverted through the given client for the demo
@@ -36,7 +36,7 @@ def watch_runner(door: FaultSocketClient) -> bool:
     deadline = time.monotonic() + RETRY_TIMEOUT_S
     while time.monotonic() < deadline:
         try:
-            door.say_now(UndoAllFaults())
+            fault_client.send_blocking(UndoAllFaults())
         except FileNotFoundError, ConnectionRefusedError:
             # The socket has no listener: the orchestrator has exited, and its faults ended with it.
             return True

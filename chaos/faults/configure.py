@@ -16,29 +16,31 @@ class BadConfigInjector:
     def __init__(self, fault: LoadConfiguration) -> None:
         self._fault = fault
 
-    def mark(self, ground: FaultTarget) -> InjectionState:
+    def mark(self, target: FaultTarget) -> InjectionState:
         """Record the service's current configuration."""
         service = self._fault.service
-        return InjectionState(ground.generation(service), former=ground.configuration(service))
+        return InjectionState(
+            target.process_instance(service), former=target.configuration(service)
+        )
 
-    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
+    async def inject(self, target: FaultTarget, mark: InjectionState) -> InjectionState:
         """Load the bad configuration and measure the request failure rate."""
-        began_ns = ground.monotonic_ns()
-        await ground.configure(self._fault.service, self._fault.configuration)
+        began_ns = target.monotonic_ns()
+        await target.configure(self._fault.service, self._fault.configuration)
         for _ in range(MAX_MEASUREMENTS):
-            failed, asked = await ground.failing(self._fault.service)
-            if asked and failed * 1000 >= FAILING_PERMILLE * asked:
+            failed, total_requests = await target.failing(self._fault.service)
+            if total_requests and failed * 1000 >= FAILING_PERMILLE * total_requests:
                 return replace(mark, took_effect_ns=began_ns)
         return mark
 
-    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
+    async def effect(self, target: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the bad configuration made requests fail and is still in use."""
         took_effect = mark.took_effect_ns > 0
         measured = "a fifth of requests or more fail" if took_effect else "requests do not fail"
-        live = ground.configuration(self._fault.service) == self._fault.configuration
+        live = target.configuration(self._fault.service) == self._fault.configuration
         return FaultEffect(took_effect, mark.took_effect_ns, live, measured)
 
-    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
+    async def undo(self, target: FaultTarget, mark: InjectionState) -> None:
         """Restore the previous configuration if the bad one is still live."""
-        if ground.configuration(self._fault.service) == self._fault.configuration:
-            await ground.configure(self._fault.service, mark.former)
+        if target.configuration(self._fault.service) == self._fault.configuration:
+            await target.configure(self._fault.service, mark.former)

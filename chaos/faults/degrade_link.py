@@ -23,23 +23,23 @@ class LinkFaultInjector:
         self._fault = fault
         self._toxic = fault.toxic.checked()
 
-    def mark(self, ground: FaultTarget) -> InjectionState:
+    def mark(self, target: FaultTarget) -> InjectionState:
         """Record the name of the network fault, so that it can be removed from the link's proxy later."""
         return InjectionState(None, former=self._toxic.name)
 
-    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
+    async def inject(self, target: FaultTarget, mark: InjectionState) -> InjectionState:
         """Add the network fault to the link, and compare response times before and after."""
         link = (self._fault.caller, self._fault.service)
-        usual_s = await ground.cross(*link)
-        began_ns = ground.monotonic_ns()
-        await ground.put_on(*link, self._toxic)
+        usual_s = await target.cross(*link)
+        began_ns = target.monotonic_ns()
+        await target.put_on(*link, self._toxic)
         for _ in range(TRIES):
-            took_s = await ground.cross(*link)
+            took_s = await target.cross(*link)
             if took_s is None or took_s > (usual_s or 0.0) + MIN_EXTRA_LATENCY_S:
                 return replace(mark, took_effect_ns=began_ns)
         return mark
 
-    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
+    async def effect(self, target: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether responses got worse and whether the network fault is still on the link."""
         took_effect = mark.took_effect_ns > 0
         measured = (
@@ -47,9 +47,9 @@ class LinkFaultInjector:
             if took_effect
             else "the link is unaffected"
         )
-        on = await ground.toxics(self._fault.caller, self._fault.service)
+        on = await target.toxics(self._fault.caller, self._fault.service)
         return FaultEffect(took_effect, mark.took_effect_ns, mark.former in on, measured)
 
-    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
+    async def undo(self, target: FaultTarget, mark: InjectionState) -> None:
         """Remove the network fault from the link."""
-        await ground.take_off(self._fault.caller, self._fault.service, mark.former)
+        await target.take_off(self._fault.caller, self._fault.service, mark.former)

@@ -19,33 +19,33 @@ class BadReleaseInjector:
     def __init__(self, fault: DeployRelease) -> None:
         self._fault = fault
 
-    def mark(self, ground: FaultTarget) -> InjectionState:
+    def mark(self, target: FaultTarget) -> InjectionState:
         """Record the current process instance and its release."""
-        return InjectionState(ground.generation(self._fault.service))
+        return InjectionState(target.process_instance(self._fault.service))
 
-    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
+    async def inject(self, target: FaultTarget, mark: InjectionState) -> InjectionState:
         """Deploy the bad release and measure the request failure rate."""
-        await ground.deploy(self._fault.service, self._fault.release)
+        await target.deploy(self._fault.service, self._fault.release)
         for _ in range(MAX_MEASUREMENTS):
-            failed, asked = await ground.failing(self._fault.service)
-            if asked and failed * 1000 >= FAILING_PERMILLE * asked:
-                return InjectionState(mark.generation, ground.monotonic_ns())
+            failed, total_requests = await target.failing(self._fault.service)
+            if total_requests and failed * 1000 >= FAILING_PERMILLE * total_requests:
+                return InjectionState(mark.process_instance, target.monotonic_ns())
         return mark
 
-    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
+    async def effect(self, target: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the release made requests fail and whether it is still live."""
         took_effect = mark.took_effect_ns > 0
         measured = "a fifth of requests or more fail" if took_effect else "requests do not fail"
-        return FaultEffect(took_effect, mark.took_effect_ns, self._live(ground), measured)
+        return FaultEffect(took_effect, mark.took_effect_ns, self._live(target), measured)
 
-    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
+    async def undo(self, target: FaultTarget, mark: InjectionState) -> None:
         """Redeploy the previous release, unless a rollback is already done or in progress."""
         for _ in range(MAX_UNDO_ATTEMPTS):
-            if not self._live(ground) or mark.generation is None:
+            if not self._live(target) or mark.process_instance is None:
                 return
-            live = ground.generation(self._fault.service)
-            await ground.deploy(self._fault.service, mark.generation.release, live)
+            live = target.process_instance(self._fault.service)
+            await target.deploy(self._fault.service, mark.process_instance.release, live)
 
-    def _live(self, ground: FaultTarget) -> bool:
-        generation = ground.generation(self._fault.service)
-        return generation is not None and generation.release == self._fault.release
+    def _live(self, target: FaultTarget) -> bool:
+        process_instance = target.process_instance(self._fault.service)
+        return process_instance is not None and process_instance.release == self._fault.release

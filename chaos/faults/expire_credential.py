@@ -11,19 +11,19 @@ class ExpiredCredentialInjector:
     def __init__(self, fault: ExpireCredential) -> None:
         self._service = fault.service
 
-    def mark(self, ground: FaultTarget) -> InjectionState:
+    def mark(self, target: FaultTarget) -> InjectionState:
         """Record the process instance that uses the password."""
-        return InjectionState(ground.generation(self._service))
+        return InjectionState(target.process_instance(self._service))
 
-    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
+    async def inject(self, target: FaultTarget, mark: InjectionState) -> InjectionState:
         """Expire the password, close the service's database sessions and check that a login fails."""
-        began_ns = ground.monotonic_ns()
-        await ground.expire(self._service)
+        began_ns = target.monotonic_ns()
+        await target.expire(self._service)
         return (
-            replace(mark, took_effect_ns=began_ns) if await ground.expired(self._service) else mark
+            replace(mark, took_effect_ns=began_ns) if await target.expired(self._service) else mark
         )
 
-    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
+    async def effect(self, target: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the database rejected the account and whether it still does."""
         took_effect = mark.took_effect_ns > 0
         measured = (
@@ -31,9 +31,9 @@ class ExpiredCredentialInjector:
             if took_effect
             else "the service can log in"
         )
-        present = took_effect and await ground.expired(self._service)
+        present = took_effect and await target.expired(self._service)
         return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 
-    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
+    async def undo(self, target: FaultTarget, mark: InjectionState) -> None:
         """Make the same password valid again."""
-        await ground.renew(self._service)
+        await target.renew(self._service)

@@ -42,7 +42,7 @@ class ExternalFaultTarget(Protocol):
         """Check whether the service's CPU time is limited."""
         ...
 
-    def limit_files(self, service: str, most: int) -> None:
+    def limit_files(self, service: str, max_files: int) -> None:
         """Limit how many files and sockets the service's process may have open. 0 restores the maximum."""
         ...
 

@@ -206,7 +206,7 @@ Fault = SingleFault | FaultSequence
 class InjectionState(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The state saved for an injection, which is needed to detect and revert the fault."""
 
-    generation: InstanceId | None
+    process_instance: InstanceId | None = msgspec.field(name="generation")
     """The process instance that was running before the injection."""
     took_effect_ns: int = 0
     """CLOCK_MONOTONIC time at which the effect was first measured, or 0 if it was not."""
@@ -232,7 +232,7 @@ class FaultEffect(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class FaultTarget(InternalFaultTarget, ExternalFaultTarget, Protocol):
     """The operations and queries that faults use on the fleet. Services are identified by name."""
 
-    def generation(self, service: str) -> InstanceId | None:
+    def process_instance(self, service: str) -> InstanceId | None:
         """Return the service's current process instance, or its last one if it is down."""
         ...
 
@@ -282,21 +282,21 @@ class FaultTarget(InternalFaultTarget, ExternalFaultTarget, Protocol):
 class FaultInjector(Protocol):
     """Interface for injecting, measuring and reverting one kind of fault."""
 
-    def mark(self, ground: FaultTarget) -> InjectionState:
+    def mark(self, target: FaultTarget) -> InjectionState:
         """Return the state needed to revert the fault, captured before the injection.
 
         The caller saves it to disk before anything is changed.
         """
         ...
 
-    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
+    async def inject(self, target: FaultTarget, mark: InjectionState) -> InjectionState:
         """Inject the fault and measure whether it took effect."""
         ...
 
-    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
+    async def effect(self, target: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the fault took effect and whether it is still present."""
         ...
 
-    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
+    async def undo(self, target: FaultTarget, mark: InjectionState) -> None:
         """Revert the fault if it is still present. Idempotent."""
         ...

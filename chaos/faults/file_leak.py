@@ -22,29 +22,29 @@ class FileLeakInjector:
         self._deploy = BadReleaseInjector(DeployRelease(fault.service, fault.release))
         self._release = fault.release
 
-    def mark(self, ground: FaultTarget) -> InjectionState:
+    def mark(self, target: FaultTarget) -> InjectionState:
         """Record the current process instance and its release."""
-        return self._deploy.mark(ground)
+        return self._deploy.mark(target)
 
-    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
+    async def inject(self, target: FaultTarget, mark: InjectionState) -> InjectionState:
         """Deploy the release and count its open files twice to measure the growth."""
-        began_ns = ground.monotonic_ns()
-        await ground.deploy(self._service, self._release)
-        await ground.wait(SETTLE_S)
-        before = ground.open_files(self._service)
-        await ground.wait(MEASURE_INTERVAL_S)
-        after = ground.open_files(self._service)
+        began_ns = target.monotonic_ns()
+        await target.deploy(self._service, self._release)
+        await target.wait(SETTLE_S)
+        before = target.open_files(self._service)
+        await target.wait(MEASURE_INTERVAL_S)
+        after = target.open_files(self._service)
         if before is None or after is None or after - before < MIN_GROWTH:
             return mark
         # The leak starts with the first request, not when the measurement ends.
-        return InjectionState(mark.generation, began_ns)
+        return InjectionState(mark.process_instance, began_ns)
 
-    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
+    async def effect(self, target: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the deployed release leaked file descriptors and is still running."""
-        found = await self._deploy.effect(ground, mark)
+        found = await self._deploy.effect(target, mark)
         measured = "its open files grow" if found.took_effect else "its open files do not grow"
         return FaultEffect(found.took_effect, found.took_effect_ns, found.present, measured)
 
-    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
+    async def undo(self, target: FaultTarget, mark: InjectionState) -> None:
         """Redeploy the previous release if the leaking one is still live."""
-        await self._deploy.undo(ground, mark)
+        await self._deploy.undo(target, mark)

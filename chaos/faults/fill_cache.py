@@ -11,24 +11,24 @@ class FullCacheInjector:
     def __init__(self, fault: FillCache) -> None:
         self._service = fault.service
 
-    def mark(self, ground: FaultTarget) -> InjectionState:
+    def mark(self, target: FaultTarget) -> InjectionState:
         """Record the cache's current process instance."""
-        return InjectionState(ground.generation(self._service))
+        return InjectionState(target.process_instance(self._service))
 
-    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
+    async def inject(self, target: FaultTarget, mark: InjectionState) -> InjectionState:
         """Fill the cache completely and check that it rejects writes."""
-        await ground.fill_cache()
-        if await ground.cache_refuses():
-            return replace(mark, took_effect_ns=ground.monotonic_ns())
+        await target.fill_cache()
+        if await target.cache_refuses():
+            return replace(mark, took_effect_ns=target.monotonic_ns())
         return mark
 
-    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
+    async def effect(self, target: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the cache became full, and whether the cache is still full."""
         took_effect = mark.took_effect_ns > 0
         measured = "the cache rejects writes" if took_effect else "the cache has free space"
-        present = took_effect and await ground.cache_refuses()
+        present = took_effect and await target.cache_refuses()
         return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 
-    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
+    async def undo(self, target: FaultTarget, mark: InjectionState) -> None:
         """Delete the entries that were written to fill the cache."""
-        await ground.empty_filling()
+        await target.empty_filling()

@@ -11,26 +11,26 @@ class FullDiskInjector:
     def __init__(self, fault: FillDisk) -> None:
         self._service = fault.service
 
-    def mark(self, ground: FaultTarget) -> InjectionState:
+    def mark(self, target: FaultTarget) -> InjectionState:
         """Record which database process is running before the disk is filled.
 
         The disk stays full even if that process is restarted.
         """
-        return InjectionState(ground.generation(self._service))
+        return InjectionState(target.process_instance(self._service))
 
-    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
+    async def inject(self, target: FaultTarget, mark: InjectionState) -> InjectionState:
         """Fill the disk and check that a write fails."""
-        began_ns = ground.monotonic_ns()
-        await ground.fill_disk()
-        return replace(mark, took_effect_ns=began_ns) if await ground.disk_is_full() else mark
+        began_ns = target.monotonic_ns()
+        await target.fill_disk()
+        return replace(mark, took_effect_ns=began_ns) if await target.disk_is_full() else mark
 
-    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
+    async def effect(self, target: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the disk became full and whether it still is."""
         took_effect = mark.took_effect_ns > 0
         measured = "no space left on device" if took_effect else "the disk has free space"
-        present = took_effect and await ground.disk_is_full()
+        present = took_effect and await target.disk_is_full()
         return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 
-    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
+    async def undo(self, target: FaultTarget, mark: InjectionState) -> None:
         """Free the disk space."""
-        await ground.empty_disk()
+        await target.empty_disk()

@@ -16,29 +16,31 @@ class HangInjector:
     def __init__(self, fault: HangService) -> None:
         self._service = fault.service
 
-    def mark(self, ground: FaultTarget) -> InjectionState:
+    def mark(self, target: FaultTarget) -> InjectionState:
         """Record the process instance that is about to be suspended."""
-        return InjectionState(ground.generation(self._service))
+        return InjectionState(target.process_instance(self._service))
 
-    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
+    async def inject(self, target: FaultTarget, mark: InjectionState) -> InjectionState:
         """Suspend the process and check that it no longer responds."""
-        began_ns = ground.monotonic_ns()
-        ground.halt(self._service, on=True)
-        silent = not await ground.healthy(self._service) and ground.halted(self._service)
+        began_ns = target.monotonic_ns()
+        target.halt(self._service, on=True)
+        silent = not await target.healthy(self._service) and target.halted(self._service)
         return replace(mark, took_effect_ns=began_ns) if silent else mark
 
-    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
+    async def effect(self, target: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the service stopped responding and whether that instance is still suspended."""
         took_effect = mark.took_effect_ns > 0
         measured = "suspended and not responding" if took_effect else "the service still responds"
         return FaultEffect(
-            took_effect, mark.took_effect_ns, self._same_and_halted(ground, mark), measured
+            took_effect, mark.took_effect_ns, self._same_and_halted(target, mark), measured
         )
 
-    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
+    async def undo(self, target: FaultTarget, mark: InjectionState) -> None:
         """Resume the process, unless another instance has replaced it."""
-        if self._same_and_halted(ground, mark):
-            ground.halt(self._service, on=False)
+        if self._same_and_halted(target, mark):
+            target.halt(self._service, on=False)
 
-    def _same_and_halted(self, ground: FaultTarget, mark: InjectionState) -> bool:
-        return ground.generation(self._service) == mark.generation and ground.halted(self._service)
+    def _same_and_halted(self, target: FaultTarget, mark: InjectionState) -> bool:
+        return target.process_instance(self._service) == mark.process_instance and target.halted(
+            self._service
+        )

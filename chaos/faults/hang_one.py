@@ -7,7 +7,7 @@ from chaos.faults.fault import FaultEffect, FaultTarget, HangOne, InjectionState
 INSTANCE_COUNT = 2
 HUNG_INSTANCE = 2
 """The number of the instance that is suspended."""
-LOOKS, LOOK_S = 10, 0.1
+CHECKS, CHECK_INTERVAL_S = 10, 0.1
 """Number and interval of checks.
 
 On a busy machine the kernel takes a moment to stop the process.
@@ -24,23 +24,23 @@ class InstanceHangInjector:
     def __init__(self, fault: HangOne) -> None:
         self._fault = fault
 
-    def mark(self, ground: FaultTarget) -> InjectionState:
+    def mark(self, target: FaultTarget) -> InjectionState:
         """Record the service's first replica, which the fault leaves running."""
-        return InjectionState(ground.generation(self._fault.service))
+        return InjectionState(target.process_instance(self._fault.service))
 
-    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
+    async def inject(self, target: FaultTarget, mark: InjectionState) -> InjectionState:
         """Scale the service to two instances and suspend the second."""
         service = self._fault.service
-        if not await ground.run_several(service, INSTANCE_COUNT):
+        if not await target.run_several(service, INSTANCE_COUNT):
             return mark
-        ground.halt_run(service, HUNG_INSTANCE, on=True)
-        for _ in range(LOOKS):
-            if ground.halted_run(service, HUNG_INSTANCE) and await ground.healthy(service):
-                return replace(mark, took_effect_ns=ground.monotonic_ns())
-            await ground.wait(LOOK_S)
+        target.halt_run(service, HUNG_INSTANCE, on=True)
+        for _ in range(CHECKS):
+            if target.halted_run(service, HUNG_INSTANCE) and await target.healthy(service):
+                return replace(mark, took_effect_ns=target.monotonic_ns())
+            await target.wait(CHECK_INTERVAL_S)
         return mark
 
-    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
+    async def effect(self, target: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether a service replica was suspended, and whether that replica still gets requests."""
         took_effect = mark.took_effect_ns > 0
         measured = (
@@ -48,10 +48,10 @@ class InstanceHangInjector:
             if took_effect
             else "all instances respond"
         )
-        present = took_effect and ground.halted_run(self._fault.service, HUNG_INSTANCE)
+        present = took_effect and target.halted_run(self._fault.service, HUNG_INSTANCE)
         return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 
-    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
+    async def undo(self, target: FaultTarget, mark: InjectionState) -> None:
         """Resume the instance and scale the service back to one."""
-        ground.halt_run(self._fault.service, HUNG_INSTANCE, on=False)
-        await ground.run_several(self._fault.service, 1)
+        target.halt_run(self._fault.service, HUNG_INSTANCE, on=False)
+        await target.run_several(self._fault.service, 1)

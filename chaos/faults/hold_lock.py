@@ -15,22 +15,22 @@ class TableLockInjector:
     def __init__(self, fault: HoldLock) -> None:
         self._fault = fault
 
-    def mark(self, ground: FaultTarget) -> InjectionState:
+    def mark(self, target: FaultTarget) -> InjectionState:
         """Record the database's current process instance."""
-        return InjectionState(ground.generation(self._fault.service))
+        return InjectionState(target.process_instance(self._fault.service))
 
-    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
+    async def inject(self, target: FaultTarget, mark: InjectionState) -> InjectionState:
         """Lock the table. The fault takes effect when the database grants the lock."""
-        locked = await ground.lock(self._fault.table)
-        return replace(mark, took_effect_ns=ground.monotonic_ns() if locked else 0)
+        locked = await target.lock(self._fault.table)
+        return replace(mark, took_effect_ns=target.monotonic_ns() if locked else 0)
 
-    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
+    async def effect(self, target: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the table was locked, and whether the session that locked it is still open."""
         took_effect = mark.took_effect_ns > 0
         measured = f"{self._fault.table} is locked" if took_effect else "nothing is locked"
-        present = took_effect and await ground.locked(self._fault.table)
+        present = took_effect and await target.locked(self._fault.table)
         return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 
-    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
+    async def undo(self, target: FaultTarget, mark: InjectionState) -> None:
         """End the locking session if it still exists."""
-        await ground.unlock(self._fault.table)
+        await target.unlock(self._fault.table)

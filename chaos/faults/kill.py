@@ -13,26 +13,26 @@ class KillInjector:
     def __init__(self, fault: KillService) -> None:
         self._service = fault.service
 
-    def mark(self, ground: FaultTarget) -> InjectionState:
+    def mark(self, target: FaultTarget) -> InjectionState:
         """Record the process instance that is about to be killed."""
-        return InjectionState(ground.generation(self._service))
+        return InjectionState(target.process_instance(self._service))
 
-    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
+    async def inject(self, target: FaultTarget, mark: InjectionState) -> InjectionState:
         """Kill the process and check that it has exited."""
-        killed = await ground.kill(self._service)
+        killed = await target.kill(self._service)
         if killed is None:
             return mark
-        generation, gone = killed
-        return InjectionState(generation, ground.monotonic_ns() if gone else 0)
+        process_instance, gone = killed
+        return InjectionState(process_instance, target.monotonic_ns() if gone else 0)
 
-    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
+    async def effect(self, target: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the process was killed and whether a healthy replacement is still missing."""
-        newer = ground.generation(self._service) != mark.generation
-        present = not (newer and await ground.healthy(self._service))
+        newer = target.process_instance(self._service) != mark.process_instance
+        present = not (newer and await target.healthy(self._service))
         took_effect = mark.took_effect_ns > 0
         measured = "signal 9, connections refused" if took_effect else "not killed"
         return FaultEffect(took_effect, mark.took_effect_ns, took_effect and present, measured)
 
-    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
+    async def undo(self, target: FaultTarget, mark: InjectionState) -> None:
         """Restart the service, unless a restart is already done or in progress."""
-        await ground.revive(self._service)
+        await target.revive(self._service)

@@ -22,28 +22,28 @@ class MemoryLeakInjector:
         self._deploy = BadReleaseInjector(DeployRelease(fault.service, fault.release))
         self._release = fault.release
 
-    def mark(self, ground: FaultTarget) -> InjectionState:
+    def mark(self, target: FaultTarget) -> InjectionState:
         """Record the current process instance and its release."""
-        return self._deploy.mark(ground)
+        return self._deploy.mark(target)
 
-    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
+    async def inject(self, target: FaultTarget, mark: InjectionState) -> InjectionState:
         """Deploy the release with a memory limit, and wait for the OOM kill."""
-        began_ns = ground.monotonic_ns()
-        await ground.deploy(self._service, self._release)
-        ground.bound_memory(self._service, MEMORY_HEADROOM_MB)
+        began_ns = target.monotonic_ns()
+        await target.deploy(self._service, self._release)
+        target.bound_memory(self._service, MEMORY_HEADROOM_MB)
         for _ in range(MAX_CHECKS):
-            await ground.wait(CHECK_INTERVAL_S)
-            if ground.killed_for_memory():
+            await target.wait(CHECK_INTERVAL_S)
+            if target.killed_for_memory():
                 return replace(mark, took_effect_ns=began_ns)
         return mark
 
-    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
+    async def effect(self, target: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the process was OOM-killed and whether the release is still live."""
-        found = await self._deploy.effect(ground, mark)
+        found = await self._deploy.effect(target, mark)
         measured = "OOM-killed" if found.took_effect else "the service has enough memory"
         return FaultEffect(found.took_effect, found.took_effect_ns, found.present, measured)
 
-    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
+    async def undo(self, target: FaultTarget, mark: InjectionState) -> None:
         """Redeploy the previous release if the leaking one is still live, and remove the memory limit."""
-        await self._deploy.undo(ground, mark)
-        ground.bound_memory(self._service, 0)
+        await self._deploy.undo(target, mark)
+        target.bound_memory(self._service, 0)

@@ -11,23 +11,23 @@ class NameResolutionInjector:
     def __init__(self, fault: BreakNameResolution) -> None:
         self._service = fault.service
 
-    def mark(self, ground: FaultTarget) -> InjectionState:
+    def mark(self, target: FaultTarget) -> InjectionState:
         """Record the service's current process instance."""
-        return InjectionState(ground.generation(self._service))
+        return InjectionState(target.process_instance(self._service))
 
-    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
+    async def inject(self, target: FaultTarget, mark: InjectionState) -> InjectionState:
         """Remove the service's host name and check that a lookup fails."""
-        began_ns = ground.monotonic_ns()
-        ground.name(self._service, known=False)
-        return mark if ground.resolves(self._service) else replace(mark, took_effect_ns=began_ns)
+        began_ns = target.monotonic_ns()
+        target.name(self._service, known=False)
+        return mark if target.resolves(self._service) else replace(mark, took_effect_ns=began_ns)
 
-    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
+    async def effect(self, target: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the name stopped resolving and whether lookups still fail."""
         took_effect = mark.took_effect_ns > 0
         measured = "the name is unknown" if took_effect else "the name resolves"
-        present = not ground.resolves(self._service)
+        present = not target.resolves(self._service)
         return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 
-    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
+    async def undo(self, target: FaultTarget, mark: InjectionState) -> None:
         """Make the service's host name resolve again."""
-        ground.name(self._service, known=True)
+        target.name(self._service, known=True)

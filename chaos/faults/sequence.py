@@ -27,11 +27,11 @@ class FaultSequenceInjector:
         """Create an injector for each fault in the sequence, using the given factory function."""
         self._parts = [(code_of(part.fault), part.after_s) for part in fault.parts]
 
-    def mark(self, ground: FaultTarget) -> InjectionState:
+    def mark(self, target: FaultTarget) -> InjectionState:
         """Record, for each fault in the sequence, the state needed to revert that fault later."""
-        return InjectionState(None, parts=tuple(code.mark(ground) for code, _ in self._parts))
+        return InjectionState(None, parts=tuple(code.mark(target) for code, _ in self._parts))
 
-    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
+    async def inject(self, target: FaultTarget, mark: InjectionState) -> InjectionState:
         """Inject the faults in order.
 
         If one has no effect, the whole sequence is reported as ineffective.
@@ -39,15 +39,15 @@ class FaultSequenceInjector:
         marks: list[InjectionState] = []
         for (code, after_s), before in zip(self._parts, mark.parts, strict=True):
             if after_s:
-                await ground.wait(after_s)
-            marks.append(await code.inject(ground, before))
+                await target.wait(after_s)
+            marks.append(await code.inject(target, before))
         whole = all(it.took_effect_ns for it in marks)
         began_ns = min((it.took_effect_ns for it in marks), default=0) if whole else 0
         return replace(mark, took_effect_ns=began_ns, parts=tuple(marks))
 
-    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
+    async def effect(self, target: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report the combined effect of the faults."""
-        found = await self._each(ground, mark.parts)
+        found = await self._each(target, mark.parts)
         left = [effect for effect in found if effect.present]
         return FaultEffect(
             took_effect=all(effect.took_effect for effect in found),
@@ -57,15 +57,15 @@ class FaultSequenceInjector:
             harmless=all(effect.harmless for effect in left),
         )
 
-    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
+    async def undo(self, target: FaultTarget, mark: InjectionState) -> None:
         """Revert the faults in reverse order."""
         for (code, _), part in reversed(list(zip(self._parts, mark.parts, strict=True))):
-            await code.undo(ground, part)
+            await code.undo(target, part)
 
     async def _each(
-        self, ground: FaultTarget, marks: Sequence[InjectionState]
+        self, target: FaultTarget, marks: Sequence[InjectionState]
     ) -> list[FaultEffect]:
         return [
-            await code.effect(ground, part)
+            await code.effect(target, part)
             for (code, _), part in zip(self._parts, marks, strict=True)
         ]

@@ -22,35 +22,35 @@ class CpuStarvationInjector:
     def __init__(self, fault: StarveService) -> None:
         self._fault = fault
 
-    def mark(self, ground: FaultTarget) -> InjectionState:
+    def mark(self, target: FaultTarget) -> InjectionState:
         """Record which process of the service is running before its CPU is throttled.
 
         The CPU limit stays in place even if that process is restarted.
         """
-        return InjectionState(ground.generation(self._fault.service))
+        return InjectionState(target.process_instance(self._fault.service))
 
-    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
+    async def inject(self, target: FaultTarget, mark: InjectionState) -> InjectionState:
         """Throttle the service and time a series of health checks."""
-        began_ns = ground.monotonic_ns()
-        ground.starve(self._fault.service, self._fault.percent)
-        asked_s = late_s = 0.0
+        began_ns = target.monotonic_ns()
+        target.starve(self._fault.service, self._fault.percent)
+        total_s = late_s = 0.0
         for _ in range(MAX_HEALTH_CHECKS):
-            asked_ns = ground.monotonic_ns()
-            answered = await ground.healthy(self._fault.service)
-            took_s = (ground.monotonic_ns() - asked_ns) / 1e9
-            asked_s += took_s
+            probed_ns = target.monotonic_ns()
+            answered = await target.healthy(self._fault.service)
+            took_s = (target.monotonic_ns() - probed_ns) / 1e9
+            total_s += took_s
             late_s += took_s if not answered or took_s > SLOW_S else 0.0
-            if asked_s >= MEASURE_DURATION_S:
+            if total_s >= MEASURE_DURATION_S:
                 break
-        return replace(mark, took_effect_ns=began_ns) if 2 * late_s > asked_s else mark
+        return replace(mark, took_effect_ns=began_ns) if 2 * late_s > total_s else mark
 
-    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
+    async def effect(self, target: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the service responded slowly and whether it is still throttled."""
         took_effect = mark.took_effect_ns > 0
         measured = "the service responds slowly" if took_effect else "the service responds in time"
-        present = ground.starved(self._fault.service)
+        present = target.starved(self._fault.service)
         return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 
-    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
+    async def undo(self, target: FaultTarget, mark: InjectionState) -> None:
         """Remove the CPU limit."""
-        ground.starve(self._fault.service, 100)
+        target.starve(self._fault.service, 100)

@@ -36,30 +36,30 @@ class RetryStormInjector:
     def __init__(self, fault: RetryStormFault) -> None:
         self._fault = fault
 
-    def mark(self, ground: FaultTarget) -> InjectionState:
+    def mark(self, target: FaultTarget) -> InjectionState:
         """Record the process instance that is about to be overloaded."""
-        return InjectionState(ground.generation(self._fault.service))
+        return InjectionState(target.process_instance(self._fault.service))
 
-    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
+    async def inject(self, target: FaultTarget, mark: InjectionState) -> InjectionState:
         """Start a retry storm: enable the caller's retries, then briefly slow down a third-party API.
 
         The API's capacity is limited first, so that it cannot catch up with the retries.
         """
-        await ground.burden(self._fault.service, PROVIDER_MS)
-        await ground.insist(self._fault.caller, RETRIES)
-        await ground.wait(SETTLE_S)
-        began_ns = ground.monotonic_ns()
-        await ground.burden(self._fault.service, SLOW_MS)
-        await ground.wait(SLOW_S)
-        await ground.burden(self._fault.service, PROVIDER_MS)
-        await ground.wait(AFTER_S)
+        await target.burden(self._fault.service, PROVIDER_MS)
+        await target.insist(self._fault.caller, RETRIES)
+        await target.wait(SETTLE_S)
+        began_ns = target.monotonic_ns()
+        await target.burden(self._fault.service, SLOW_MS)
+        await target.wait(SLOW_S)
+        await target.burden(self._fault.service, PROVIDER_MS)
+        await target.wait(AFTER_S)
         return (
             replace(mark, took_effect_ns=began_ns)
-            if await ground.answers_late(self._fault.service)
+            if await target.answers_late(self._fault.service)
             else mark
         )
 
-    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
+    async def effect(self, target: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether requests kept failing after the brief slowdown ended, and whether they still do."""
         took_effect = mark.took_effect_ns > 0
         measured = (
@@ -67,10 +67,10 @@ class RetryStormInjector:
             if took_effect
             else "the service recovered by itself"
         )
-        present = took_effect and await ground.answers_late(self._fault.service)
+        present = took_effect and await target.answers_late(self._fault.service)
         return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 
-    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
+    async def undo(self, target: FaultTarget, mark: InjectionState) -> None:
         """Disable the caller's retries and remove the delay from the simulated third-party API."""
-        await ground.insist(self._fault.caller, 0)
-        await ground.burden(self._fault.service, 0)
+        await target.insist(self._fault.caller, 0)
+        await target.burden(self._fault.service, 0)

@@ -20,30 +20,30 @@ class TrafficSurgeInjector:
     def __init__(self, fault: TrafficSurge) -> None:
         self._fault = fault
 
-    def mark(self, ground: FaultTarget) -> InjectionState:
+    def mark(self, target: FaultTarget) -> InjectionState:
         """Record the process instance that is about to be overloaded."""
-        return InjectionState(ground.generation(self._fault.service))
+        return InjectionState(target.process_instance(self._fault.service))
 
-    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
+    async def inject(self, target: FaultTarget, mark: InjectionState) -> InjectionState:
         """Start the extra traffic and poll until requests queue up."""
-        await ground.burden(self._fault.service, PROVIDER_MS)
-        await ground.wait(SETTLE_S)
-        began_ns = ground.monotonic_ns()
-        await ground.crowd(self._fault.rate, to_buy=True)
+        await target.burden(self._fault.service, PROVIDER_MS)
+        await target.wait(SETTLE_S)
+        began_ns = target.monotonic_ns()
+        await target.crowd(self._fault.rate, to_buy=True)
         for _ in range(MAX_CHECKS):
-            await ground.wait(CHECK_INTERVAL_S)
-            if await ground.answers_late(self._fault.service):
+            await target.wait(CHECK_INTERVAL_S)
+            if await target.answers_late(self._fault.service):
                 return replace(mark, took_effect_ns=began_ns)
         return mark
 
-    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
+    async def effect(self, target: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether requests queued up and whether they still do."""
         took_effect = mark.took_effect_ns > 0
         measured = "requests pile up" if took_effect else "all requests are served"
-        present = took_effect and await ground.answers_late(self._fault.service)
+        present = took_effect and await target.answers_late(self._fault.service)
         return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 
-    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
+    async def undo(self, target: FaultTarget, mark: InjectionState) -> None:
         """Stop the extra traffic and remove the delay from the simulated third-party API."""
-        await ground.crowd(0)
-        await ground.burden(self._fault.service, 0)
+        await target.crowd(0)
+        await target.burden(self._fault.service, 0)

@@ -11,23 +11,23 @@ class ConnectionExhaustionInjector:
     def __init__(self, fault: TakeConnections) -> None:
         self._fault = fault
 
-    def mark(self, ground: FaultTarget) -> InjectionState:
+    def mark(self, target: FaultTarget) -> InjectionState:
         """Record the database's current process instance."""
-        return InjectionState(ground.generation(self._fault.service))
+        return InjectionState(target.process_instance(self._fault.service))
 
-    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
+    async def inject(self, target: FaultTarget, mark: InjectionState) -> InjectionState:
         """Take all connections, including those that services held, and check that a new one fails."""
-        began_ns = ground.monotonic_ns()
-        await ground.take_connections()
-        return replace(mark, took_effect_ns=began_ns) if await ground.turned_away() else mark
+        began_ns = target.monotonic_ns()
+        await target.take_connections()
+        return replace(mark, took_effect_ns=began_ns) if await target.turned_away() else mark
 
-    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
+    async def effect(self, target: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the database refused a service's connection, and whether it is still refusing."""
         took_effect = mark.took_effect_ns > 0
         measured = "no connection is left" if took_effect else "there are connections left"
-        present = took_effect and await ground.turned_away()
+        present = took_effect and await target.turned_away()
         return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 
-    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
+    async def undo(self, target: FaultTarget, mark: InjectionState) -> None:
         """Close the connections that are still open."""
-        await ground.give_connections_back()
+        await target.give_connections_back()

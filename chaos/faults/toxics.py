@@ -217,13 +217,13 @@ class ToxicPipeline:
                 after_s += has["delay"] / 1_000_000
         return sliced
 
-    def _limited(self, pieces: list[ScheduledDelivery], most: int) -> list[ScheduledDelivery]:
+    def _limited(self, pieces: list[ScheduledDelivery], max_bytes: int) -> list[ScheduledDelivery]:
         passed: list[ScheduledDelivery] = []
         for piece in pieces:
-            allowed = piece.data[: max(0, most - self._passed)]
+            allowed = piece.data[: max(0, max_bytes - self._passed)]
             self._passed += len(allowed)
             passed.append(ScheduledDelivery(piece.at_s, allowed))
-            if self._passed >= most:
+            if self._passed >= max_bytes:
                 return [*passed, ScheduledDelivery(piece.at_s, end=ConnectionEnd.CLOSE)]
         return passed
 

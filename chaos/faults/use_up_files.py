@@ -22,19 +22,19 @@ class FileExhaustionInjector:
     def __init__(self, fault: UseUpFiles) -> None:
         self._service = fault.service
 
-    def mark(self, ground: FaultTarget) -> InjectionState:
+    def mark(self, target: FaultTarget) -> InjectionState:
         """Record the process instance that is about to be limited."""
-        return InjectionState(ground.generation(self._service))
+        return InjectionState(target.process_instance(self._service))
 
-    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
+    async def inject(self, target: FaultTarget, mark: InjectionState) -> InjectionState:
         """Set the limit, close the service's connections and run a health check on a new one."""
-        began_ns = ground.monotonic_ns()
-        ground.limit_files(self._service, ALLOWED_FILES)
-        await ground.drop_connections(self._service)
-        silent = not await ground.healthy(self._service)
+        began_ns = target.monotonic_ns()
+        target.limit_files(self._service, ALLOWED_FILES)
+        await target.drop_connections(self._service)
+        silent = not await target.healthy(self._service)
         return replace(mark, took_effect_ns=began_ns) if silent else mark
 
-    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
+    async def effect(self, target: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the service stopped responding and whether that instance is still limited."""
         took_effect = mark.took_effect_ns > 0
         measured = (
@@ -42,15 +42,15 @@ class FileExhaustionInjector:
             if took_effect
             else "the service still accepts connections"
         )
-        present = took_effect and ground.generation(self._service) == mark.generation
+        present = took_effect and target.process_instance(self._service) == mark.process_instance
         return FaultEffect(
             took_effect,
             mark.took_effect_ns,
-            present and not await ground.healthy(self._service),
+            present and not await target.healthy(self._service),
             measured,
         )
 
-    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
+    async def undo(self, target: FaultTarget, mark: InjectionState) -> None:
         """Restore the open-file limit if the same process instance is still running."""
-        if ground.generation(self._service) == mark.generation:
-            ground.limit_files(self._service, 0)
+        if target.process_instance(self._service) == mark.process_instance:
+            target.limit_files(self._service, 0)

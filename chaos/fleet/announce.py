@@ -92,8 +92,8 @@ async def connect_submitter(paths: DataPaths) -> ProbeSubmitter | None:
     bus = await NatsBus.connect(credential)
     author, verifier, clock = genesis_file.PROBE, Ed25519Verifier(), SystemClock()
     submitter = Submitter(bus, signer, author, genesis, verifier, clock)
-    submitter.charters = partial(read_unverified_epoch_proofs, paths.charters)
-    for began in submitter.charters():
+    submitter.epoch_proofs = partial(read_unverified_epoch_proofs, paths.epoch_configs)
+    for began in submitter.epoch_proofs():
         submitter.follow(began)
     return BusProbeSubmitter(bus, submitter)
 
@@ -109,7 +109,7 @@ class ProbeAnnouncer:
         self.dropped = 0
         self._paths = paths
         self._opener = opener
-        self._voice: ProbeSubmitter | None = None
+        self._submitter: ProbeSubmitter | None = None
         self._waiting: deque[SloProbeReported] = deque()
         self._wake = asyncio.Event()
 
@@ -125,7 +125,7 @@ class ProbeAnnouncer:
         """Send queued SLO probe results to the agents until cancelled."""
         while True:
             await self._wake.wait()
-            if not await self._say(tuple(self._waiting)[:MAX_ITEMS]):
+            if not await self._submit(tuple(self._waiting)[:MAX_ITEMS]):
                 # While the swarm is unreachable, a new announcement must not trigger an earlier
                 # retry.
                 await asyncio.sleep(RETRY_EVERY_S)
@@ -134,22 +134,22 @@ class ProbeAnnouncer:
 
     async def close(self) -> None:
         """Close the connection to the swarm, if there is one."""
-        if self._voice is not None:
-            await self._voice.close()
+        if self._submitter is not None:
+            await self._submitter.close()
 
-    async def _say(self, announcements: tuple[SloProbeReported, ...]) -> bool:
+    async def _submit(self, announcements: tuple[SloProbeReported, ...]) -> bool:
         try:
-            if self._voice is None:
-                self._voice = await self._opener(self._paths)
-            if self._voice is None:
+            if self._submitter is None:
+                self._submitter = await self._opener(self._paths)
+            if self._submitter is None:
                 return False
             async with asyncio.timeout(SUBMIT_TIMEOUT_S):
-                await self._voice.submit(announcements)
+                await self._submitter.submit(announcements)
         except (OSError, Malformed, KeyFileError) as error:
             log.warning("not_announced", extra={"why": str(error)})
             return False
-        for said in announcements:
+        for announcement in announcements:
             with contextlib.suppress(ValueError):
                 # A queue overflow may have dropped it in the meantime.
-                self._waiting.remove(said)
+                self._waiting.remove(announcement)
         return True

@@ -61,7 +61,7 @@ class ShopServiceClient:
         self._caller = caller
         self._wiring = wiring
         self._timeout_s = timeout_s
-        self._patience = ClientTimeout(total=timeout_s)
+        self._client_timeout = ClientTimeout(total=timeout_s)
         self._retries = 0
         self._standby: Collection[str] = ()
         self._session = ClientSession(
@@ -74,7 +74,7 @@ class ShopServiceClient:
         Calls to the services listed in ``standby`` use the backup network route.
         """
         self._standby = standby
-        self._patience = ClientTimeout(total=timeout_ms / 1_000 or self._timeout_s)
+        self._client_timeout = ClientTimeout(total=timeout_ms / 1_000 or self._timeout_s)
         self._retries = retries
 
     async def get(self, callee: str, target: str, request_id: str) -> ShopResponse:
@@ -119,7 +119,7 @@ class ShopServiceClient:
             headers[TRACEPARENT] = span.traceparent
         try:
             async with self._session.request(
-                method, url, data=body, headers=headers, timeout=self._patience
+                method, url, data=body, headers=headers, timeout=self._client_timeout
             ) as answer:
                 content = await answer.read()
                 status = answer.status

@@ -85,9 +85,9 @@ class Collector(CounterScraper):
     async def _ask_health(
         self, session: aiohttp.ClientSession, name: ServiceName, url: str
     ) -> None:
-        before_ms, asked_ns = self._waited_ms(), self._clock.monotonic_ns()
+        before_ms, requested_ns = self._waited_ms(), self._clock.monotonic_ns()
         answer = await _health(session, url)
-        took_ms = (self._clock.monotonic_ns() - asked_ns) // 1_000_000
+        took_ms = (self._clock.monotonic_ns() - requested_ns) // 1_000_000
         at_ms = self._clock.unix_ms()
         unheard_ms = CPU_STARVED_SHARE * TIMEOUT_SHARE * self._period_ms
         if answer is HealthCheckResult.SILENT and self._waited_ms() - before_ms >= unheard_ms:
@@ -109,7 +109,7 @@ class Collector(CounterScraper):
 async def _health(session: aiohttp.ClientSession, url: str) -> HealthCheckResult:
     try:
         async with session.get(url, allow_redirects=False) as response:
-            return HealthCheckResult.WELL if response.status == 200 else HealthCheckResult.UNWELL
+            return HealthCheckResult.HEALTHY if response.status == 200 else HealthCheckResult.UNWELL
     except TimeoutError:
         return HealthCheckResult.SILENT
     except aiohttp.ClientError, OSError:

@@ -92,9 +92,9 @@ class Customer:
         A retry reuses the order's ID. Retries are faster once regular traffic has stopped.
         """
         loop = asyncio.get_running_loop()
-        at_once, pause_s = 1, SETTLE_EVERY_S
+        at_once, interval_s = 1, SETTLE_EVERY_S
         while True:
-            await asyncio.sleep(pause_s)
+            await asyncio.sleep(interval_s)
             batch = [self._unsure.popleft() for _ in range(min(at_once, len(self._unsure)))]
             if not batch:
                 continue
@@ -113,7 +113,7 @@ class Customer:
             at_once = next_batch_size(
                 at_once, failed, 0.0 if nobody_waits else loop.time() - began_s
             )
-            pause_s = IDLE_SETTLE_INTERVAL_S if nobody_waits and not failed else SETTLE_EVERY_S
+            interval_s = IDLE_SETTLE_INTERVAL_S if nobody_waits and not failed else SETTLE_EVERY_S
 
     async def _check_out(self, order: ShopOrder) -> tuple[bool, bool]:
         """Send the order. Return whether its outcome is now known and whether it was confirmed."""
@@ -144,10 +144,10 @@ class Customer:
         self.given_up += 1
         self._note(order, "given-up")
 
-    def _note(self, order: ShopOrder, told: str) -> None:
+    def _note(self, order: ShopOrder, outcome: str) -> None:
         # Written to the OS without fsync, like the shop's own commits, so it survives a process
         # kill.
-        os.write(self._notes, msgspec.json.encode(OrderLogEntry(order.order, told)) + b"\n")
+        os.write(self._notes, msgspec.json.encode(OrderLogEntry(order.order, outcome)) + b"\n")
 
     async def close(self) -> None:
         """Close the HTTP session and the order log."""

@@ -8,7 +8,9 @@ MAX_HEAD_BYTES = 16 * 1024
 MAX_PAGE_BYTES = 64 * 1024
 
 
-async def get_status(port: int, target: str, *, request_id: str = "", within_s: float = 1.0) -> int:
+async def get_status(
+    port: int, target: str, *, request_id: str = "", timeout_s: float = 1.0
+) -> int:
     """Send ``GET target`` and return the HTTP status code.
 
     Raises:
@@ -17,7 +19,7 @@ async def get_status(port: int, target: str, *, request_id: str = "", within_s: 
     """
     extra = f"X-Request-Id: {request_id}\r\n" if request_id else ""
     head = f"GET {target} HTTP/1.1\r\nHost: {LOOPBACK}\r\n{extra}Connection: close\r\n\r\n"
-    async with asyncio.timeout(within_s):
+    async with asyncio.timeout(timeout_s):
         reader, writer = await asyncio.open_connection(LOOPBACK, port, limit=MAX_HEAD_BYTES)
         try:
             writer.write(head.encode())
@@ -32,14 +34,14 @@ async def get_status(port: int, target: str, *, request_id: str = "", within_s: 
     return int(parts[1])
 
 
-async def get_body(port: int, target: str, *, within_s: float = 1.0) -> bytes:
+async def get_body(port: int, target: str, *, timeout_s: float = 1.0) -> bytes:
     """Send ``GET target`` and return the response body, up to ``MAX_PAGE_BYTES``.
 
     Raises:
         OSError: The connection was refused, reset or timed out (``TimeoutError``).
     """
     head = f"GET {target} HTTP/1.0\r\nHost: {LOOPBACK}\r\n\r\n"
-    async with asyncio.timeout(within_s):
+    async with asyncio.timeout(timeout_s):
         reader, writer = await asyncio.open_connection(LOOPBACK, port)
         try:
             writer.write(head.encode())
@@ -51,13 +53,13 @@ async def get_body(port: int, target: str, *, within_s: float = 1.0) -> bytes:
     return answer.partition(b"\r\n\r\n")[2]
 
 
-async def is_listening(port: int, within_s: float = 1.0) -> bool:
+async def is_listening(port: int, timeout_s: float = 1.0) -> bool:
     """Check whether ``port`` accepts connections.
 
     Raises:
         TimeoutError: The connection was neither accepted nor refused in time.
     """
-    async with asyncio.timeout(within_s):
+    async with asyncio.timeout(timeout_s):
         try:
             _, writer = await asyncio.open_connection(LOOPBACK, port)
         except ConnectionRefusedError:

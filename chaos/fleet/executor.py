@@ -34,12 +34,12 @@ class ShopActionExecutor:
         done: bool | None
         match action:
             case RestartService():
-                done = await self._floor.restart(slot, action.generation)
+                done = await self._floor.restart(slot, action.process_instance)
             case RollBack():
                 refused = _rollback_refusal(slot, action)
                 if refused:
                     return self.report(action, OutcomeKind.NOT_DONE, refused)
-                done = await self._floor.deploy(slot, action.to_release, action.generation)
+                done = await self._floor.deploy(slot, action.to_release, action.process_instance)
             case RedeployRelease():
                 if not release_exists(slot, action.to_release):
                     return self.report(action, OutcomeKind.NOT_DONE, "no such release")
@@ -65,12 +65,12 @@ class ShopActionExecutor:
         if slot is None:
             return unknown
         match action:
-            case SetParameter(knob=knob, about=about, old=old, new=new):
+            case SetParameter(parameter=parameter_kind, about=about, old=old, new=new):
                 now = next(
                     (
                         it.now
-                        for it in self._floor.dials(slot)
-                        if (it.knob, it.about) == (knob, about)
+                        for it in self._floor.parameters(slot)
+                        if (it.parameter, it.about) == (parameter_kind, about)
                     ),
                     "",
                 )
@@ -89,20 +89,20 @@ class ShopActionExecutor:
     def report(self, action: Repair, outcome: OutcomeKind, reason: str) -> ExecutorReport:
         """Build the result report for ``action``, with the ID of the service's current process."""
         slot = self._floor.slot(action.service)
-        return ExecutorReport(outcome, slot.generation if slot else None, reason)
+        return ExecutorReport(outcome, slot.process_instance if slot else None, reason)
 
     # --- runtime parameters -----------------------------------------------------------------------
 
     async def _adjust(self, slot: ShopServiceSlot, action: SetParameter) -> ExecutorReport:
-        dials = {(it.knob, it.about): it.now for it in self._floor.dials(slot)}
-        now = dials.get((action.knob, action.about))
+        parameter_values = {(it.parameter, it.about): it.now for it in self._floor.parameters(slot)}
+        now = parameter_values.get((action.parameter, action.about))
         if now is None:
             return self.report(action, OutcomeKind.NOT_DONE, "this service has nothing of the kind")
         if now == action.new:
             return self.report(action, OutcomeKind.DONE, "it stands there already")
         if now != action.old:
             return self.report(action, OutcomeKind.NOT_DONE, "it was turned meanwhile")
-        done = await self._turn(slot, action.knob, action.new, action.about)
+        done = await self._set_parameter(slot, action.parameter, action.new, action.about)
         if done is None:
             return self.report(action, OutcomeKind.NOT_DONE, "it cannot be turned to that")
         if action.lapses_s:
@@ -115,11 +115,11 @@ class ShopActionExecutor:
             )
         return self.report(action, OutcomeKind.DONE, "")
 
-    async def _turn(
-        self, slot: ShopServiceSlot, knob: RuntimeParameterKind, value: str, about: str
+    async def _set_parameter(
+        self, slot: ShopServiceSlot, parameter_kind: RuntimeParameterKind, value: str, about: str
     ) -> bool | None:
         async with slot.lock:
-            match knob:
+            match parameter_kind:
                 case RuntimeParameterKind.CACHE_MB:
                     return await self._floor.keeper.resize_cache(value)
                 case RuntimeParameterKind.REPLICAS:
@@ -127,9 +127,11 @@ class ShopActionExecutor:
                 case RuntimeParameterKind.INSTANCE:
                     return self._floor.instances.take(slot.spec.name, about, value)
                 case RuntimeParameterKind.ROUTE:
-                    return await self._floor.ways.turn(slot.spec.name, about, value)
+                    return await self._floor.route_selector.set_route(slot.spec.name, about, value)
                 case _:
-                    return await self._floor.tunings.turn(slot.spec.name, knob, value)
+                    return await self._floor.tunings.set_parameter(
+                        slot.spec.name, parameter_kind, value
+                    )
 
     async def _lapse(self, slot: ShopServiceSlot, action: SetParameter) -> None:
         """Revert a temporary parameter change when it expires, unless the value was changed again since.
@@ -138,15 +140,15 @@ class ShopActionExecutor:
         """
         await asyncio.sleep(action.lapses_s)
         steps = [action.new, action.old]
-        if action.knob is RuntimeParameterKind.REPLICAS:
+        if action.parameter is RuntimeParameterKind.REPLICAS:
             steps = [str(runs) for runs in range(int(action.new), int(action.old) - 1, -1)]
-        for stands, back in itertools.pairwise(steps):
-            if action.knob is RuntimeParameterKind.REPLICAS:
+        for expected_value, back in itertools.pairwise(steps):
+            if action.parameter is RuntimeParameterKind.REPLICAS:
                 await self._floor.instances.until_one_can_be_spared(slot.spec.name)
-            now = {(it.knob, it.about): it.now for it in self._floor.dials(slot)}
-            if now.get((action.knob, action.about)) != stands:
+            now = {(it.parameter, it.about): it.now for it in self._floor.parameters(slot)}
+            if now.get((action.parameter, action.about)) != expected_value:
                 return
-            await self._turn(slot, action.knob, back, action.about)
+            await self._set_parameter(slot, action.parameter, back, action.about)
 
     # --- database and cache -----------------------------------------------------------------------
 
@@ -163,7 +165,7 @@ class ShopActionExecutor:
     async def _flush(self, slot: ShopServiceSlot, action: FlushCache) -> ExecutorReport:
         if slot.spec.kind != "redis":
             return self.report(action, OutcomeKind.NOT_DONE, "this service has no cache")
-        if action.generation != slot.generation:
+        if action.process_instance != slot.process_instance:
             return self.report(action, OutcomeKind.NOT_DONE, "another run is there now")
         if not await self._floor.keeper.flush_cache():
             return self.report(action, OutcomeKind.UNKNOWN, "the cache does not answer")

@@ -19,7 +19,7 @@ class SpanEndpoint(msgspec.Struct, frozen=True):
     token: str
 
 
-async def export_spans(spans: ShopSpanRecorder, door_file: Path) -> None:
+async def export_spans(spans: ShopSpanRecorder, endpoint_file: Path) -> None:
     """Send buffered spans once a second until cancelled.
 
     Spans that cannot be delivered are dropped.
@@ -31,12 +31,12 @@ async def export_spans(spans: ShopSpanRecorder, door_file: Path) -> None:
     async with aiohttp.ClientSession(timeout=timeout) as session:
         while True:
             await asyncio.sleep(EVERY_S)
-            door = _read_endpoint(door_file)
-            if door is None:
+            endpoint = _read_endpoint(endpoint_file)
+            if endpoint is None:
                 continue
             body = spans.take()
             if body is not None:
-                await _send(session, door, body)
+                await _send(session, endpoint, body)
 
 
 def _read_endpoint(file: Path) -> SpanEndpoint | None:
@@ -46,10 +46,10 @@ def _read_endpoint(file: Path) -> SpanEndpoint | None:
         return None
 
 
-async def _send(session: aiohttp.ClientSession, door: SpanEndpoint, body: bytes) -> None:
-    headers = {"Authorization": f"Bearer {door.token}", "Content-Type": "application/json"}
+async def _send(session: aiohttp.ClientSession, endpoint: SpanEndpoint, body: bytes) -> None:
+    headers = {"Authorization": f"Bearer {endpoint.token}", "Content-Type": "application/json"}
     try:
-        async with session.post(f"{door.url}/v1/traces", data=body, headers=headers) as answer:
+        async with session.post(f"{endpoint.url}/v1/traces", data=body, headers=headers) as answer:
             await answer.read()
     except aiohttp.ClientError, TimeoutError, OSError:
         pass  # Losing some telemetry is acceptable and is part of a drill.

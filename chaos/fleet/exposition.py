@@ -23,9 +23,9 @@ class Histogram:
     def observe(self, seconds: float) -> None:
         """Record one duration."""
         self.sum_s += seconds
-        for place, bound in enumerate(BOUNDS_S):
+        for index, bound in enumerate(BOUNDS_S):
             if seconds <= bound:
-                self.counts[place] += 1
+                self.counts[index] += 1
                 return
         self.counts[-1] += 1
 

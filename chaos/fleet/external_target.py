@@ -41,7 +41,7 @@ class ShopExternalFaultTarget:
 
     def __init__(self, floor: ShopServiceManager, customers: ShopTrafficController) -> None:
         """Store the demo shop's service manager and traffic controller, which the faults act on."""
-        self._outside = floor
+        self._service_manager = floor
         self._customers = customers
         self._names = ShopHostsFile(hosts_path(customers.paths.fleet))
         self._disk = SmallDisk(customers.paths.fleet, floor.postgres)
@@ -49,7 +49,7 @@ class ShopExternalFaultTarget:
         self._starving: dict[str, asyncio.Task[None]] = {}
 
     def _run(self, service: str) -> ShopProcess | None:
-        slot = self._outside.slot(service)
+        slot = self._service_manager.slot(service)
         return slot.run if slot is not None else None
 
     # --- processes ------------------------------------------------------------------------------
@@ -67,11 +67,11 @@ class ShopExternalFaultTarget:
 
     async def run_several(self, service: str, runs: int) -> bool:
         """Scale the service to the given number of replicas. Return whether that succeeded."""
-        slot = self._outside.slot(service)
+        slot = self._service_manager.slot(service)
         if slot is None:
             return False
         async with slot.lock:
-            return await self._outside.instances.scale(service, str(runs)) is True
+            return await self._service_manager.instances.scale(service, str(runs)) is True
 
     def halt_run(self, service: str, number: int, *, on: bool) -> None:
         """Suspend one replica of the service, or resume it if ``on`` is false.
@@ -79,21 +79,21 @@ class ShopExternalFaultTarget:
         Replicas are numbered from 1, and the first cannot be suspended this way. Do nothing if the
         replica does not exist.
         """
-        for run in self._outside.instances.more(service)[number - 2 : number - 1]:
+        for run in self._service_manager.instances.more(service)[number - 2 : number - 1]:
             run.signal(signal.SIGSTOP if on else signal.SIGCONT)
 
     def halted_run(self, service: str, number: int) -> bool:
         """Check whether the given replica of the service is suspended but still receives requests."""
-        runs = self._outside.instances.more(service)[number - 2 : number - 1]
-        is_asked = self._outside.instances.is_asked(service, number)
-        return is_asked and any(process_state(run.pid) == "T" for run in runs)
+        runs = self._service_manager.instances.more(service)[number - 2 : number - 1]
+        is_in_rotation = self._service_manager.instances.is_in_rotation(service, number)
+        return is_in_rotation and any(process_state(run.pid) == "T" for run in runs)
 
     def starve(self, service: str, percent: int) -> None:
         """Limit the service to ``percent`` of its CPU time, even across restarts. 100 removes the limit."""
         former = self._starving.pop(service, None)
         if former is not None:
             former.cancel()
-        slot = self._outside.slot(service)
+        slot = self._service_manager.slot(service)
         if slot is not None and 0 < percent < 100:
             self._starving[service] = asyncio.create_task(_throttle_cpu(slot, percent / 100))
 
@@ -101,12 +101,12 @@ class ShopExternalFaultTarget:
         """Check whether the service's CPU time is limited."""
         return service in self._starving
 
-    def limit_files(self, service: str, most: int) -> None:
+    def limit_files(self, service: str, max_files: int) -> None:
         """Limit how many files and sockets the service's process may have open. 0 restores the maximum."""
         run = self._run(service)
         if run is not None and run.alive:
             _, hard = resource.prlimit(run.pid, resource.RLIMIT_NOFILE)
-            resource.prlimit(run.pid, resource.RLIMIT_NOFILE, (most or hard, hard))
+            resource.prlimit(run.pid, resource.RLIMIT_NOFILE, (max_files or hard, hard))
 
     def bound_memory(self, service: str, megabytes: int) -> None:
         """Limit the process to its current memory use plus ``megabytes``. 0 removes the limit."""
@@ -115,7 +115,9 @@ class ShopExternalFaultTarget:
             self._memory.take_off()
         elif run is not None and run.alive:
             self._memory.put_on(run.pid, megabytes)
-            self._outside.was_oom_killed = lambda pid: pid == run.pid and self.killed_for_memory()
+            self._service_manager.was_oom_killed = lambda pid: (
+                pid == run.pid and self.killed_for_memory()
+            )
 
     def killed_for_memory(self) -> bool:
         """Check whether the kernel has OOM-killed the process that has the memory limit."""
@@ -137,7 +139,7 @@ class ShopExternalFaultTarget:
 
     def has_link(self, caller: str, service: str) -> bool:
         """Check whether ``caller`` has a link to ``service``."""
-        return link_name(caller, service) in self._outside.wiring.links
+        return link_name(caller, service) in self._service_manager.wiring.links
 
     async def put_on(self, caller: str, service: str, toxic: Toxic) -> None:
         """Add a network fault to the route over which ``caller`` currently reaches ``service``."""
@@ -145,8 +147,8 @@ class ShopExternalFaultTarget:
 
     async def take_off(self, caller: str, service: str, name: str) -> None:
         """Remove the network fault ``name`` from a link's primary and standby routes, if it is there."""
-        for way in (PRIMARY_ROUTE, STANDBY_ROUTE):
-            path = f"{_proxy_path(caller, service, way)}/toxics/{quote(name, safe='')}"
+        for route in (PRIMARY_ROUTE, STANDBY_ROUTE):
+            path = f"{_proxy_path(caller, service, route)}/toxics/{quote(name, safe='')}"
             await self._control("DELETE", path)
 
     async def toxics(self, caller: str, service: str) -> frozenset[str]:
@@ -156,21 +158,27 @@ class ShopExternalFaultTarget:
 
     async def cross(self, caller: str, service: str) -> float | None:
         """Return the response time over a link in seconds, or None if there is no response."""
-        standby = (service,) if self._outside.ways.now(caller, service) == STANDBY_ROUTE else ()
-        port = self._outside.wiring.link(caller, service, standby)
-        slot = self._outside.slot(service)
+        standby = (
+            (service,)
+            if self._service_manager.route_selector.now(caller, service) == STANDBY_ROUTE
+            else ()
+        )
+        port = self._service_manager.wiring.link(caller, service, standby)
+        slot = self._service_manager.slot(service)
         began_s = time.monotonic()
         try:
             if slot is not None and slot.spec.kind in STORE_PINGS:
                 answered = await _store_responds(port, STORE_PINGS[slot.spec.kind])
             else:
-                answered = await get_status(port, "/health", within_s=LINK_TIMEOUT_S) < 500
+                answered = await get_status(port, "/health", timeout_s=LINK_TIMEOUT_S) < 500
         except OSError:
             return None
         return time.monotonic() - began_s if answered else None
 
     def _taken(self, caller: str, service: str) -> str:
-        return _proxy_path(caller, service, self._outside.ways.now(caller, service))
+        return _proxy_path(
+            caller, service, self._service_manager.route_selector.now(caller, service)
+        )
 
     async def drop_connections(self, service: str) -> None:
         """Close all connections to and from a service."""
@@ -189,27 +197,29 @@ class ShopExternalFaultTarget:
         """
         from aiohttp import ClientError, ClientSession  # Imported late to speed up startup.
 
-        url = f"http://{LOOPBACK}:{self._outside.wiring.toxics}{path}"
+        url = f"http://{LOOPBACK}:{self._service_manager.wiring.toxics}{path}"
         data = None if body is None else msgspec.json.encode(body)
         try:
             async with (
                 ClientSession() as session,
                 session.request(method, url, data=data) as answer,
             ):
-                said = await answer.read()
+                response_body = await answer.read()
         except (ClientError, TimeoutError) as error:
             raise ConnectionError(f"the proxies do not respond: {error}") from None
         if answer.status >= 400 and not (method == "DELETE" and answer.status == 404):
             raise ConnectionError(
-                f"the proxies rejected the request: {said.decode(errors='replace')}"
+                f"the proxies rejected the request: {response_body.decode(errors='replace')}"
             )
-        return said
+        return response_body
 
     # --- names, logs, traffic ---------------------------------------------------------------------
 
     def name(self, service: str, *, known: bool) -> None:
         """Make the service's host name resolve if ``known`` is true, and fail to resolve otherwise."""
-        others = [name for name in self._outside.slots if name != service and self.resolves(name)]
+        others = [
+            name for name in self._service_manager.slots if name != service and self.resolves(name)
+        ]
         self._names.write([*others, service] if known else others)
 
     def resolves(self, service: str) -> bool:
@@ -218,7 +228,7 @@ class ShopExternalFaultTarget:
 
     def write_log(self, service: str, level: str, message: str, detail: str) -> None:
         """Write a line to the service's log in the service's own format."""
-        slot = self._outside.slot(service)
+        slot = self._service_manager.slot(service)
         if slot is None:
             return
         log = ShopServiceLog(self._customers.paths.fleet_log(slot.spec.name), service, slot.release)
@@ -276,5 +286,5 @@ async def _store_responds(port: int, greeting: bytes) -> bool:
             writer.close()
 
 
-def _proxy_path(caller: str, service: str, way: str) -> str:
-    return f"/proxies/{quote(proxy_name(caller, service, standby=way == STANDBY_ROUTE), safe='')}"
+def _proxy_path(caller: str, service: str, route: str) -> str:
+    return f"/proxies/{quote(proxy_name(caller, service, standby=route == STANDBY_ROUTE), safe='')}"

@@ -124,7 +124,7 @@ class FaultSocketClient:
     def _request(self, verb: DrillVerb) -> bytes:
         return msgspec.json.encode(DrillRequest(self._token_file.read_text().strip(), verb))
 
-    async def say(self, verb: DrillVerb) -> DrillReply:
+    async def send(self, verb: DrillVerb) -> DrillReply:
         """Send a request to the demo shop's supervisor process and return its reply.
 
         Raises:
@@ -132,7 +132,7 @@ class FaultSocketClient:
         """
         return self._answer(await exchange_line(self._socket, self._request(verb)))
 
-    def say_now(self, verb: DrillVerb, within_s: float = REPLY_TIMEOUT_S) -> DrillReply:
+    def send_blocking(self, verb: DrillVerb, timeout_s: float = REPLY_TIMEOUT_S) -> DrillReply:
         """Send a request to the demo shop's supervisor process and block until it replies.
 
         This is for callers without an event loop, such as the watchdog.
@@ -141,7 +141,7 @@ class FaultSocketClient:
             OSError: The supervisor is unreachable or rejects the request.
         """
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
-            connection.settimeout(within_s)
+            connection.settimeout(timeout_s)
             connection.connect(str(self._socket))
             connection.sendall(self._request(verb) + b"\n")
             line = b""

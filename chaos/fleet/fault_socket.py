@@ -70,9 +70,9 @@ class ShopFaultTarget(ShopInternalFaultTarget, ShopExternalFaultTarget):
         assert slot is not None, "checked when the fault was requested"
         return slot
 
-    def generation(self, service: str) -> InstanceId | None:
+    def process_instance(self, service: str) -> InstanceId | None:
         """Return the service's current process instance, or its last one if it is down."""
-        return self._slot(service).generation
+        return self._slot(service).process_instance
 
     def exists(self, service: str, release: str | None = None) -> bool:
         """Check whether the service exists and, if ``release`` is given, has that release."""
@@ -111,12 +111,12 @@ class ShopFaultTarget(ShopInternalFaultTarget, ShopExternalFaultTarget):
             except OSError:
                 return True
 
-        asked = []
+        probes = []
         for _ in range(PROBE_REQUESTS):
             # Send concurrently, so that a request that hangs does not delay the next one.
-            asked.append(asyncio.ensure_future(fails()))
+            probes.append(asyncio.ensure_future(fails()))
             await asyncio.sleep(PROBE_GAP_S)
-        return sum(await asyncio.gather(*asked)), PROBE_REQUESTS
+        return sum(await asyncio.gather(*probes)), PROBE_REQUESTS
 
     def open_files(self, service: str) -> int | None:
         """Return the number of files and sockets that the service has open, or None if unknown."""
@@ -136,9 +136,9 @@ class ShopFaultTarget(ShopInternalFaultTarget, ShopExternalFaultTarget):
 class FaultManager:
     """Manages the faults on one fleet, and records each in the undo ledger before injecting it."""
 
-    def __init__(self, ground: ShopFaultTarget, ledger: UndoLedger) -> None:
+    def __init__(self, target: ShopFaultTarget, ledger: UndoLedger) -> None:
         """Store the fleet into which faults are injected, and the undo log that records them."""
-        self._ground = ground
+        self._target = target
         self._ledger = ledger
         self._lock = asyncio.Lock()
 
@@ -153,9 +153,9 @@ class FaultManager:
                 return objection
             if self._ledger.entry(fault_id) is None:
                 code = injector_for(fault)
-                mark = code.mark(self._ground)
+                mark = code.mark(self._target)
                 self._ledger.write(UndoEntry(fault_id, fault, mark, UndoState.INJECTING))
-                mark = await code.inject(self._ground, mark)
+                mark = await code.inject(self._target, mark)
                 self._ledger.write(UndoEntry(fault_id, fault, mark, UndoState.INJECTED))
         return await self.effect(fault_id)
 
@@ -164,10 +164,10 @@ class FaultManager:
         if isinstance(fault, FaultSequence):
             return next((why for it in fault.parts if (why := self._objection_to(it.fault))), "")
         release = getattr(fault, "release", None)
-        if not self._ground.exists(fault.service, release):
+        if not self._target.exists(fault.service, release):
             return "no such service or release"
         if isinstance(fault, DegradeLink):
-            if not self._ground.has_link(fault.caller, fault.service):
+            if not self._target.has_link(fault.caller, fault.service):
                 return "no such call"
             try:
                 fault.toxic.checked()
@@ -180,7 +180,7 @@ class FaultManager:
         entry = self._ledger.entry(fault_id)
         if entry is None:
             return "no such fault"
-        return await injector_for(entry.fault).effect(self._ground, entry.mark)
+        return await injector_for(entry.fault).effect(self._target, entry.mark)
 
     async def undo(self, fault_id: str) -> FaultEffect | str:
         """Revert a fault if it is still active."""
@@ -190,8 +190,8 @@ class FaultManager:
                 return "no such fault"
             if entry.state is not UndoState.UNDONE:
                 code = injector_for(entry.fault)
-                await code.undo(self._ground, entry.mark)
-                if not (await code.effect(self._ground, entry.mark)).present:
+                await code.undo(self._target, entry.mark)
+                if not (await code.effect(self._target, entry.mark)).present:
                     self._ledger.write(msgspec.structs.replace(entry, state=UndoState.UNDONE))
         return await self.effect(fault_id)
 
@@ -228,13 +228,13 @@ class FaultHandler:
         self._floor = floor
         self._paths = paths
 
-    async def answer(self, door: LineServer, line: bytes) -> bytes:
+    async def answer(self, server: LineServer, line: bytes) -> bytes:
         """Authenticate and handle one request line, and return the reply line."""
         try:
             request = msgspec.json.decode(line, type=DrillRequest)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             return msgspec.json.encode(DrillReply(refused=f"not a request: {error}"))
-        if not door.admits(request.token):
+        if not server.admits(request.token):
             return msgspec.json.encode(DrillReply(refused="wrong token for this socket"))
         return msgspec.json.encode(await self._do(request.verb))
 

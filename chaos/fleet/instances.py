@@ -61,40 +61,40 @@ class ShopReplicas:
         """Return the service's total number of instances."""
         return 1 + len(self._more[service])
 
-    def dials(self, service: str) -> tuple[RuntimeParameter, ...]:
+    def parameters(self, service: str) -> tuple[RuntimeParameter, ...]:
         """Return the settings that remediation may change: the replica count and which replicas get traffic.
 
         Only an unresponsive replica may be taken out of rotation. The highest replica count is
         offered first, because unneeded replicas are later removed one at a time.
         """
-        now, most = self.count(service), 1 + len(self._wiring.more.get(service, ()))
-        larger = tuple(str(it) for it in range(most, now, -1))
+        now, max_instances = self.count(service), 1 + len(self._wiring.more.get(service, ()))
+        larger = tuple(str(it) for it in range(max_instances, now, -1))
         found = [RuntimeParameter(RuntimeParameterKind.REPLICAS, str(now), larger)]
         for number in range(1, now + 1):
             if number in self._out[service]:
                 found.append(
                     RuntimeParameter(RuntimeParameterKind.INSTANCE, OUT, (IN,), about=str(number))
                 )
-            elif self._is_ill(service, number) and len(self._asked(service)) > 1:
+            elif self._is_unhealthy(service, number) and len(self._serving_replicas(service)) > 1:
                 found.append(
                     RuntimeParameter(RuntimeParameterKind.INSTANCE, IN, (OUT,), about=str(number))
                 )
         return tuple(found)
 
-    def ill(self, service: str) -> list[int]:
+    def unhealthy(self, service: str) -> list[int]:
         """Return the replica numbers of the service's unresponsive replicas that still receive traffic."""
-        return [it for it in self._asked(service) if self._is_ill(service, it)]
+        return [it for it in self._serving_replicas(service) if self._is_unhealthy(service, it)]
 
-    def _is_ill(self, service: str, number: int) -> bool:
+    def _is_unhealthy(self, service: str, number: int) -> bool:
         return self._failed[service, number] >= FAILURE_THRESHOLD
 
-    def _asked(self, service: str) -> list[int]:
+    def _serving_replicas(self, service: str) -> list[int]:
         """Return the replica numbers of the service's replicas that receive traffic."""
         return [it for it in range(1, self.count(service) + 1) if it not in self._out[service]]
 
-    def is_asked(self, service: str, number: int) -> bool:
+    def is_in_rotation(self, service: str, number: int) -> bool:
         """Check whether the given replica of the service is in the load balancing rotation."""
-        return number in self._asked(service)
+        return number in self._serving_replicas(service)
 
     def port(self, service: str, number: int) -> int:
         """Return the port on which an instance listens."""
@@ -107,8 +107,8 @@ class ShopReplicas:
 
         Return whether that succeeded, or None if the number is not valid.
         """
-        most = 1 + len(self._wiring.more.get(service, ()))
-        if not runs.isdecimal() or not 1 <= int(runs) <= most:
+        max_instances = 1 + len(self._wiring.more.get(service, ()))
+        if not runs.isdecimal() or not 1 <= int(runs) <= max_instances:
             return None
         more = self._more[service]
         while self.count(service) < int(runs):
@@ -119,15 +119,15 @@ class ShopReplicas:
             more.append(run)
         spared = more[int(runs) - 1 :]
         del more[int(runs) - 1 :]
-        for number in range(int(runs) + 1, most + 1):
+        for number in range(int(runs) + 1, max_instances + 1):
             self._out[service].discard(number)
             self._failed.pop((service, number), None)
-        self._tell()
+        self._write_ports()
         # These instances are out of rotation now, but still finish their in-flight requests.
         await asyncio.gather(*(run.stop(STOP_GRACE_S) for run in spared))
         return True
 
-    def take(self, service: str, number: str, place: str) -> bool | None:
+    def take(self, service: str, number: str, rotation_state: str) -> bool | None:
         """Put a service's replica into the load balancing rotation (``in``), or take it out (``out``).
 
         Return True, or None if the change is not possible.
@@ -135,12 +135,12 @@ class ShopReplicas:
         if not number.isdecimal() or not 1 <= int(number) <= self.count(service):
             return None
         out = self._out[service] - {int(number)}
-        if place == OUT:
+        if rotation_state == OUT:
             out.add(int(number))
-        if place not in (IN, OUT) or len(out) == self.count(service):
+        if rotation_state not in (IN, OUT) or len(out) == self.count(service):
             return None
         self._out[service] = out
-        self._tell()
+        self._write_ports()
         return True
 
     async def renew(self, service: str) -> None:
@@ -168,20 +168,20 @@ class ShopReplicas:
         total = 0.0
         for number in range(1, self.count(service) + 1):
             try:
-                said = sample_value(
+                busy_sample = sample_value(
                     await get_body(self.port(service, number), "/metrics"), BUSY_METRIC
                 )
             except OSError:
                 return None
-            if said is None:
+            if busy_sample is None:
                 return None
-            total += said
+            total += busy_sample
         return total
 
-    def _tell(self) -> None:
+    def _write_ports(self) -> None:
         """Write the ports of the instances in rotation to the file that the proxies read."""
         ports = {
-            service: [self.port(service, number) for number in self._asked(service)]
+            service: [self.port(service, number) for number in self._serving_replicas(service)]
             for service in self._wiring.more
             if self.count(service) > 1
         }
@@ -196,21 +196,21 @@ class ShopReplicas:
             several = [service for service, more in self._more.items() if more]
             await asyncio.gather(
                 *(
-                    self._look(service, number)
+                    self._check_replica(service, number)
                     for service in several
                     for number in range(1, self.count(service) + 1)
                 )
             )
 
-    async def _look(self, service: str, number: int) -> None:
+    async def _check_replica(self, service: str, number: int) -> None:
         try:
-            well = (
-                await get_status(self.port(service, number), "/health", within_s=HEALTH_TIMEOUT_S)
+            is_healthy = (
+                await get_status(self.port(service, number), "/health", timeout_s=HEALTH_TIMEOUT_S)
                 == 200
             )
         except OSError:
-            well = False
-        self._failed[service, number] = 0 if well else self._failed[service, number] + 1
+            is_healthy = False
+        self._failed[service, number] = 0 if is_healthy else self._failed[service, number] + 1
 
     async def stop(self) -> None:
         """Stop all additional instances."""

@@ -219,16 +219,16 @@ class ShopInternalFaultTarget:
             # SETRANGE is a short command, so Redis accepts it, but it allocates enough to exceed
             # the limit.
             words = ("SETRANGE", f"{FILLER_KEY_PREFIX}{number}", str(FILLER_ENTRY_BYTES), "x")
-            if not (await self._inside.redis.say(*words) or b"-").startswith(b":"):
+            if not (await self._inside.redis.send(*words) or b"-").startswith(b":"):
                 break
 
     async def cache_refuses(self) -> bool:
         """Check whether the cache rejects writes."""
-        answer = await self._inside.redis.say("SET", f"{FILLER_KEY_PREFIX}last", "x", "PX", "1")
+        answer = await self._inside.redis.send("SET", f"{FILLER_KEY_PREFIX}last", "x", "PX", "1")
         return answer is not None and answer.startswith(b"-OOM")
 
     async def empty_filling(self) -> None:
         """Delete the entries that ``fill_cache`` wrote."""
         for first in range(0, MAX_FILLER_ENTRIES, 512):
             names = [f"{FILLER_KEY_PREFIX}{number}" for number in range(first, first + 512)]
-            await self._inside.redis.say("DEL", *names)
+            await self._inside.redis.send("DEL", *names)

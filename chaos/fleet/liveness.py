@@ -35,26 +35,30 @@ class LivenessSupervisor:
         while True:
             await asyncio.sleep(EVERY_S)
             if self.on:
-                await asyncio.gather(*(self._look(slot) for slot in self._floor.slots.values()))
+                await asyncio.gather(
+                    *(self._check_service(slot) for slot in self._floor.slots.values())
+                )
             else:
                 self._failed.clear()
 
-    async def _look(self, slot: ShopServiceSlot) -> None:
-        generation = slot.generation
-        if slot.lock.locked() or generation is None:
+    async def _check_service(self, slot: ShopServiceSlot) -> None:
+        process_instance = slot.process_instance
+        if slot.lock.locked() or process_instance is None:
             return
         dead = slot.run is None or not slot.run.alive
-        well = await self._floor.healthy(slot) and not self._floor.instances.ill(slot.spec.name)
-        failed = 0 if well else self._failed.get(slot.spec.name, 0) + 1
+        is_healthy = await self._floor.healthy(slot) and not self._floor.instances.unhealthy(
+            slot.spec.name
+        )
+        failed = 0 if is_healthy else self._failed.get(slot.spec.name, 0) + 1
         self._failed[slot.spec.name] = failed
         if not dead and failed < FAILURE_THRESHOLD:
             return
         self._failed[slot.spec.name] = 0
         try:
-            if await self._floor.restart(slot, generation) is not None:
+            if await self._floor.restart(slot, process_instance) is not None:
                 self.restarts += 1
                 if self._note is not None:
-                    self._note(RestartService(slot.spec.name, generation))
+                    self._note(RestartService(slot.spec.name, process_instance))
         except OSError:
             # The fleet is stopping or the process failed to start. A later check retries.
             return

@@ -18,7 +18,7 @@ PREFIX = "incident-commander-"
 class CgroupMemoryController(NamedTuple):
     """The directory in which cgroups are created, and the names of their limit and event files."""
 
-    folder: Path
+    directory: Path
     limit: str
     events: str
 
@@ -35,7 +35,7 @@ def find_memory_controller(
         found = CgroupMemoryController(unified, "memory.max", "memory.events")
     else:
         return None
-    return found if os.access(found.folder, os.W_OK) else None
+    return found if os.access(found.directory, os.W_OK) else None
 
 
 def _own_cgroup(memory: Path) -> Path:
@@ -74,11 +74,11 @@ class CgroupMemoryLimit:
         found = self._find()
         if found is None:
             raise PermissionError("cannot create a memory cgroup on this machine")
-        for left in found.folder.glob(f"{PREFIX}*"):
+        for left in found.directory.glob(f"{PREFIX}*"):
             if not Path(f"/proc/{left.name.removeprefix(PREFIX)}").exists():
                 with suppress(OSError):
                     left.rmdir()  # Left behind by a process that was killed.
-        self._group, self._events = found.folder / f"{PREFIX}{os.getpid()}", found.events
+        self._group, self._events = found.directory / f"{PREFIX}{os.getpid()}", found.events
         self._group.mkdir()
         (self._group / found.limit).write_text(str(megabytes << 20))
         (self._group / "cgroup.procs").write_text(str(pid))
@@ -86,8 +86,8 @@ class CgroupMemoryLimit:
     @property
     def killed(self) -> int:
         """Number of processes that the kernel has OOM-killed in this cgroup."""
-        said = _read(self._group / self._events) if self._group is not None else ""
-        counts = dict(line.split(" ", 1) for line in said.splitlines() if " " in line)
+        events_text = _read(self._group / self._events) if self._group is not None else ""
+        counts = dict(line.split(" ", 1) for line in events_text.splitlines() if " " in line)
         return int(counts.get("oom_kill", 0))
 
     def take_off(self) -> None:

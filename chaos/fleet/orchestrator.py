@@ -75,8 +75,8 @@ class ShopOrchestrator:
         self._customers = ShopTrafficController(paths, self._forks)
         self._responders = BaselineResponders(self.floor, paths, manifest, self._clock)
         self._ledger = UndoLedger(ledger_path(paths))
-        ground = ShopFaultTarget(self.floor, self._clock, self._customers)
-        self._drills = FaultManager(ground, self._ledger)
+        target = ShopFaultTarget(self.floor, self._clock, self._customers)
+        self._drills = FaultManager(target, self._ledger)
         self._journal = RepairJournal(paths.fleet / "repairs.jsonl")
         self._repairs = ShopRepairService(self.floor, self._journal)
         self._supervisor = ShopSupervisor(self.floor, paths.fleet, self._clock)
@@ -106,7 +106,7 @@ class ShopOrchestrator:
         self._customers.come(True)
         await self._open_status()
         await self._open_sockets()
-        self._watch = asyncio.ensure_future(self._look_after())
+        self._watch = asyncio.ensure_future(self._supervise())
         endpoints = msgspec.json.format(msgspec.json.encode(self._endpoints()))
         replace_file(self._paths.endpoints, endpoints)
 
@@ -114,7 +114,7 @@ class ShopOrchestrator:
         await self._supervisor.listen()
         await write_shop_settings(self._paths, self._endpoints(), self._parameters)
 
-    async def _look_after(self) -> None:
+    async def _supervise(self) -> None:
         watching = (self._responders, self.floor.keeper, self.floor.instances, self._parameters)
         await asyncio.gather(*(it.watch() for it in watching))
 
@@ -239,13 +239,13 @@ class ShopOrchestrator:
         self._ports.close()
 
 
-async def run(run_dir: Path, rate: float, seed: int, *, lifeline: bool) -> None:
+async def run(data_dir: Path, rate: float, seed: int, *, lifeline: bool) -> None:
     """Run the demo shop until a stop signal arrives or, if ``lifeline`` is true, until stdin closes.
 
     Raises:
         Malformed: The manifest is invalid, the shop did not start, or an essential process exited.
     """
-    paths = DataPaths(run_dir).make()
+    paths = DataPaths(data_dir).make()
     stopping = asyncio.Event()
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):

@@ -12,7 +12,7 @@ class OrderLogEntry(msgspec.Struct, frozen=True):
     """One line of a customer's order log."""
 
     order: str
-    told: str
+    status: str = msgspec.field(name="told")
     """The order's status: ``asked``, ``acknowledged``, ``declined`` or ``given-up``."""
 
 
@@ -49,14 +49,14 @@ class OrderIntegrity(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         )
 
     @property
-    def under_way(self) -> int:
+    def in_flight(self) -> int:
         """Number of orders whose outcome is still unknown to the customer or to the shop."""
         return self.orders_unsettled + self.orders_pending
 
     @property
     def quiet(self) -> bool:
         """Whether the outcome of every order is known to both the customer and the shop."""
-        return self.under_way == 0
+        return self.in_flight == 0
 
     @property
     def equal(self) -> bool:
@@ -81,10 +81,10 @@ def parse_order_log(lines: Iterable[bytes]) -> tuple[set[str], set[str]]:
             note = _decoder.decode(line)
         except msgspec.DecodeError, UnicodeDecodeError:
             continue
-        if note.told == "asked":
+        if note.status == "asked":
             wondering.add(note.order)
         else:
             wondering.discard(note.order)
-        if note.told == "acknowledged":
+        if note.status == "acknowledged":
             acknowledged.add(note.order)
     return acknowledged, wondering

@@ -58,8 +58,8 @@ class ShopParameterFiles:
         slot = self._manager.slot(service)
         return [
             {
-                "knob": str(it.knob),
-                "replica" if it.knob is RuntimeParameterKind.INSTANCE else "caller": it.about,
+                "knob": str(it.parameter),
+                "replica" if it.parameter is RuntimeParameterKind.INSTANCE else "caller": it.about,
                 "read": ["/bin/cat", str(self._values / name)],
                 "turn": [
                     "/bin/sh",
@@ -68,7 +68,7 @@ class ShopParameterFiles:
                     str(self._requests / name),
                     "{value}",
                 ],
-                "values": VALUES[it.knob],
+                "values": VALUES[it.parameter],
                 "within_s": APPLY_TIMEOUT_S,
             }
             for name, it in (self._parameters(slot) if slot is not None else ())
@@ -91,15 +91,15 @@ class ShopParameterFiles:
 
     def _parameters(self, slot: ShopServiceSlot) -> Iterator[tuple[str, RuntimeParameter]]:
         """Yield the file name and the state of each runtime parameter of a service."""
-        found = {(it.knob, it.about): it for it in self._manager.dials(slot)}
+        found = {(it.parameter, it.about): it for it in self._manager.parameters(slot)}
         if (RuntimeParameterKind.ADMITTED, "") in found:
             none = RuntimeParameter(RuntimeParameterKind.RETRIES, "0")
-            found.setdefault((none.knob, ""), none)
+            found.setdefault((none.parameter, ""), none)
             # The service's health check covers the first replica.
             found.pop((RuntimeParameterKind.INSTANCE, "1"), None)
             for number in range(2, MAX_INSTANCES + 1):
-                well = RuntimeParameter(RuntimeParameterKind.INSTANCE, IN, about=str(number))
-                found.setdefault((well.knob, well.about), well)
+                in_rotation = RuntimeParameter(RuntimeParameterKind.INSTANCE, IN, about=str(number))
+                found.setdefault((in_rotation.parameter, in_rotation.about), in_rotation)
         for (kind, caller), it in found.items():
             yield ".".join(filter(None, (slot.spec.name, kind, caller))), it
 
@@ -126,4 +126,4 @@ class ShopParameterFiles:
                     line = file.readline(MAX_REQUEST_BYTES)
                 if line:  # The shell creates the file before it writes the line.
                     waiting[name].unlink()
-                    yield SetParameter(slot.spec.name, it.knob, it.now, line.strip(), it.about)
+                    yield SetParameter(slot.spec.name, it.parameter, it.now, line.strip(), it.about)

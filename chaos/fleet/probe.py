@@ -25,7 +25,7 @@ from chaos.fleet.slo_evaluation import (
 )
 from chaos.fleet.wiring import read_wiring, wiring_path
 from engine.core.paths import DataPaths
-from engine.observe.fleet.manifest import Objective, read_manifest
+from engine.observe.fleet.manifest import Slo, read_manifest
 
 GRACE_NS = 50_000_000
 """Extra wait after the latency deadline of a second's last request, before the second is evaluated."""
@@ -34,12 +34,12 @@ GRACE_NS = 50_000_000
 class ShopSloProbe:
     """Sends five test requests per second to the shop, and checks each second's results against the SLO."""
 
-    def __init__(self, customer: Customer, objective: Objective, log: Path) -> None:
+    def __init__(self, customer: Customer, slo: Slo, log: Path) -> None:
         """Store the simulated customer that sends the test requests, the SLO and the log for the results."""
         self._customer = customer
-        self._objective = objective
+        self._slo = slo
         self._log = log.open("ab", buffering=0)
-        self._colours = SloAnnouncementSchedule(objective.subject, time.time_ns() // 1_000_000)
+        self._colours = SloAnnouncementSchedule(slo.subject, time.time_ns() // 1_000_000)
         self._open: deque[tuple[int, list[SloProbeRequest]]] = deque()
         self._in_flight: set[asyncio.Task[None]] = set()
 
@@ -66,39 +66,39 @@ class ShopSloProbe:
         began_ns = meant_ns - (meant_ns - first_ns) % SECOND_NS
         if not self._open or self._open[-1][0] != began_ns:
             self._open.append((began_ns, []))
-        asked = SloProbeRequest(meant_ns)
-        self._open[-1][1].append(asked)
-        task = asyncio.ensure_future(self._visit(visit, asked))
+        probe_request = SloProbeRequest(meant_ns)
+        self._open[-1][1].append(probe_request)
+        task = asyncio.ensure_future(self._visit(visit, probe_request))
         self._in_flight.add(task)
         task.add_done_callback(self._in_flight.discard)
 
-    async def _visit(self, visit: CustomerVisit, asked: SloProbeRequest) -> None:
-        asked.good = await self._customer.visit(visit)
-        asked.ended_ns = time.monotonic_ns()
+    async def _visit(self, visit: CustomerVisit, probe_request: SloProbeRequest) -> None:
+        probe_request.good = await self._customer.visit(visit)
+        probe_request.ended_ns = time.monotonic_ns()
 
     def _judged(self, now_ns: int) -> list[SloProbeSecond]:
         """Return the SLO result of each one-second interval whose requests have all finished or timed out."""
-        latency_ms = self._objective.latency_ms
+        latency_ms = self._slo.latency_ms
         seconds = []
         while self._open:
-            began_ns, asked = self._open[0]
+            began_ns, requests = self._open[0]
             over_ns = began_ns + SECOND_NS
-            settled = all(request.ended_ns for request in asked) and now_ns >= over_ns
+            settled = all(request.ended_ns for request in requests) and now_ns >= over_ns
             if not settled and now_ns < over_ns + latency_ms * 1_000_000 + GRACE_NS:
                 break
             self._open.popleft()
             unix_ms = (time.time_ns() - (now_ns - began_ns)) // 1_000_000
-            seconds.append(evaluate_second(began_ns, unix_ms, asked, latency_ms))
+            seconds.append(evaluate_second(began_ns, unix_ms, requests, latency_ms))
         return seconds
 
 
 async def serve(paths: DataPaths, seed: int, ready_fd: int) -> None:
     """Run the probe until stdin closes."""
     wiring = read_wiring(wiring_path(paths.fleet))
-    objective = read_manifest(paths.manifest).objective
+    slo = read_manifest(paths.manifest).slo
     customer = Customer(wiring, paths.fleet / "orders-probe.log", seed)
     presence = TrafficSwitch()
-    probe = ShopSloProbe(customer, objective, paths.probe_log)
+    probe = ShopSloProbe(customer, slo, paths.probe_log)
     announcer = ProbeAnnouncer(paths)
     tasks = [
         asyncio.ensure_future(customer.settle(presence)),

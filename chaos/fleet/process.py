@@ -46,11 +46,11 @@ class ShopProcess:
     def __init__(
         self,
         process: asyncio.subprocess.Process | ForkedProcess,
-        generation: InstanceId,
+        process_instance: InstanceId,
         stop_signal: int = signal.SIGTERM,
     ) -> None:
         """Start tracking ``process``."""
-        self.generation = generation
+        self.process_instance = process_instance
         self._process = process
         self._stop_signal = stop_signal
         self._ended = asyncio.ensure_future(process.wait())
@@ -71,7 +71,7 @@ class ShopProcess:
     @property
     def pid(self) -> int:
         """The process ID."""
-        return self.generation.pid
+        return self.process_instance.pid
 
     @property
     def open_files(self) -> ResourceUsage | None:
@@ -84,9 +84,9 @@ class ShopProcess:
         except OSError:
             return None
 
-    async def ended(self, within_s: float | None = None) -> bool:
+    async def ended(self, timeout_s: float | None = None) -> bool:
         """Wait for the process to exit, with an optional timeout. Return whether the process has exited."""
-        await asyncio.wait((self._ended,), timeout=within_s)
+        await asyncio.wait((self._ended,), timeout=timeout_s)
         return not self.alive
 
     def signal(self, number: int) -> None:
@@ -132,28 +132,28 @@ async def start_program(
 class ForkedShopProcess(ShopProcess):
     """A process that runs a module of this project and reports readiness on ``--ready-fd N``."""
 
-    def __init__(self, process: ForkedProcess, generation: InstanceId, ready: int) -> None:
+    def __init__(self, process: ForkedProcess, process_instance: InstanceId, ready: int) -> None:
         """Store the file descriptor on which the child process will signal that it is ready."""
-        super().__init__(process, generation)
+        super().__init__(process, process_instance)
         loop = asyncio.get_running_loop()
         self._ready: asyncio.Future[bool] = loop.create_future()
         self._stdin = process.stdin
-        loop.add_reader(ready, self._hear, ready)
+        loop.add_reader(ready, self._on_ready, ready)
 
-    def _hear(self, ready: int) -> None:
+    def _on_ready(self, ready: int) -> None:
         asyncio.get_running_loop().remove_reader(ready)
         self._ready.set_result(os.read(ready, 1) != b"")
         os.close(ready)
 
-    async def ready(self, within_s: float) -> bool:
+    async def ready(self, timeout_s: float) -> bool:
         """Wait for the readiness signal.
 
         Return False if the process exits or the wait times out.
         """
-        await asyncio.wait((self._ready,), timeout=within_s)
+        await asyncio.wait((self._ready,), timeout=timeout_s)
         return self._ready.done() and self._ready.result()
 
-    def tell(self, line: str) -> None:
+    def send_line(self, line: str) -> None:
         """Write one short line to the process's stdin. Do nothing if it has exited."""
         if self.alive:
             with contextlib.suppress(OSError):

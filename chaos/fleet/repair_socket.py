@@ -74,22 +74,24 @@ class ShopRepairService:
 
     def __init__(self, floor: ShopServiceManager, journal: RepairJournal) -> None:
         """Store the manager of the services that actions run on, and the journal that records the actions."""
-        self._hands = ShopActionExecutor(floor)
+        self._executor = ShopActionExecutor(floor)
         self._journal = journal
-        self._under_way: dict[ActionKey, asyncio.Task[ExecutorReport]] = {}
+        self._in_flight: dict[ActionKey, asyncio.Task[ExecutorReport]] = {}
 
     async def perform(self, key: ActionKey, action: Repair) -> ExecutorReport:
         """Execute ``action`` at most once per idempotency key. See ``engine.core.interfaces.Executor``."""
         former = self._journal.find(key)
         if former is not None and former.action != action:
-            return self._hands.report(action, OutcomeKind.NOT_DONE, "key belongs to another action")
-        task = self._under_way.get(key)
+            return self._executor.report(
+                action, OutcomeKind.NOT_DONE, "key belongs to another action"
+            )
+        task = self._in_flight.get(key)
         if task is None:
             if former is not None:
                 return await self._known(former)
             self._journal.write(RepairJournalEntry(key, action))
             task = asyncio.ensure_future(self._carry_out(key, action))
-            self._under_way[key] = task
+            self._in_flight[key] = task
         # Finish and record the action even if the client disconnects.
         return await asyncio.shield(task)
 
@@ -100,10 +102,12 @@ class ShopRepairService:
         """
         former = self._journal.find(key)
         if former is None:
-            return self._hands.report(action, OutcomeKind.NOT_DONE, "never asked for")
+            return self._executor.report(action, OutcomeKind.NOT_DONE, "never asked for")
         if former.action != action:
-            return self._hands.report(action, OutcomeKind.NOT_DONE, "key belongs to another action")
-        task = self._under_way.get(key)
+            return self._executor.report(
+                action, OutcomeKind.NOT_DONE, "key belongs to another action"
+            )
+        task = self._in_flight.get(key)
         if task is not None:
             # The original client may have been killed. The action has a time limit, so wait for its
             # outcome.
@@ -112,34 +116,36 @@ class ShopRepairService:
 
     async def _known(self, former: RepairJournalEntry) -> ExecutorReport:
         if former.report is None:
-            return await self._hands.came_of(former.action)
-        return self._hands.report(former.action, former.report.outcome, former.report.reason)
+            return await self._executor.came_of(former.action)
+        return self._executor.report(former.action, former.report.outcome, former.report.reason)
 
     async def _carry_out(self, key: ActionKey, action: Repair) -> ExecutorReport:
         try:
             try:
-                report = await self._hands.act(action)
+                report = await self._executor.act(action)
             except OSError:
-                report = self._hands.report(action, OutcomeKind.UNKNOWN, "the fleet is stopping")
+                report = self._executor.report(action, OutcomeKind.UNKNOWN, "the fleet is stopping")
             self._journal.write(RepairJournalEntry(key, action, report))
             return report
         finally:
-            del self._under_way[key]
+            del self._in_flight[key]
 
     async def finish(self) -> None:
         """Wait for the actions in progress, then close the executor."""
-        if self._under_way:
-            await asyncio.wait(tuple(self._under_way.values()))
-        self._hands.close()
+        if self._in_flight:
+            await asyncio.wait(tuple(self._in_flight.values()))
+        self._executor.close()
 
 
-async def handle_repair_request(door: LineServer, repairs: ShopRepairService, line: bytes) -> bytes:
+async def handle_repair_request(
+    server: LineServer, repairs: ShopRepairService, line: bytes
+) -> bytes:
     """Authenticate and handle one request line on the repair socket, and return the reply line."""
     try:
         request = msgspec.json.decode(line, type=RepairRequest)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         return msgspec.json.encode(RepairAnswer(refused=f"not a request: {error}"))
-    if not door.admits(request.token):
+    if not server.admits(request.token):
         return msgspec.json.encode(RepairAnswer(refused="wrong token for this socket"))
     if request.verb is RepairVerb.PERFORM:
         report = await repairs.perform(request.key, request.action)

@@ -27,7 +27,7 @@ class ShopRouteSelector:
             if call.caller in tunings.services:
                 self._callers[call.callee].append(call.caller)
 
-    def dials(self, service: str) -> tuple[RuntimeParameter, ...]:
+    def parameters(self, service: str) -> tuple[RuntimeParameter, ...]:
         """Return the route settings that remediation may change, one for each caller of ``service``.
 
         Each has the caller's current route (primary or standby) and the alternative.
@@ -47,13 +47,13 @@ class ShopRouteSelector:
         """Return the route that ``caller`` currently uses to reach ``service``."""
         return STANDBY_ROUTE if service in self._tunings.of(caller).standby else PRIMARY_ROUTE
 
-    async def turn(self, service: str, caller: str, way: str) -> bool | None:
+    async def set_route(self, service: str, caller: str, route: str) -> bool | None:
         """Switch the calls from ``caller`` to ``service`` to the given route, primary or standby.
 
         Return whether the caller applied the change, or None if the route or the caller is unknown.
         """
-        if way not in (PRIMARY_ROUTE, STANDBY_ROUTE) or caller not in self._callers[service]:
+        if route not in (PRIMARY_ROUTE, STANDBY_ROUTE) or caller not in self._callers[service]:
             return None
         others = [it for it in self._tunings.of(caller).standby if it != service]
-        standby = (*others, service) if way == STANDBY_ROUTE else tuple(others)
+        standby = (*others, service) if route == STANDBY_ROUTE else tuple(others)
         return await self._tunings.change(caller, lambda it: replace(it, standby=standby))

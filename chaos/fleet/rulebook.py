@@ -70,7 +70,7 @@ class Rulebook:
 def applicable_actions(window: SlidingWindow, manifest: Manifest, now_ms: int) -> Iterator[Repair]:
     """Yield the fixes of all rules that match the recent telemetry in ``window``, in priority order."""
     known = [window.status(spec.name) for spec in manifest.service]
-    services = [it for it in known if it is not None and it.generation is not None]
+    services = [it for it in known if it is not None and it.process_instance is not None]
     if any(find_cause_line(window, it.name, now_ms) for it in services):
         return  # A service's log shows a cause that only a person can fix.
     yield from _process_actions(services, window, now_ms)
@@ -88,9 +88,9 @@ def _process_actions(
     """Yield a restart, then a rollback, for each service that is down or failed three health checks."""
     for status in services:
         answers = window.answers(status.name, now_ms - STEP_WAIT_MS, now_ms)[-FAILURE_THRESHOLD:]
-        is_silent = len(answers) == FAILURE_THRESHOLD and HealthCheckResult.WELL not in answers
-        if status.generation is not None and (not status.alive or is_silent):
-            yield RestartService(status.name, status.generation)
+        is_silent = len(answers) == FAILURE_THRESHOLD and HealthCheckResult.HEALTHY not in answers
+        if status.process_instance is not None and (not status.alive or is_silent):
+            yield RestartService(status.name, status.process_instance)
             yield from rollback_actions(status, now_ms)
 
 
@@ -104,23 +104,25 @@ def _store_actions(services: Sequence[ServiceStatus]) -> Iterator[Repair]:
         waited_for = [it for it in status.blockers if it.waiting]
         for blocker in sorted(waited_for, key=lambda it: -it.waiting)[:1]:
             yield EndSession(status.name, blocker.session, blocker.started_ms)
-        for dial in status.dials:
-            if dial.is_full and dial.may_be:
-                yield SetParameter(status.name, dial.knob, dial.now, dial.may_be[0])
-            if dial.is_full and status.generation is not None:
-                yield FlushCache(status.name, status.generation)
+        for parameter in status.parameters:
+            if parameter.is_full and parameter.may_be:
+                yield SetParameter(
+                    status.name, parameter.parameter, parameter.now, parameter.may_be[0]
+                )
+            if parameter.is_full and status.process_instance is not None:
+                yield FlushCache(status.name, status.process_instance)
 
 
 def _revert_actions(services: Sequence[ServiceStatus], now_ms: int) -> Iterator[Repair]:
     """Yield actions that revert recent releases and configuration changes, newest first."""
     found: list[tuple[int, Repair]] = []
     for status in services:
-        dial = status.dial(RuntimeParameterKind.SETTINGS)
-        if dial is not None and dial.may_be and now_ms - dial.since_ms <= RECENT_MS:
+        parameter = status.find_parameter(RuntimeParameterKind.SETTINGS)
+        if parameter is not None and parameter.may_be and now_ms - parameter.since_ms <= RECENT_MS:
             turned = SetParameter(
-                status.name, RuntimeParameterKind.SETTINGS, dial.now, dial.may_be[0]
+                status.name, RuntimeParameterKind.SETTINGS, parameter.now, parameter.may_be[0]
             )
-            found.append((dial.since_ms, turned))
+            found.append((parameter.since_ms, turned))
         found += [(status.changes[-1].live_since_ms, it) for it in rollback_actions(status, now_ms)]
     yield from (action for _, action in sorted(found, key=lambda it: -it[0]))
 
@@ -136,13 +138,13 @@ def _call_failure_actions(
         failing = degraded_callers(window, status.name, now_ms)
         into = [it for (_, callee), it in window.links.items() if callee == status.name]
         counts = [it.counts(now_ms - PAGED_SPAN_MS, now_ms) for it in into]
-        asked = sum(it.attempts * 1_000 / max(1, it.span_ms) for it in counts)
-        admitted = status.dial(RuntimeParameterKind.ADMITTED)
-        is_flooded = asked > OVERLOAD_FACTOR * sum(it.habit.per_second for it in into)
+        request_rate = sum(it.attempts * 1_000 / max(1, it.span_ms) for it in counts)
+        admitted = status.find_parameter(RuntimeParameterKind.ADMITTED)
+        is_flooded = request_rate > OVERLOAD_FACTOR * sum(it.baseline.per_second for it in into)
         if failing and is_flooded and admitted is not None and admitted.may_be:
             turned = (admitted.now, admitted.may_be[0])
             yield SetParameter(status.name, RuntimeParameterKind.ADMITTED, *turned, lapses_s=SHED_S)
-        ways = list(_reroute_actions(status, failing))
+        reroutes = list(_reroute_actions(status, failing))
         served = window.served(status.name, now_ms - STEP_WAIT_MS)
         spec = manifest.spec(status.name)
         if (
@@ -150,19 +152,24 @@ def _call_failure_actions(
             or spec.stateful
             or (served and HEALTHY_REQUESTS_PER_ERROR * served[1] < served[0])
         ):
-            yield from ways  # The service's own metrics look healthy, so try rerouting first.
-        if failing and status.generation is not None and spec is not None and not spec.stateful:
-            yield RestartService(status.name, status.generation)
-        yield from ways
+            yield from reroutes  # The service's own metrics look healthy, so try rerouting first.
+        if (
+            failing
+            and status.process_instance is not None
+            and spec is not None
+            and not spec.stateful
+        ):
+            yield RestartService(status.name, status.process_instance)
+        yield from reroutes
 
 
 def _reroute_actions(status: ServiceStatus, callers: Sequence[str]) -> Iterator[Repair]:
     """Yield a switch to the alternative route for each of ``callers`` that has one."""
     for caller in callers:
-        way = status.dial(RuntimeParameterKind.ROUTE, caller)
-        if way is not None and way.may_be:
+        route = status.find_parameter(RuntimeParameterKind.ROUTE, caller)
+        if route is not None and route.may_be:
             yield SetParameter(
-                status.name, RuntimeParameterKind.ROUTE, way.now, way.may_be[0], caller
+                status.name, RuntimeParameterKind.ROUTE, route.now, route.may_be[0], caller
             )
 
 
@@ -170,13 +177,17 @@ def rollback_actions(status: ServiceStatus, now_ms: int) -> Iterator[Repair]:
     """Yield a rollback to the previous release if the live release is recent."""
     ran = [it.release for it in status.changes]
     earlier = ran[: ran.index(ran[-1])] if ran else []
-    if earlier and status.generation and now_ms - status.changes[-1].live_since_ms <= RECENT_MS:
-        yield RollBack(status.name, status.generation, earlier[-1])
+    if (
+        earlier
+        and status.process_instance
+        and now_ms - status.changes[-1].live_since_ms <= RECENT_MS
+    ):
+        yield RollBack(status.name, status.process_instance, earlier[-1])
 
 
 def should_page(window: SlidingWindow, manifest: Manifest, now_ms: int) -> bool:
     """Check whether enough customer requests fail or are slow to page someone."""
-    asked = [it for (caller, _), it in window.links.items() if manifest.spec(caller) is None]
-    counts = [it.counts(now_ms - PAGED_SPAN_MS, now_ms) for it in asked]
+    entry_links = [it for (caller, _), it in window.links.items() if manifest.spec(caller) is None]
+    counts = [it.counts(now_ms - PAGED_SPAN_MS, now_ms) for it in entry_links]
     bad = sum(max(it.failures, it.late) for it in counts)
     return bad >= MIN_PAGED_REQUESTS and bad >= PAGED_SHARE * sum(it.attempts for it in counts)

@@ -33,7 +33,7 @@ class RulebookResponder:
 
         Each executed action is reported to the given callback.
         """
-        self._hands = ShopActionExecutor(floor)
+        self._executor = ShopActionExecutor(floor)
         self._stores = floor.keeper
         self._paths, self._manifest, self._clock, self._note = paths, manifest, clock, note
         self._on = asyncio.Event()
@@ -69,7 +69,7 @@ class RulebookResponder:
 
     async def _act(self, action: Repair) -> None:
         try:
-            report = await self._hands.act(action)
+            report = await self._executor.act(action)
         except OSError:
             return  # The fleet is stopping or the process failed to start. Continue with the next step.
         if report.outcome is not OutcomeKind.NOT_DONE:

@@ -74,19 +74,19 @@ class ScriptedRunbook:
             and now_ms - went_live_ms(service) <= RECENT_MS
         ]
         newest = max(changed, key=went_live_ms, default=None)
-        if newest is None or newest.generation is None:
+        if newest is None or newest.process_instance is None:
             return None
         self._rolled_back.add(newest.name)
-        return RollBack(newest.name, newest.generation, newest.changes[-2].release)
+        return RollBack(newest.name, newest.process_instance, newest.changes[-2].release)
 
     def _restart(self, status: FleetStatus) -> RestartService | None:
-        runs = {service.name: service.generation for service in status.services}
+        runs = {service.name: service.process_instance for service in status.services}
         if not self._services:
             return None
         name = self._services[self._restarts % len(self._services)]
         self._restarts += 1
-        generation = runs.get(name)
-        return None if generation is None else RestartService(name, generation)
+        process_instance = runs.get(name)
+        return None if process_instance is None else RestartService(name, process_instance)
 
 
 class RunbookResponder:
@@ -123,9 +123,9 @@ class RunbookResponder:
         while True:
             await asyncio.sleep(EVERY_S)
             if self._runbook is not None:
-                await self._look(self._runbook)
+                await self._check_runbook(self._runbook)
 
-    async def _look(self, runbook: ScriptedRunbook) -> None:
+    async def _check_runbook(self, runbook: ScriptedRunbook) -> None:
         try:
             seconds = read_probe_log(self._probe_log.read_bytes())
         except FileNotFoundError:
@@ -136,9 +136,9 @@ class RunbookResponder:
             return
         try:
             if isinstance(action, RollBack):
-                done = await self._floor.deploy(slot, action.to_release, action.generation)
+                done = await self._floor.deploy(slot, action.to_release, action.process_instance)
             else:
-                done = await self._floor.restart(slot, action.generation)
+                done = await self._floor.restart(slot, action.process_instance)
         except OSError:
             return  # The fleet is stopping or the process failed to start. Continue with the next step.
         if done is not None:

@@ -133,8 +133,10 @@ def request_middleware(
             response = web.json_response({"error": str(error)}, status=status)
         except CallFailed as error:
             status = 504 if error.reason == "timed out" else 502
-            said = {"exception": error.refusal} if error.refusal else {}
-            log.write("warning", "call failed", callee=error.callee, reason=error.reason, **said)
+            extra_fields = {"exception": error.refusal} if error.refusal else {}
+            log.write(
+                "warning", "call failed", callee=error.callee, reason=error.reason, **extra_fields
+            )
             response = web.json_response({"error": str(error)}, status=status)
         except RequestShed as error:
             status = 503
@@ -181,7 +183,7 @@ async def serve(name: str, release: str, fleet: Path, ready_fd: int, number: int
     wiring = read_wiring(wiring_path(fleet))
     log = ShopServiceLog(fleet / "logs" / f"{name}.log", name, release)
     retuning = ShopSettingsReloader(name, fleet, log)
-    asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, retuning.say)
+    asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, retuning.request_reload)
     meter = ShopServiceMetrics(name, release)
     spans = ShopSpanRecorder(name, release, random.Random(secrets.randbits(64)))
     caller = ShopServiceClient(
@@ -198,8 +200,8 @@ async def serve(name: str, release: str, fleet: Path, ready_fd: int, number: int
         return web.Response(text=meter.page(), headers={"Content-Type": CONTENT_TYPE})
 
     async def tuned(request: web.Request) -> web.Response:
-        asked = request.match_info["revision"]
-        return web.Response(status=200 if asked == str(retuning.live) else 409)
+        requested_revision = request.match_info["revision"]
+        return web.Response(status=200 if requested_revision == str(retuning.live) else 409)
 
     application.add_routes([web.get("/health", health), web.get("/metrics", metrics)])
     application.add_routes([web.get("/tuned/{revision}", tuned)])

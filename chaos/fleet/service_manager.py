@@ -79,9 +79,9 @@ class ShopServiceSlot:
         return self.changes[-1].release if self.changes else self.spec.release
 
     @property
-    def generation(self) -> InstanceId | None:
+    def process_instance(self) -> InstanceId | None:
         """The current process instance, or the last one if the service is down."""
-        return self.run.generation if self.run else None
+        return self.run.process_instance if self.run else None
 
 
 class ShopServiceManager:
@@ -111,7 +111,7 @@ class ShopServiceManager:
         self.keeper = ShopStoreAdmin(self.postgres, self.redis)
         http = {str(n): slot for n, slot in self.slots.items() if slot.spec.kind == "http"}
         self.tunings = ShopSettingsManager(paths.fleet, clock, http)
-        self.ways = ShopRouteSelector(self.tunings, wiring.calls)
+        self.route_selector = ShopRouteSelector(self.tunings, wiring.calls)
         self.instances = ShopReplicas(paths.fleet, wiring, self._one_more)
         self.tunings.others = self.instances.more
         self.was_oom_killed: Callable[[int], bool] = lambda _: False
@@ -131,11 +131,11 @@ class ShopServiceManager:
                 ServiceStatus(
                     name=name,
                     alive=slot.run is not None and slot.run.alive,
-                    generation=slot.generation,
+                    process_instance=slot.process_instance,
                     exit=self._exit(slot.run),
                     changes=tuple(slot.changes),
                     uses=self._uses(slot),
-                    dials=self.dials(slot),
+                    parameters=self.parameters(slot),
                     blockers=self.keeper.blockers if slot.spec.kind == "postgres" else (),
                 )
                 for name, slot in self.slots.items()
@@ -148,17 +148,17 @@ class ShopServiceManager:
             return ""
         return "out of memory" if self.was_oom_killed(run.pid) else run.exit
 
-    def dials(self, slot: ShopServiceSlot) -> tuple[RuntimeParameter, ...]:
+    def parameters(self, slot: ShopServiceSlot) -> tuple[RuntimeParameter, ...]:
         """Return a service's adjustable runtime parameters."""
-        ways = self.ways.dials(slot.spec.name)
+        routes = self.route_selector.parameters(slot.spec.name)
         match slot.spec.kind:
             case "redis":
-                return (*self.keeper.dials, *ways)
+                return (*self.keeper.parameters, *routes)
             case "http":
                 name = slot.spec.name
-                return (*self.tunings.dials(name), *self.instances.dials(name), *ways)
+                return (*self.tunings.parameters(name), *self.instances.parameters(name), *routes)
             case _:
-                return ways
+                return routes
 
     def _uses(self, slot: ShopServiceSlot) -> tuple[ResourceUsage, ...]:
         """Return the process's resource usage and limits, measured at most twice a second."""
@@ -186,7 +186,7 @@ class ShopServiceManager:
                 return await self.redis.answers()
             case _:
                 try:
-                    return await get_status(slot.port, "/health", within_s=HEALTH_TIMEOUT_S) == 200
+                    return await get_status(slot.port, "/health", timeout_s=HEALTH_TIMEOUT_S) == 200
                 except OSError:
                     return False
 
@@ -204,7 +204,7 @@ class ShopServiceManager:
         nothing and return None.
         """
         async with slot.lock:
-            if named is not None and named != slot.generation:
+            if named is not None and named != slot.process_instance:
                 return None
             return await self._renew(slot)
 
@@ -228,7 +228,7 @@ class ShopServiceManager:
         nothing and return None.
         """
         async with slot.lock:
-            if named is not None and named != slot.generation:
+            if named is not None and named != slot.process_instance:
                 return None
             former = slot.run
             select_release(self._paths.fleet, slot.spec.name, release)
@@ -269,9 +269,9 @@ class ShopServiceManager:
             run.signal(signal.SIGKILL)
             gone = await run.ended(2.0) and run.exit == "signal 9"
             try:
-                return run.generation, gone and not await is_listening(slot.port)
+                return run.process_instance, gone and not await is_listening(slot.port)
             except OSError:
-                return run.generation, False
+                return run.process_instance, False
 
     async def stop(self) -> None:
         """Stop all services, the database and cache last, and reject further starts."""
@@ -340,14 +340,14 @@ class ShopServiceManager:
         return answers
 
     async def _start(
-        self, slot: ShopServiceSlot, release: str, within_s: float = READY_TIMEOUT_S
+        self, slot: ShopServiceSlot, release: str, timeout_s: float = READY_TIMEOUT_S
     ) -> bool:
         if slot.spec.kind == "http":
             successor = slot.successor
             if (
                 successor is not None
                 and successor.alive
-                and successor.generation.release == release
+                and successor.process_instance.release == release
             ):
                 slot.successor = None
                 self._went_live(slot, successor, release)
@@ -355,8 +355,8 @@ class ShopServiceManager:
             await _stop_successor(slot)
             serving = await self._serve(slot, release)
             self._went_live(slot, serving, release)
-            return await serving.ready(within_s) and await self._answers(slot)
-        deadline_ns = self._clock.monotonic_ns() + int(within_s * 1e9)
+            return await serving.ready(timeout_s) and await self._answers(slot)
+        deadline_ns = self._clock.monotonic_ns() + int(timeout_s * 1e9)
         run = await self._store(slot, release)
         self._went_live(slot, run, release)
         while self._clock.monotonic_ns() < deadline_ns:

@@ -74,7 +74,7 @@ class ShopSettingsManager:
         """Return a service's current runtime settings."""
         return self._tunings.get(service, ShopRuntimeSettings())
 
-    def dials(self, service: str) -> tuple[RuntimeParameter, ...]:
+    def parameters(self, service: str) -> tuple[RuntimeParameter, ...]:
         """Return a service's adjustable runtime parameters and their allowed values."""
         if service not in CONFIGURATIONS:
             return ()
@@ -106,13 +106,15 @@ class ShopSettingsManager:
         ran = list(self._ran[service])
         return tuple(dict.fromkeys(reversed(ran[: ran.index(ran[-1])])))
 
-    async def turn(self, service: str, knob: RuntimeParameterKind, value: str) -> bool | None:
+    async def set_parameter(
+        self, service: str, parameter_kind: RuntimeParameterKind, value: str
+    ) -> bool | None:
         """Set one of a service's runtime parameters.
 
         Return whether the service applied the value, or None if the parameter or the value is invalid.
         """
         tuning = self.of(service)
-        match knob:
+        match parameter_kind:
             case RuntimeParameterKind.SETTINGS:
                 return await self.configure(service, value)
             case RuntimeParameterKind.ADMITTED if value.isdecimal() and int(value) <= ADMIT_ALL:

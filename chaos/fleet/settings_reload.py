@@ -18,14 +18,14 @@ class ShopSettingsReloader:
         self._name = name
         self._fleet = fleet
         self._log = log
-        self._said = asyncio.Event()
+        self._reload_requested = asyncio.Event()
         self.tuning: ShopRuntimeSettings = read_runtime_settings(fleet, name)
         self.live = -1
         """The settings revision that all components have applied."""
 
-    def say(self) -> None:
+    def request_reload(self) -> None:
         """Trigger a reload. Called on SIGHUP."""
-        self._said.set()
+        self._reload_requested.set()
 
     async def apply(
         self, caller: ShopServiceClient, gate: AdmissionControl, stage: ShopServiceHost
@@ -42,8 +42,8 @@ class ShopSettingsReloader:
     ) -> None:
         """Reload and apply the settings after each SIGHUP, until cancelled."""
         while True:
-            await self._said.wait()
-            self._said.clear()
+            await self._reload_requested.wait()
+            self._reload_requested.clear()
             before, self.tuning = self.tuning, read_runtime_settings(self._fleet, self._name)
             await self.apply(caller, gate, stage)
             if before.settings != self.tuning.settings:

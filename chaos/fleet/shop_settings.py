@@ -30,9 +30,9 @@ async def write_shop_settings(
     Raises:
         Malformed: The service manager does not respond.
     """
-    found = await find.look(str(supervisor_socket(paths.fleet)))
+    found = await find.discover(str(supervisor_socket(paths.fleet)))
     if not found.services:
-        raise Malformed(f"the shop's services were not found: {found.said}")
+        raise Malformed(f"the shop's services were not found: {found.summary}")
     tables = [f"fleet = {toml(str(paths.manifest))}\n", CONFINED]
     # The general checks cannot enlarge a cache, so the shop reports on Redis itself.
     services = read_manifest(paths.manifest).service

@@ -61,7 +61,7 @@ def read_probe_log(text: bytes) -> list[SloProbeSecond]:
 
 
 def evaluate_second(
-    began_ns: int, unix_ms: int, asked: Sequence[SloProbeRequest], latency_ms: int
+    began_ns: int, unix_ms: int, requests: Sequence[SloProbeRequest], latency_ms: int
 ) -> SloProbeSecond:
     """Check whether the probe requests of one second met the SLO, and return that second's result.
 
@@ -70,14 +70,14 @@ def evaluate_second(
     """
     allowed_ns = latency_ms * 1_000_000
     bad_ns: list[int] = []
-    for request in asked:
+    for request in requests:
         late = not request.ended_ns or request.ended_ns - request.started_ns > allowed_ns
         if late:
             bad_ns.append(request.started_ns + allowed_ns)
         elif not request.good:
             bad_ns.append(request.ended_ns)
-    green = bool(asked) and not bad_ns
-    good = len(asked) - len(bad_ns)
+    green = bool(requests) and not bad_ns
+    good = len(requests) - len(bad_ns)
     return SloProbeSecond(began_ns, unix_ms, good, len(bad_ns), green, min(bad_ns, default=None))
 
 

@@ -26,7 +26,7 @@ class SmallDisk:
 
     def __init__(self, fleet: Path, postgres: ShopPostgres) -> None:
         """Choose a mount point in the demo shop's directory. Nothing is mounted yet."""
-        self._folder = fleet / "disk"
+        self._directory = fleet / "disk"
         self._postgres = postgres
 
     async def fill(self) -> None:
@@ -35,14 +35,14 @@ class SmallDisk:
         Raises:
             OSError: The disk cannot be mounted, or the database is unreachable.
         """
-        self._folder.mkdir(exist_ok=True)
+        self._directory.mkdir(exist_ok=True)
         owner = pwd.getpwnam(UNPRIVILEGED_USER)
         options = f"size={SIZE},mode=0700,uid={owner.pw_uid},gid={owner.pw_gid}"
-        await _run("mount", "-t", "tmpfs", "-o", options, TABLESPACE, str(self._folder))
-        space = self._folder / "tables"
+        await _run("mount", "-t", "tmpfs", "-o", options, TABLESPACE, str(self._directory))
+        space = self._directory / "tables"
         space.mkdir(mode=0o700)
         os.chown(space, owner.pw_uid, owner.pw_gid)
-        await self._say(
+        await self._execute_sql(
             f"create tablespace {TABLESPACE} location '{space}'",
             # A low fill factor makes pages fill up early, so the next few orders need a new page.
             f"alter table {TABLE} set (fillfactor = 10)",
@@ -76,20 +76,20 @@ class SmallDisk:
             OSError: The database is unreachable. The space is freed anyway.
         """
         self._ballast.unlink(missing_ok=True)
-        if not self._folder.is_mount():
+        if not self._directory.is_mount():
             return
-        await self._say(
+        await self._execute_sql(
             f"alter table {TABLE} set tablespace pg_default",
             f"alter table {TABLE} reset (fillfactor)",
             f"drop tablespace if exists {TABLESPACE}",
         )
-        unmount_below(self._folder)
+        unmount_below(self._directory)
 
     @property
     def _ballast(self) -> Path:
-        return self._folder / "ballast"
+        return self._directory / "ballast"
 
-    async def _say(self, *statements: str) -> None:
+    async def _execute_sql(self, *statements: str) -> None:
         connection = await self._postgres.connect()
         try:
             for statement in statements:
@@ -98,21 +98,21 @@ class SmallDisk:
             connection.terminate()
 
 
-def mounts_below(folder: Path, mountinfo: str) -> list[Path]:
+def mounts_below(directory: Path, mountinfo: str) -> list[Path]:
     """Return the mount points at or below the given directory, deepest first. No I/O."""
     # proc(5): the fifth field is the mount point, with spaces escaped in octal.
     points = [line.split(" ")[4] for line in mountinfo.splitlines() if line.count(" ") > 4]
     paths = [Path(point.replace("\\040", " ")) for point in points]
-    found = [path for path in paths if path == folder or folder in path.parents]
+    found = [path for path in paths if path == directory or directory in path.parents]
     return sorted(found, key=lambda path: -len(path.parts))
 
 
-def unmount_below(folder: Path) -> None:
+def unmount_below(directory: Path) -> None:
     """Unmount everything at or below the given directory, such as mounts left by a killed demo shop."""
     if os.geteuid() != 0:
         return
     with suppress(OSError):
-        for path in mounts_below(folder.resolve(), Path("/proc/self/mountinfo").read_text()):
+        for path in mounts_below(directory.resolve(), Path("/proc/self/mountinfo").read_text()):
             subprocess.run(("umount", "--lazy", str(path)), check=False, capture_output=True)
 
 
@@ -120,6 +120,6 @@ async def _run(*command: str) -> None:
     process = await asyncio.create_subprocess_exec(
         *command, stdin=asyncio.subprocess.DEVNULL, stderr=asyncio.subprocess.PIPE
     )
-    _, said = await process.communicate()
+    _, stderr = await process.communicate()
     if process.returncode:
-        raise OSError(f"{command[0]}: {said.decode(errors='replace').strip()}")
+        raise OSError(f"{command[0]}: {stderr.decode(errors='replace').strip()}")

@@ -54,7 +54,7 @@ class ShopStoreAdmin:
         self._postgres = postgres
         self._redis = redis
         self._connection: Any = None  # asyncpg has no types
-        self._asking = asyncio.Lock()
+        self._request_lock = asyncio.Lock()
         self.blockers: tuple[BlockingSession, ...] = ()
         """The sessions at the head of lock queues."""
         self.reads_blockers = False
@@ -62,7 +62,7 @@ class ShopStoreAdmin:
         self._is_full = False
 
     @property
-    def dials(self) -> tuple[RuntimeParameter, ...]:
+    def parameters(self) -> tuple[RuntimeParameter, ...]:
         """The cache's adjustable runtime parameter: its memory limit."""
         larger = min(2 * self._cache_mb, MAX_CACHE_MB)
         may_be = (str(larger),) if larger > self._cache_mb else ()
@@ -76,9 +76,9 @@ class ShopStoreAdmin:
         """Poll both data stores every second until cancelled."""
         while True:
             await asyncio.sleep(EVERY_S)
-            await asyncio.gather(self.look_for_blockers(), self.look_at_cache())
+            await asyncio.gather(self.poll_blockers(), self.poll_cache())
 
-    async def look_for_blockers(self) -> None:
+    async def poll_blockers(self) -> None:
         """Query PostgreSQL for the sessions that block others, and store them in ``blockers``.
 
         The result is empty while PostgreSQL does not respond, or ``reads_blockers`` is false.
@@ -91,13 +91,13 @@ class ShopStoreAdmin:
             for row in found or ()
         )
 
-    async def look_at_cache(self) -> None:
+    async def poll_cache(self) -> None:
         """Refresh the cache's memory limit and usage from Redis."""
         memory = await self._redis.memory()
         if memory is not None:
-            used, most = memory
-            self._cache_mb = most >> 20
-            self._is_full = used >= CACHE_FULL_RATIO * most
+            used, max_bytes = memory
+            self._cache_mb = max_bytes >> 20
+            self._is_full = used >= CACHE_FULL_RATIO * max_bytes
 
     async def end_session(self, session: str, started_ms: int) -> bool | None:
         """Terminate the session with the process ID ``session``.
@@ -115,7 +115,7 @@ class ShopStoreAdmin:
             if there is False:
                 break
             await asyncio.sleep(END_CHECK_INTERVAL_S)
-        await self.look_for_blockers()
+        await self.poll_blockers()
         return there is False
 
     async def has_session(self, session: str, started_ms: int) -> bool | None:
@@ -146,20 +146,20 @@ class ShopStoreAdmin:
         if not megabytes.isdecimal() or not CACHE_MB <= int(megabytes) <= MAX_CACHE_MB:
             return None
         done = await self._redis.resize(int(megabytes))
-        await self.look_at_cache()
+        await self.poll_cache()
         return done and self._cache_mb == int(megabytes)
 
     async def flush_cache(self) -> bool:
         """Empty the cache."""
         done = await self._redis.flush()
-        await self.look_at_cache()
+        await self.poll_cache()
         return done
 
     async def _ask(self, statement: str, *arguments: int | str) -> list[Any] | None:
         """Run a statement and return its rows, or None if it fails or times out."""
         import asyncpg  # Imported late, so that the orchestrator can start other processes first.
 
-        async with self._asking:
+        async with self._request_lock:
             try:
                 async with asyncio.timeout(QUERY_TIMEOUT_S):
                     if self._connection is None or self._connection.is_closed():

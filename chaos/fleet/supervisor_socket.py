@@ -130,7 +130,7 @@ class ShopSupervisor:
         if self.is_starting or (run := slot.run) is None:
             return info
         is_stopped = self._stops.get(slot.spec.name, (0,))[0] == run.pid
-        info["start"] = run.generation.started_ms // 1_000
+        info["start"] = run.process_instance.started_ms // 1_000
         if run.alive:
             return info | {"statename": "STOPPING" if is_stopped else "RUNNING", "pid": run.pid}
         kind, _, number = run.exit.partition(" ")
@@ -169,7 +169,7 @@ class ShopSupervisor:
         with starts_log(self._fleet).open("a") as log:
             log.write(line)
         try:
-            is_ready = await self._manager.restart(slot, former.generation)
+            is_ready = await self._manager.restart(slot, former.process_instance)
         except OSError:
             is_ready = False
         if is_ready is None:

@@ -36,22 +36,22 @@ class ShopTrafficController:
 
     async def start(self, rate: float, seed: int) -> None:
         """Start the load generator and the probe. They send no traffic until ``come`` is called."""
-        run_dir = ("--data-dir", str(self.paths.root))
-        load = ("chaos.fleet.load", *run_dir, "--rate", str(rate), "--seed", str(seed))
-        probe = ("chaos.fleet.probe", *run_dir, "--seed", str(seed + 1))
+        data_dir = ("--data-dir", str(self.paths.root))
+        load = ("chaos.fleet.load", *data_dir, "--rate", str(rate), "--seed", str(seed))
+        probe = ("chaos.fleet.probe", *data_dir, "--seed", str(seed + 1))
         for command in (load, probe):
             log_file = self.paths.fleet_logs / f"{command[0].rsplit('.', 1)[-1]}.out"
             self._runs.append(await fork_module(self._forks, command, log_file))
 
-    async def ready(self, within_s: float) -> bool:
-        """Wait up to ``within_s`` for each of the two processes. Return whether both are ready."""
-        answers = [await run.ready(within_s) for run in self._runs]
+    async def ready(self, timeout_s: float) -> bool:
+        """Wait up to ``timeout_s`` for each of the two processes. Return whether both are ready."""
+        answers = [await run.ready(timeout_s) for run in self._runs]
         return all(answers)
 
     def come(self, on: bool) -> None:
         """Start or stop the customer traffic. Orders with an unknown outcome are retried either way."""
         for run in self._runs:
-            run.tell("come" if on else "stay")
+            run.send_line("come" if on else "stay")
 
     async def crowd(self, rate: int, buying: int = CHECKOUT_PERMILLE) -> None:
         """Set how many simulated customers per second are added on top of the normal load.
@@ -59,19 +59,19 @@ class ShopTrafficController:
         ``buying`` is the number of customers per thousand who place an order.
         """
         for run in self._crowds:
-            run.tell("stay")
+            run.send_line("stay")
         self._crowded = rate > 0
         if not self._crowded:
             return
         number = str(len(self._crowds))
-        run_dir = ("--data-dir", str(self.paths.root), "--rate", str(rate), "--seed", number)
+        data_dir = ("--data-dir", str(self.paths.root), "--rate", str(rate), "--seed", number)
         log_file = self.paths.fleet_logs / "crowd.out"
         who = ("--name", "crowd", "--buying", str(buying))
-        command = ("chaos.fleet.load", *run_dir, *who)
+        command = ("chaos.fleet.load", *data_dir, *who)
         run = await fork_module(self._forks, command, log_file)
         self._crowds.append(run)
         if await run.ready(READY_TIMEOUT_S):
-            run.tell("come")
+            run.send_line("come")
 
     def crowding(self) -> int:
         """Return how many requests were sent on top of the normal load in the last second.

@@ -46,8 +46,8 @@ class Wiring(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
         This is the standby route's port if ``callee`` is listed in ``standby``.
         """
-        ways = self.standby if callee in standby else self.links
-        return ways[link_name(caller, callee)]
+        ports = self.standby if callee in standby else self.links
+        return ports[link_name(caller, callee)]
 
     def port(self, service: str, number: int) -> int:
         """Return the port of the given replica of a service. Replicas are numbered from 1."""

@@ -91,8 +91,8 @@ class CallerConnection(asyncio.Protocol):
         self._over = False
         self._port: int | None = None
         """Port of the callee instance that received the last request."""
-        self._ways = {stream: ToxicPipeline(_chance) for stream in ToxicDirection}
-        self._on_way = dict.fromkeys(ToxicDirection, 0)
+        self._pipelines = {stream: ToxicPipeline(_chance) for stream in ToxicDirection}
+        self._in_flight = dict.fromkeys(ToxicDirection, 0)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Accept a caller.
@@ -111,9 +111,9 @@ class CallerConnection(asyncio.Protocol):
             self._connect()
 
     def _connect(self) -> None:
-        self._connecting = asyncio.ensure_future(self._reach())
+        self._connecting = asyncio.ensure_future(self._connect_to_callee())
 
-    async def _reach(self) -> None:
+    async def _connect_to_callee(self) -> None:
         loop = asyncio.get_running_loop()
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT_S):
@@ -138,12 +138,12 @@ class CallerConnection(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         """Count request data from the caller and forward it."""
-        self._link.bytes_asked += len(data)
+        self._link.request_bytes += len(data)
         if self.exchange is not None:
             if self.exchange.reusable:
                 self._choose()
             try:
-                self.exchange.asked(data, time.monotonic_ns())
+                self.exchange.on_request_data(data, time.monotonic_ns())
             except InvalidHttp:
                 self._link.count([LinkRequestResult(0.0, LinkFailureReason.GARBLED)])
                 self.over(LinkFailureReason.GARBLED)
@@ -195,10 +195,10 @@ class CallerConnection(asyncio.Protocol):
         """
         if transport is not self._callee:
             return
-        if self._on_way[ToxicDirection.DOWNSTREAM] and not self._over:
+        if self._in_flight[ToxicDirection.DOWNSTREAM] and not self._over:
             # First deliver the delayed data that the callee sent before it closed.
             asyncio.get_running_loop().call_at(
-                self._ways[ToxicDirection.DOWNSTREAM].last_s, self.left, transport
+                self._pipelines[ToxicDirection.DOWNSTREAM].last_s, self.left, transport
             )
             return
         if self.exchange is None or not self.exchange.reusable:
@@ -259,37 +259,37 @@ class CallerConnection(asyncio.Protocol):
         Called on connect and whenever the faults change.
         """
         now_s = asyncio.get_running_loop().time()
-        for stream, way in self._ways.items():
+        for stream, pipeline in self._pipelines.items():
             toxics = self._toxics[stream]
-            if way.lost and not way.concerning(toxics):
+            if pipeline.lost and not pipeline.concerning(toxics):
                 # A removed toxic dropped bytes, so the rest of the stream is unusable.
                 self.over(LinkFailureReason.RESET)
-            for due in way.began(toxics, now_s) if toxics else ():
+            for due in pipeline.began(toxics, now_s) if toxics else ():
                 asyncio.get_running_loop().call_at(due.at_s, self._end, due, stream)
 
     def _send(self, stream: ToxicDirection, data: bytes, arrive: Callable[[bytes], None]) -> None:
         """Pass ``data`` to the given delivery callback, after applying any network faults on the link."""
         toxics = self._toxics[stream]
-        if not toxics and not self._on_way[stream]:
+        if not toxics and not self._in_flight[stream]:
             arrive(data)
             return
         loop = asyncio.get_running_loop()
-        for due in self._ways[stream].take(data, toxics, loop.time()):
-            self._on_way[stream] += len(due.data)
+        for due in self._pipelines[stream].take(data, toxics, loop.time()):
+            self._in_flight[stream] += len(due.data)
             loop.call_at(due.at_s, self._arrive, due, stream, arrive)
-        if self._on_way[stream] > MAX_DELAYED_BYTES:
+        if self._in_flight[stream] > MAX_DELAYED_BYTES:
             self._hold_up(stream, wait=True)
 
     def _arrive(
         self, due: ScheduledDelivery, stream: ToxicDirection, arrive: Callable[[bytes], None]
     ) -> None:
-        held_up = self._on_way[stream] > MAX_DELAYED_BYTES
-        self._on_way[stream] -= len(due.data)
+        held_up = self._in_flight[stream] > MAX_DELAYED_BYTES
+        self._in_flight[stream] -= len(due.data)
         if due.end is not None:
             self._end(due, stream)
         elif due.data:
             arrive(due.data)
-        if held_up and self._on_way[stream] <= MAX_DELAYED_BYTES:
+        if held_up and self._in_flight[stream] <= MAX_DELAYED_BYTES:
             self._hold_up(stream, wait=False)
 
     def _hold_up(self, stream: ToxicDirection, *, wait: bool) -> None:
@@ -300,7 +300,7 @@ class CallerConnection(asyncio.Protocol):
 
     def _end(self, due: ScheduledDelivery, stream: ToxicDirection) -> None:
         """Close or reset the connection as a network fault scheduled, unless the fault was removed since."""
-        if self._over or not self._ways[stream].concerning(self._toxics[stream]):
+        if self._over or not self._pipelines[stream].concerning(self._toxics[stream]):
             return
         if due.end is ConnectionEnd.RESET:
             self.abort()
@@ -319,10 +319,10 @@ class CallerConnection(asyncio.Protocol):
 
     def _close(self, transport: asyncio.Transport, stream: ToxicDirection) -> None:
         """Close ``transport`` after its delayed data is delivered and any ``slow_close`` delay ends."""
-        if not self._on_way[stream] and not self._toxics[stream]:
+        if not self._in_flight[stream] and not self._toxics[stream]:
             transport.close()
             return
         loop = asyncio.get_running_loop()
-        way = self._ways[stream]
-        held_s = way.closing_s(self._toxics[stream])
-        loop.call_at(max(loop.time(), way.last_s) + held_s, transport.close)
+        pipeline = self._pipelines[stream]
+        held_s = pipeline.closing_s(self._toxics[stream])
+        loop.call_at(max(loop.time(), pipeline.last_s) + held_s, transport.close)

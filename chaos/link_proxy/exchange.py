@@ -61,7 +61,7 @@ class HttpExchangeTracker:
         readers = (self._requests, self._answers)
         return not self._outstanding and all(reader.idle and not reader.last for reader in readers)
 
-    def asked(self, data: bytes, now_ns: int) -> None:
+    def on_request_data(self, data: bytes, now_ns: int) -> None:
         """Process data from the caller.
 
         Raises:

@@ -46,12 +46,12 @@ class HttpMessageEnd(msgspec.Struct, frozen=True):
 class HttpFramingParser:
     """Parses the message boundaries in one direction of one connection."""
 
-    def __init__(self, asked: Sequence[str] | None = None) -> None:
+    def __init__(self, request_methods: Sequence[str] | None = None) -> None:
         """Create a parser for HTTP requests or for HTTP responses.
 
-        To parse responses, pass the methods of the requests that await one, oldest first (``asked``).
+        To parse responses, pass the methods of the requests that await one, oldest first (``request_methods``).
         """
-        self._answers_to = asked
+        self._answers_to = request_methods
         self._at = _ParserState.HEAD
         self._buffer = bytearray()
         self._sought = 0
@@ -185,8 +185,8 @@ class HttpFramingParser:
             self._end(found)
 
     def _has_no_body(self, status: int) -> bool:
-        asked = self._answers_to[0] if self._answers_to else ""
-        return status in (204, 304) or asked == "HEAD"
+        request_method = self._answers_to[0] if self._answers_to else ""
+        return status in (204, 304) or request_method == "HEAD"
 
     def _plausible(self) -> bool:
         if self._answers_to is not None:

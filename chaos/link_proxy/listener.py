@@ -87,23 +87,23 @@ class ProxyListener:
             raise InvalidToxic(f"a proxy can have at most {MAX_TOXICS} toxics")
         self._without(toxic.name)
         self._toxics[toxic.stream][toxic.name] = toxic
-        self._tell()
+        self._apply_toxics()
 
     def take_off(self, name: str) -> None:
         """Remove the network fault called ``name`` from this proxy."""
         self._without(name)
-        self._tell()
+        self._apply_toxics()
 
     def heal(self) -> None:
         """Remove all network faults from this proxy."""
         for stream in ToxicDirection:
             self._toxics[stream].clear()
-        self._tell()
+        self._apply_toxics()
 
     def _without(self, name: str) -> None:
         for stream in ToxicDirection:
             self._toxics[stream].pop(name, None)
 
-    def _tell(self) -> None:
+    def _apply_toxics(self) -> None:
         for connection in tuple(self.connections):
             connection.afflict()

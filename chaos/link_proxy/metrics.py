@@ -23,7 +23,7 @@ class ProxiedLink:
         If the callee has several instances, ``ports`` returns the ports of those in rotation.
         """
         self._ports = ports
-        self._turn = 0
+        self._rotation_index = 0
         self.labels = {"caller": caller, "callee": callee}
         self.port = port
         self.http = http
@@ -32,14 +32,14 @@ class ProxiedLink:
         self.failures = dict.fromkeys(LinkFailureReason, 0)
         self.connections = 0
         self.connect_failures = 0
-        self.bytes_asked = 0
+        self.request_bytes = 0
         self.bytes_answered = 0
 
     def next_port(self) -> int:
         """Return the callee's port for the next request, in round-robin order."""
         ports = self._ports() or (self.port,)
-        self._turn += 1
-        return ports[self._turn % len(ports)]
+        self._rotation_index += 1
+        return ports[self._rotation_index % len(ports)]
 
     def count(self, findings: Iterable[LinkRequestResult]) -> None:
         """Add finished requests to this link's request and latency counters."""
@@ -83,7 +83,7 @@ def format_link_metrics(links: Iterable[ProxiedLink]) -> str:
             ),
             counted("link_connections_total", every, lambda link: link.connections),
             counted("link_connect_failures_total", every, lambda link: link.connect_failures),
-            counted("link_asked_bytes_total", every, lambda link: link.bytes_asked),
+            counted("link_asked_bytes_total", every, lambda link: link.request_bytes),
             counted("link_answered_bytes_total", every, lambda link: link.bytes_answered),
         )
     )

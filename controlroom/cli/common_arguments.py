@@ -59,9 +59,9 @@ def engine_from_arguments(args: argparse.Namespace) -> EngineLocator | RemoteEng
             f"{connect}: this engine authenticates you by your key; remove --token-file"
         )
     is_here = any(it is not None for it in (args.token_file, args.run_dir, args.replay))
-    afar = find_remote_engine(connect, is_here=is_here)
-    if afar is not None:
-        return afar
+    remote = find_remote_engine(connect, is_here=is_here)
+    if remote is not None:
+        return remote
     if connect:
         check_address(connect)
     return EngineLocator(root=args.run_dir, url=connect, token_file=args.token_file)

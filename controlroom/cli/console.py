@@ -49,7 +49,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(args: argparse.Namespace) -> int:
     """Show the console until the user quits, and return the exit code."""
-    place: StreamSource
+    source: StreamSource
     names_one = any((args.connect, args.run_dir, args.replay, args.token_file, args.with_run))
     if args.all and names_one:
         return _usage_error(
@@ -63,19 +63,19 @@ def run(args: argparse.Namespace) -> int:
             return _show_all(args, known)
     try:
         if args.replay is not None:
-            place = RecordingSource(
+            source = RecordingSource(
                 args.read_recording(args.replay, _progress),
                 time.monotonic_ns,
                 at_once=args.plain,
             )
         else:
-            place = engine_from_arguments(args)
+            source = engine_from_arguments(args)
     except ValueError as error:
         return _usage_error(str(error))
     if args.plain:
-        asyncio.run(_print_events(place))
+        asyncio.run(_print_events(source))
         return 0
-    return _show(args, place)
+    return _show(args, source)
 
 
 def _show_all(args: argparse.Namespace, known: KnownFleets) -> int:
@@ -96,7 +96,7 @@ def _show_all(args: argparse.Namespace, known: KnownFleets) -> int:
         keymap = _keymap(args.keys)
     except ValueError as error:
         return _usage_error(str(error))
-    console = FleetsApp(watch, lambda fleet: _console_target(args, fleet.place), keymap=keymap)
+    console = FleetsApp(watch, lambda fleet: _console_target(args, fleet.locator), keymap=keymap)
     asyncio.run(run_until_exit(console))
     return 0
 
@@ -112,7 +112,7 @@ def _terminal_error() -> str:
     return "" if is_one else "the output is not a terminal; use --plain for a pipe"
 
 
-def _console_target(args: argparse.Namespace, place: StreamSource) -> ConsoleTarget:
+def _console_target(args: argparse.Namespace, source: StreamSource) -> ConsoleTarget:
     """Bundle the engine or recording to display with the callbacks that the console needs.
 
     The callbacks open past incidents, answer the user's questions and set service aliases.
@@ -120,14 +120,16 @@ def _console_target(args: argparse.Namespace, place: StreamSource) -> ConsoleTar
     from controlroom.console.app import ConsoleTarget
 
     return ConsoleTarget(
-        place,
-        lambda: args.open_past(_ledger_source(args, place)),
+        source,
+        lambda: args.open_past(_ledger_source(args, source)),
         lambda text, width: args.answer_question(
-            place if isinstance(place, RemoteEngine) else _ledger_source(args, place), text, width
+            source if isinstance(source, RemoteEngine) else _ledger_source(args, source),
+            text,
+            width,
         ),
-        _name_sender(args, place),
+        _name_sender(args, source),
         lambda incident: args.request_investigation(
-            place if isinstance(place, RemoteEngine) else _ledger_source(args, place), incident
+            source if isinstance(source, RemoteEngine) else _ledger_source(args, source), incident
         ),
     )
 
@@ -138,13 +140,13 @@ def _progress(line: str) -> None:
         sys.stderr.flush()
 
 
-async def _print_events(place: StreamSource) -> None:
+async def _print_events(source: StreamSource) -> None:
     from controlroom.console.plain_text import print_events
 
-    await print_events(place, _unix_ms)
+    await print_events(source, _unix_ms)
 
 
-def _ledger_source(args: argparse.Namespace, place: StreamSource) -> Path:
+def _ledger_source(args: argparse.Namespace, source: StreamSource) -> Path:
     """Return the data directory of the displayed engine, or the ledger file of a replay.
 
     Raises:
@@ -152,22 +154,22 @@ def _ledger_source(args: argparse.Namespace, place: StreamSource) -> Path:
     """
     if args.replay is not None:
         return Path(args.replay)
-    if isinstance(place, RemoteEngine) or (args.connect and args.run_dir is None):
+    if isinstance(source, RemoteEngine) or (args.connect and args.run_dir is None):
         raise ValueError(
             "the ledger is on the engine's machine; open a console there to see the history"
         )
-    assert isinstance(place, EngineLocator), "a source is a recording or an engine"
-    return place.paths().private
+    assert isinstance(source, EngineLocator), "a source is a recording or an engine"
+    return source.paths().private
 
 
-def _name_sender(args: argparse.Namespace, place: StreamSource) -> AliasSetter | None:
+def _name_sender(args: argparse.Namespace, source: StreamSource) -> AliasSetter | None:
     """Return the callback that sets a service alias, or None if the settings are on another machine."""
-    if not isinstance(place, EngineLocator) or (args.connect and args.run_dir is None):
+    if not isinstance(source, EngineLocator) or (args.connect and args.run_dir is None):
         return None
-    return lambda service, name: args.name_sender(place.paths().root, service, name)
+    return lambda service, name: args.name_sender(source.paths().root, service, name)
 
 
-def _show(args: argparse.Namespace, place: StreamSource) -> int:
+def _show(args: argparse.Namespace, source: StreamSource) -> int:
     if why := _terminal_error():
         return _usage_error(why)
     from controlroom.console.app import ConsoleApp, ExitChoice
@@ -176,9 +178,9 @@ def _show(args: argparse.Namespace, place: StreamSource) -> int:
         keymap = _keymap(args.keys)
     except ValueError as error:
         return _usage_error(str(error))
-    sight = _console_target(args, place)
+    sight = _console_target(args, source)
     console = ConsoleApp(
-        place,
+        source,
         keymap=keymap,
         started_by_up=args.with_run,
         past=sight.past,

@@ -59,7 +59,7 @@ def run(args: argparse.Namespace) -> int:
     args.ensure(("window",), PACKAGES, install=not args.no_install)
     os.environ["QT_API"] = "pyside6"
     try:
-        place = engine_from_arguments(args)
+        engine = engine_from_arguments(args)
         keys = _keys(args.keys)
         recording = args.read_recording(args.replay, _progress) if args.replay else None
     except ValueError as error:
@@ -86,7 +86,7 @@ def run(args: argparse.Namespace) -> int:
         return _usage_error(str(error))
     return run_window(
         WindowOptions(
-            place=place,
+            locator=engine,
             recording=recording,
             keys=keys,
             quality=args.quality,
@@ -106,7 +106,7 @@ def _show_all(args: argparse.Namespace) -> int:
     same = [word for word in args.arguments if word != "--all"]
 
     def words_for(fleet: FleetEndpoint) -> list[str]:
-        is_here = isinstance(fleet.place, EngineLocator)
+        is_here = isinstance(fleet.locator, EngineLocator)
         return [*same, *(("--data-dir", fleet.key) if is_here else ("--connect", fleet.name))]
 
     return run_fleets(FleetPoller(KnownFleets(), lambda: time.time_ns() // 1_000_000), words_for)

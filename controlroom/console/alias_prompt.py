@@ -48,7 +48,7 @@ class AliasPrompt:
         self._monotonic_ns = monotonic_ns
         self._came_of_it: deque[tuple[str, str, bool]] = deque()
         """Results not yet shown: the telemetry name, the message and whether the change succeeded."""
-        self._asked: tuple[str, str] | None = None
+        self._question: tuple[str, str] | None = None
         """Telemetry name and suggested service of the visible prompt."""
         self._since_ns: int | None = None
         """Time at which the prompt was first drawn, or None if it has not been drawn yet."""
@@ -56,26 +56,26 @@ class AliasPrompt:
         """Time of the latest key press. On a busy machine it may be handled much later."""
         store.answers_names = name_sender is not None
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Show whether the user's earlier alias changes succeeded, and check for a new prompt.
 
         The time at which a new prompt is drawn is recorded, so that earlier key presses do not answer it.
         """
-        self._tell()
+        self._show_outcomes()
         row = self._store.question
-        asked = (row.name, row.service) if row is not None else None
-        if asked != self._asked:
-            self._asked, self._since_ns = asked, None
-            self._app.call_after_refresh(self._painted, asked)
+        question = (row.name, row.service) if row is not None else None
+        if question != self._question:
+            self._question, self._since_ns = question, None
+            self._app.call_after_refresh(self._painted, question)
 
-    def _painted(self, asked: tuple[str, str] | None) -> None:
-        if asked == self._asked:
+    def _painted(self, question: tuple[str, str] | None) -> None:
+        if question == self._question:
             self._since_ns = self._monotonic_ns()
 
     @property
-    def is_asked(self) -> bool:
+    def is_prompting(self) -> bool:
         """Whether a prompt about an unknown service name is open and this console can answer it."""
-        return self._asked is not None and self._name_sender is not None
+        return self._question is not None and self._name_sender is not None
 
     def agree(self) -> None:
         """Make the unknown name an alias of the suggested service.
@@ -102,9 +102,9 @@ class AliasPrompt:
 
     def _settled(self) -> QuestionRow | None:
         row = self._store.question
-        if row is None or not self.is_asked:
+        if row is None or not self.is_prompting:
             return None
-        is_same = self._asked == (row.name, row.service) and self._since_ns is not None
+        is_same = self._question == (row.name, row.service) and self._since_ns is not None
         if not is_same or self.pressed_ns - (self._since_ns or 0) < MIN_VISIBLE_NS:
             self._app.notify("the question has just changed; read it again", severity="warning")
             return None
@@ -147,7 +147,7 @@ class AliasPrompt:
         # The call blocks until the change takes effect. A daemon thread does not delay quitting.
         Thread(target=work, name="naming", daemon=True).start()
 
-    def _tell(self) -> None:
+    def _show_outcomes(self) -> None:
         """Show whether each alias change succeeded. If one failed, its prompt is shown again."""
         while self._came_of_it:
             name, words, is_done = self._came_of_it.popleft()

@@ -64,8 +64,8 @@ class AnswerScreen(ClosesOnce[None], ModalScreen[None]):
         super().__init__()
         self._question = question
         self._answer = answer
-        self._said = "reading the ledger …"
-        self._text = Static(literal(self._said))
+        self._answer_text = "reading the ledger …"
+        self._text = Static(literal(self._answer_text))
         self._keys = Label(KEYS, classes="box-keys")
         self._judge: FeedbackCallback | None = None
 
@@ -83,17 +83,17 @@ class AnswerScreen(ClosesOnce[None], ModalScreen[None]):
     def _look_up(self, width: int) -> None:
         worker = get_current_worker()
         try:
-            for text in (told := _AnswerStream(self._answer(self._question, width))):
+            for text in (stream := _AnswerStream(self._answer(self._question, width))):
                 if worker.is_cancelled:
                     return
                 self.app.call_from_thread(self._show, text)
-            if told.judge is not None:
-                self.app.call_from_thread(self._ask_whether_it_helped, told.judge)
+            if stream.judge is not None:
+                self.app.call_from_thread(self._ask_whether_it_helped, stream.judge)
         except (ValueError, OSError) as error:
             self.app.call_from_thread(self._show, str(error))
 
     def _show(self, text: str) -> None:
-        self._said = text
+        self._answer_text = text
         self._text.update(literal(text))
 
     def _ask_whether_it_helped(self, judge: FeedbackCallback) -> None:
@@ -108,7 +108,7 @@ class AnswerScreen(ClosesOnce[None], ModalScreen[None]):
 
     def action_copy(self) -> None:
         """Copy the answer to the terminal's clipboard."""
-        self.app.copy_to_clipboard(self._said)
+        self.app.copy_to_clipboard(self._answer_text)
         self.app.notify("copied", timeout=2)
 
 

@@ -74,7 +74,7 @@ class ConsoleTarget(NamedTuple):
     ``ConsoleApp`` describes the fields.
     """
 
-    place: StreamSource
+    stream_source: StreamSource
     past: HistoryOpener | None = None
     answer: AnswerCallback | None = None
     name_sender: AliasSetter | None = None
@@ -109,7 +109,7 @@ class ConsoleApp(App[ExitChoice]):
 
     def __init__(
         self,
-        place: StreamSource,
+        source: StreamSource,
         *,
         started_by_up: bool = False,
         keymap: Mapping[str, str] | None = None,
@@ -128,24 +128,29 @@ class ConsoleApp(App[ExitChoice]):
         self._zone = zone
         self._monotonic_ns = monotonic_ns
         self._unix_ms = unix_ms
-        self.place = place
-        self.store = ScreenStore(replayed=isinstance(place, RecordingSource))
-        self._attend_to(ConsoleTarget(place, past, answer, name_sender, investigate))
+        self.stream_source = source
+        self.store = ScreenStore(replayed=isinstance(source, RecordingSource))
+        self._connect_to(ConsoleTarget(source, past, answer, name_sender, investigate))
 
-    def look_at(self, sight: ConsoleTarget) -> None:
+    def switch_target(self, sight: ConsoleTarget) -> None:
         """Switch the console to the given engine and discard the previous engine's state.
 
         This does not start the connection to the new engine.
         """
-        self.place = sight.place
-        self.store = ScreenStore(replayed=isinstance(sight.place, RecordingSource))
-        self._attend_to(sight)
+        self.stream_source = sight.stream_source
+        self.store = ScreenStore(replayed=isinstance(sight.stream_source, RecordingSource))
+        self._connect_to(sight)
 
-    def _attend_to(self, sight: ConsoleTarget) -> None:
+    def _connect_to(self, sight: ConsoleTarget) -> None:
         self._answer = sight.answer
-        self._link = sight.place.link(self.store.take)
+        self._link = sight.stream_source.link(self.store.take)
         self._hand = ConsoleCommandSender(
-            self, self.store, sight.place, self._link, self._unix_ms, self._displayed_incident
+            self,
+            self.store,
+            sight.stream_source,
+            self._link,
+            self._unix_ms,
+            self._displayed_incident,
         )
         self.view_context = ViewContext(
             self.store,
@@ -217,14 +222,14 @@ class ConsoleApp(App[ExitChoice]):
     def _frame(self) -> None:
         """Show the engine's new replies to commands, and redraw what changed since the last frame."""
         for reply in self.store.replies():
-            self._hand.tell(reply)
+            self._hand.show_reply(reply)
         drill = self.store.live.drill
         has_banner = drill is not None and not drill.running and bool(drill.text)
-        for said in self.store.news():
+        for drill_result in self.store.news():
             if has_banner:  # It shows the same result.
                 continue
-            words = f"drill finished: {said.text}"
-            self.notify(words, severity="information" if said.good else "error", timeout=10)
+            words = f"drill finished: {drill_result.text}"
+            self.notify(words, severity="information" if drill_result.good else "error", timeout=10)
         now_ns = self._monotonic_ns()
         with self.batch_update():
             for screen in self.screen_stack:
@@ -232,7 +237,7 @@ class ConsoleApp(App[ExitChoice]):
                     screen.paint(self.store, now_ns)
                 elif isinstance(screen, ChoiceDialog):
                     screen.check(self.store.live)
-        self._naming.look()
+        self._naming.poll()
 
     @property
     def main(self) -> MainScreen | None:
@@ -277,7 +282,7 @@ class ConsoleApp(App[ExitChoice]):
             case "drill":
                 return not drills.drill_blocker(live)
             case "is_that" | "is_none" | "is_another":
-                return self._naming.is_asked
+                return self._naming.is_prompting
             case _:
                 return True
 
@@ -358,20 +363,20 @@ class ConsoleApp(App[ExitChoice]):
 
     def action_freeze(self) -> None:
         """Stop all automation."""
-        self._hand.turn(
+        self._hand.confirm_freeze_change(
             "Freeze all automation?",
             IF_FROZEN,
             "freeze",
             lambda by, now: by.freeze(now),
         )
 
-    def action_thaw(self) -> None:
+    def action_unfreeze(self) -> None:
         """Unfreeze automation."""
-        self._hand.turn(
+        self._hand.confirm_freeze_change(
             "Unfreeze automation?",
             "The agents can run fixes again, as far as the policy allows.",
             "unfreeze",
-            lambda by, now: by.thaw(now),
+            lambda by, now: by.unfreeze(now),
         )
 
     def action_drill(self) -> None:
@@ -400,7 +405,7 @@ class ConsoleApp(App[ExitChoice]):
 
     def action_resolve(self) -> None:
         """Close the incident as resolved."""
-        self._hand.close(ManualResolution.MENDED)
+        self._hand.close(ManualResolution.FIXED)
 
     def action_false_alarm(self) -> None:
         """Close the incident as a false alarm."""

@@ -65,7 +65,7 @@ class ConsoleCommandSender:
         self,
         app: App[Any],
         store: ScreenStore,
-        place: StreamSource,
+        source: StreamSource,
         link: StreamConnection,
         unix_ms: Callable[[], int],
         displayed: Callable[[], IncidentRow | None] | None = None,
@@ -75,13 +75,13 @@ class ConsoleCommandSender:
         self._app = app
         self._store = store
         self._link = link
-        self._hand = OperatorCommandSigner(place, unix_ms)
+        self._hand = OperatorCommandSigner(source, unix_ms)
 
     def about_plan(
         self,
         title: str,
         what: str,
-        order: PlanCommandBuilder,
+        build_command: PlanCommandBuilder,
         explanation: str = "",
         steps: Sequence[FixStep] = (),
     ) -> None:
@@ -97,7 +97,7 @@ class ConsoleCommandSender:
 
         def build(by: Operator, now_ms: int) -> SignedCommand:
             live = with_incident(self._store.live, row.key)
-            return order(by, command_rules.at_current_version(shown, live), now_ms)
+            return build_command(by, command_rules.at_current_version(shown, live), now_ms)
 
         # The brief of an escalated incident has no fix, but the row names the plan of its digest.
         fix = brief.fix or ([FixStep(row.plan)] if row.plan_digest else [])
@@ -183,7 +183,7 @@ class ConsoleCommandSender:
 
         The request contains the plan that was displayed, even if the engine now offers others.
         """
-        offered = {str(place): action for place, action in enumerate(actions)}
+        offered = {str(index): action for index, action in enumerate(actions)}
 
         def picked(key: str | None) -> None:
             action = offered.get(key or "")
@@ -207,7 +207,9 @@ class ConsoleCommandSender:
         texts = {key: action.text for key, action in offered.items()}
         self._app.push_screen(ListDialog(f"Start an action on {service}", texts), picked)
 
-    def turn(self, title: str, about: str, what: str, order: CommandBuilder) -> None:
+    def confirm_freeze_change(
+        self, title: str, about: str, what: str, build_command: CommandBuilder
+    ) -> None:
         """Ask for confirmation of a freeze or unfreeze, then send the command.
 
         The dialog is invalidated if another operator makes the same change first.
@@ -216,7 +218,7 @@ class ConsoleCommandSender:
 
         def answered(answer: str | None) -> None:
             if answer == "yes":
-                self._leave(what, order)
+                self._leave(what, build_command)
 
         question = ChoiceDialog(
             title,
@@ -295,16 +297,16 @@ class ConsoleCommandSender:
             return
         self._leave("drill", lambda by, now_ms: by.drill(experiment, seed, now_ms))
 
-    def deploy(self, what: str, order: CommandBuilder) -> None:
+    def deploy(self, what: str, build_command: CommandBuilder) -> None:
         """Send a deployment command. The caller is responsible for asking for confirmation."""
-        self._leave(what, order)
+        self._leave(what, build_command)
 
     def confirm(
         self,
         title: str,
         about: Sequence[str],
         what: str,
-        order: CommandBuilder,
+        build_command: CommandBuilder,
         stale: InvalidationCheck = lambda _live: "",
     ) -> None:
         """Ask the user to confirm a command, then send it.
@@ -313,7 +315,7 @@ class ConsoleCommandSender:
             title: The question.
             about: Lines that describe the command.
             what: The command's name in messages, such as ``undo``.
-            order: Builds the signed command from values that were fixed before the dialog opened.
+            build_command: Builds the signed command from values that were fixed before the dialog opened.
             stale: Returns why the command no longer applies to the live state, or an empty string.
         """
 
@@ -323,22 +325,22 @@ class ConsoleCommandSender:
             if reason := stale(self._store.live):
                 self._app.notify(f"{what} not sent: {reason}", severity="warning")
             else:
-                self._leave(what, order)
+                self._leave(what, build_command)
 
         self._app.push_screen(ChoiceDialog(title, about, CONFIRM_CHOICES, "no", stale), answered)
 
-    def tell(self, reply: CommandReply) -> None:
+    def show_reply(self, reply: CommandReply) -> None:
         """Show the engine's reply as a toast message."""
-        words, good = self._hand.told(reply)
+        words, good = self._hand.summarize_reply(reply)
         if good:
             self._app.notify(words, timeout=3)
         else:
             self._app.notify(words, severity="error")
 
-    def _leave(self, what: str, order: CommandBuilder) -> None:
+    def _leave(self, what: str, build_command: CommandBuilder) -> None:
         """Sign a command with the operator's key and send it in the background."""
         try:
-            command = self._hand.sign(what, order, self._store.epoch)
+            command = self._hand.sign(what, build_command, self._store.epoch)
         except (EngineUnavailable, ValueError) as error:
             self._app.notify(f"{what} not sent: {error}", severity="error")
             return

@@ -86,7 +86,7 @@ class FleetsApp(ConsoleApp):
         if fleet is None or self._open:
             return
         self._open = True
-        self.look_at(self._sight(fleet))
+        self.switch_target(self._sight(fleet))
         self.push_screen(
             FleetScreen(fleet.key, fleet.name, self.fleets, self._zone), self._came_back
         )
@@ -95,7 +95,7 @@ class FleetsApp(ConsoleApp):
     def _came_back(self, _: None) -> None:
         self._open = False
         self.workers.cancel_group(self, "default")  # Closes the fleet's connection.
-        self.look_at(ConsoleTarget(EngineLocator()))
+        self.switch_target(ConsoleTarget(EngineLocator()))
 
     def _start_link(self) -> None:
         if self._open:

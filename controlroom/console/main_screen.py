@@ -249,9 +249,9 @@ class MainScreen(Screen[None]):
     def on_click(self, event: events.Click) -> None:
         """Switch to the view whose tab was clicked."""
         if event.widget is self._tabs:
-            place = tab_at(self._tab_bar, event.screen_x)
-            if place is not None:
-                self.show_view(list(self.views)[place])
+            tab_index = tab_at(self._tab_bar, event.screen_x)
+            if tab_index is not None:
+                self.show_view(list(self.views)[tab_index])
 
     def action_back(self) -> None:
         """Clear the focused panel's filter if it has one, or else return to the previous view."""

@@ -82,7 +82,7 @@ class ChoiceDialog(ClosesOnce[str], ModalScreen[str]):
         self._choices = choices
         self._safe = safe
         self._is_void = void
-        self._said = Static("", id="void")
+        self._outdated_label = Static("", id="void")
         self._more = Label("↓ scroll down to read the rest", id="more")
         self.void_reason = ""
 
@@ -92,7 +92,7 @@ class ChoiceDialog(ClosesOnce[str], ModalScreen[str]):
             with self._body:
                 yield from map(_paragraph, self._about)
             yield self._more
-            yield self._said
+            yield self._outdated_label
             answers = "   ".join(f"{choice.key} {choice.word}" for choice in self._choices)
             yield Label(
                 literal(self._keys or f"{answers}   enter {self._safe}"), classes="box-keys"
@@ -108,7 +108,7 @@ class ChoiceDialog(ClosesOnce[str], ModalScreen[str]):
         reason = self._is_void(live) if self._is_void is not None else ""
         if reason and not self.void_reason:
             self.void_reason = reason
-            self._said.update(literal(f"✖ OUTDATED  {reason}. Press any key to close."))
+            self._outdated_label.update(literal(f"✖ OUTDATED  {reason}. Press any key to close."))
             self.add_class("void")
 
     def on_key(self, event: events.Key) -> None:

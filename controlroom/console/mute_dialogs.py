@@ -36,7 +36,7 @@ def ask_what_to_mute(app: App[Any], sender: ConsoleCommandSender, state: ScreenS
                 f"Unmute {mute.kind} {mute.name}?",
                 [mute.statement, describe_mute(mute), IF_UNMUTED],
                 "unmute",
-                lambda by, now_ms: by.order(lambda it: MuteEnded(it, target), now_ms),
+                lambda by, now_ms: by.sign_command(lambda it: MuteEnded(it, target), now_ms),
             )
         elif target:
             row = targets[target]
@@ -51,7 +51,7 @@ def ask_what_to_mute(app: App[Any], sender: ConsoleCommandSender, state: ScreenS
 
         def build(by: Operator, now_ms: int) -> SignedCommand:
             until_ms = DURATIONS_S[duration] and now_ms + 1_000 * DURATIONS_S[duration]
-            return by.order(lambda it: MuteStarted(it, row.target, until_ms), now_ms)
+            return by.sign_command(lambda it: MuteStarted(it, row.target, until_ms), now_ms)
 
         sender.confirm(
             f"Mute {row.kind} {row.name} {duration}?", [row.statement, IF_MUTED], "mute", build

@@ -109,7 +109,7 @@ class Panel(Widget, can_focus=True):
             self.refresh()
         elif old is not lines:
             self._refresh_changed(old, lines)
-        self._say_what_is_hidden()
+        self._draw_title()
 
     def select(self, key: str) -> None:
         """Select the item ``key``, and scroll to it if it is listed."""
@@ -129,7 +129,7 @@ class Panel(Widget, can_focus=True):
     def set_title(self, title: str) -> None:
         """Set the title, which is followed by the filter. An unchanged title is not redrawn."""
         self._heading = title
-        self._say_what_is_hidden()
+        self._draw_title()
 
     def set_height(self, height: int) -> None:
         """Set the height including the title. 0 hides the panel. An unchanged height costs nothing."""
@@ -172,7 +172,7 @@ class Panel(Widget, can_focus=True):
             width = self.size.width
             self.refresh(*(Region(0, row + first, width, 1) for row in changed))
 
-    def _say_what_is_hidden(self) -> None:
+    def _draw_title(self) -> None:
         """Draw the title that ``set_title`` set, with the filter and the number of hidden lines."""
         below = len(self._lines) - self._top - self._room if self.size.height else 0
         hidden = f"↓ {below} more" if below > 0 else (f"↑ {self._top} more" if self._top else "")
@@ -236,7 +236,7 @@ class Panel(Widget, can_focus=True):
     def on_resize(self, _event: events.Resize) -> None:
         """Clamp the scroll offset to the new size."""
         self._scroll_into_range()
-        self._say_what_is_hidden()
+        self._draw_title()
 
     def on_focus(self) -> None:
         """Redraw to highlight the selection."""
@@ -271,10 +271,10 @@ class Panel(Widget, can_focus=True):
             self._scroll(by)
             return
         if self.chosen in keys:
-            place = max(0, min(len(keys) - 1, keys.index(self.chosen) + by))
+            index = max(0, min(len(keys) - 1, keys.index(self.chosen) + by))
         else:
-            place = len(keys) - 1 if self._following else 0
-        self.chosen = keys[place]
+            index = len(keys) - 1 if self._following else 0
+        self.chosen = keys[index]
         self._bring_into_view()
 
     def action_page(self, by: int) -> None:
@@ -293,7 +293,7 @@ class Panel(Widget, can_focus=True):
         self.post_message(self.Opened(self))
 
     def _bring_into_view(self) -> None:
-        rows = [place for place, line in enumerate(self._lines) if line.key == self.chosen]
+        rows = [index for index, line in enumerate(self._lines) if line.key == self.chosen]
         if rows and rows[0] < self._top:
             self._scroll(rows[0] - self._top)
         elif rows and rows[-1] >= self._top + self._room:
@@ -304,7 +304,7 @@ class Panel(Widget, can_focus=True):
         last = max(0, len(self._lines) - self._room)
         self._top = max(0, min(last, self._top + by))
         self._following = self._follow and self._top == last
-        self._say_what_is_hidden()
+        self._draw_title()
         self.refresh()
 
 
@@ -318,5 +318,5 @@ def _matching(lines: Sequence[StyledLine], text: str) -> Sequence[StyledLine]:
     return found or [note_line("nothing matches the filter")]
 
 
-def _at(lines: Sequence[StyledLine], place: int) -> StyledLine | None:
-    return lines[place] if 0 <= place < len(lines) else None
+def _at(lines: Sequence[StyledLine], index: int) -> StyledLine | None:
+    return lines[index] if 0 <= index < len(lines) else None

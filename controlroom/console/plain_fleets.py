@@ -17,19 +17,21 @@ class FleetChangeFormatter:
 
     def __init__(self, zone: tzinfo | None = None) -> None:
         self._zone = zone
-        self._said: dict[str, str] = {}
+        self._last_lines: dict[str, str] = {}
 
     def lines(self, rows: Iterable[FleetRow], now_ms: int) -> Iterator[str]:
         """Yield a line for each fleet in ``rows`` whose status changed, worst first."""
         for row in rows:
-            if row.standing is FleetUrgency.LOOKED_FOR:
+            if row.urgency is FleetUrgency.CONNECTING:
                 continue  # Still connecting; the status follows shortly.
-            said = "  ".join(
-                filter(None, (URGENCY_LABELS[row.standing], clean(row.what), clean(row.asked)))
+            line = "  ".join(
+                filter(
+                    None, (URGENCY_LABELS[row.urgency], clean(row.what), clean(row.action_needed))
+                )
             )
-            if self._said.get(row.key) != said:
-                self._said[row.key] = said
-                yield f"{clock(now_ms, self._zone)}  {clean(row.name)}  {said}"
+            if self._last_lines.get(row.key) != line:
+                self._last_lines[row.key] = line
+                yield f"{clock(now_ms, self._zone)}  {clean(row.name)}  {line}"
 
 
 async def print_fleet_changes(
@@ -38,15 +40,15 @@ async def print_fleet_changes(
     write: Callable[[str], object] = sys.stdout.write,
 ) -> None:
     """Pass each status change to ``write`` until the task is cancelled."""
-    told = FleetChangeFormatter()
-    looking = asyncio.create_task(watch.run(), name="fleets")
+    formatter = FleetChangeFormatter()
+    watch_task = asyncio.create_task(watch.run(), name="fleets")
     try:
-        while not looking.done():
-            for line in told.lines(watch.rows(), unix_ms()):
+        while not watch_task.done():
+            for line in formatter.lines(watch.rows(), unix_ms()):
                 write(line + "\n")
             sys.stdout.flush()
-            await asyncio.wait({looking}, timeout=POLL_INTERVAL_S)
-        looking.result()
+            await asyncio.wait({watch_task}, timeout=POLL_INTERVAL_S)
+        watch_task.result()
     finally:
-        looking.cancel()
-        await asyncio.gather(looking, return_exceptions=True)
+        watch_task.cancel()
+        await asyncio.gather(watch_task, return_exceptions=True)

@@ -54,27 +54,27 @@ def describe_changes(old: ScreenState, new: ScreenState, zone: tzinfo | None = N
             if old.changes.get(key) != it
         ),
         *(
-            ("question", f"{row.text}  {row.order}")
+            ("question", f"{row.text}  {row.command}")
             for name, row in new.questions.items()
             if name not in old.questions
         ),
     ]
-    said = [_line(new.at_ms, what, text, zone) for what, text in facts]
+    lines = [_line(new.at_ms, what, text, zone) for what, text in facts]
     # Do not print an entry again just because its timestamp was corrected.
     known = {replace(it, at_ms=0) for it in old.timeline} if old.timeline != new.timeline else ()
     grown = list_delta(old.timeline, new.timeline)[1]
     entries = [it for it in grown if replace(it, at_ms=0) not in known]
-    said += [
+    lines += [
         _line(entry.at_ms, event_label(entry.kind), _entry_text(entry), zone)
         for entry in entries
         if entry.kind not in _OMITTED_KINDS
     ]
-    said += [_line(at_ms, what, text, zone) for at_ms, what, text in _about_incident(old, new)]
-    said += [_line(new.at_ms, "closed", text, zone) for text in _closed_beside(old, new)]
+    lines += [_line(at_ms, what, text, zone) for at_ms, what, text in _about_incident(old, new)]
+    lines += [_line(new.at_ms, "closed", text, zone) for text in _closed_beside(old, new)]
     before = incidents_of(old)
     for key, row in incidents_of(new).items():
-        said += [_line(new.at_ms, *it, zone) for it in _about_brief(before.get(key), row)]
-    return said
+        lines += [_line(new.at_ms, *it, zone) for it in _about_brief(before.get(key), row)]
+    return lines
 
 
 def _line(at_ms: int, what: str, text: str, zone: tzinfo | None) -> str:
@@ -146,8 +146,8 @@ def _about_swarm(old: ScreenState, new: ScreenState) -> list[tuple[str, str]]:
     running = new.drill is not None and new.drill.running
     if running and not (old.drill is not None and old.drill.running):
         facts.append(("drill", f"started {new.drill.text}".rstrip() if new.drill else "runs"))
-    if said := finished_drill(old, new):
-        facts.append(("drill", f"finished: {said.text}"))
+    if drill_result := finished_drill(old, new):
+        facts.append(("drill", f"finished: {drill_result.text}"))
     return facts
 
 
@@ -270,7 +270,7 @@ class EventLineFormatter:
         """Return the lines to print for a state update from the engine or a change in the connection."""
         match event:
             case StateReceived(snapshot):
-                return self._tell(snapshot.state)
+                return self._format_changes(snapshot.state)
             case ReconnectPending(reason):
                 if reason == self._reason:
                     return []
@@ -282,7 +282,7 @@ class EventLineFormatter:
             case ReplyReceived() | EventsReceived():
                 return []
 
-    def _tell(self, new: ScreenState) -> list[str]:
+    def _format_changes(self, new: ScreenState) -> list[str]:
         old = self._state
         key = new.incident.key if new.incident is not None else ""
         if key and (old.incident is None or old.incident.key != key):
@@ -298,7 +298,7 @@ class EventLineFormatter:
 
 
 async def print_events(
-    place: StreamSource,
+    source: StreamSource,
     unix_ms: Callable[[], int],
     write: Callable[[str], object] | None = None,
 ) -> None:
@@ -318,7 +318,7 @@ async def print_events(
         waiting.extend(formatter.take(event, unix_ms()))
         news.set()
 
-    following = asyncio.create_task(place.link(take).run(), name="plain link")
+    following = asyncio.create_task(source.link(take).run(), name="plain link")
     try:
         while True:
             # Write here and not in `take`, so that a closed pipe ends this function instead of

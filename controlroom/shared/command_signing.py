@@ -33,9 +33,9 @@ class _PendingCommand(NamedTuple):
 class OperatorCommandSigner:
     """Signs the commands for one engine with the operator's key, and describes the replies."""
 
-    def __init__(self, place: StreamSource, unix_ms: Callable[[], int]) -> None:
+    def __init__(self, source: StreamSource, unix_ms: Callable[[], int]) -> None:
         """Create a signer for commands to the given engine, with a clock for their timestamps."""
-        self._place = place
+        self._stream_source = source
         self._unix_ms = unix_ms
         self._operator: tuple[int, Operator] | None = None
         """The cached operator and the engine epoch in which it was loaded.
@@ -44,7 +44,7 @@ class OperatorCommandSigner:
         """
         self._unanswered: dict[str, _PendingCommand] = {}
 
-    def sign(self, what: str, order: CommandBuilder, epoch: int) -> SignedCommand:
+    def sign(self, what: str, build_command: CommandBuilder, epoch: int) -> SignedCommand:
         """Create a signed operator command with the given builder function, and return it.
 
         The command's short description is kept for the message about the engine's reply. The
@@ -55,14 +55,14 @@ class OperatorCommandSigner:
             ValueError: The command is invalid.
         """
         if self._operator is None or self._operator[0] != epoch:
-            self._operator = (epoch, self._place.operator())
-        command = order(self._operator[1], self._unix_ms())
+            self._operator = (epoch, self._stream_source.operator())
+        command = build_command(self._operator[1], self._unix_ms())
         if len(self._unanswered) >= MAX_UNANSWERED:
             self._unanswered.clear()
         self._unanswered[command.id] = _PendingCommand(what, not command.about)
         return command
 
-    def told(self, reply: CommandReply) -> ReplySummary:
+    def summarize_reply(self, reply: CommandReply) -> ReplySummary:
         """Return a message that describes ``reply``, and whether the command was accepted."""
         what, logged = self._unanswered.pop(reply.id, _PendingCommand("command", logged=True))
         if not reply.accepted:

@@ -24,7 +24,7 @@ class FleetEndpoint(NamedTuple):
     key: str
     """Identifier that is unique among the fleets known on this machine."""
     name: str
-    place: EngineLocator | RemoteEngine
+    locator: EngineLocator | RemoteEngine
 
 
 class _FleetState:
@@ -33,7 +33,7 @@ class _FleetState:
     def __init__(self, fleet: FleetEndpoint, now_ms: int) -> None:
         self.fleet = fleet
         self.state = ScreenState()
-        self.heard_ms = now_ms
+        self.last_seen_ms = now_ms
         """Time of the last update or, before the first update, the time at which polling began."""
         self.why = ""
         """The reason why the engine is disconnected. Empty while it is connected."""
@@ -45,7 +45,7 @@ class _FleetState:
         """Update the fleet's state or connection status from an event of its engine connection."""
         match event:
             case StateReceived(snapshot):
-                self.state, self.heard_ms, self.why = snapshot.state, now_ms, ""
+                self.state, self.last_seen_ms, self.why = snapshot.state, now_ms, ""
             case ReconnectPending(reason):
                 self.why = reason
             case Connected():
@@ -55,13 +55,13 @@ class _FleetState:
 
     def row(self) -> FleetRow:
         """Return the fleet's overview row. The same object is returned until something changes."""
-        told = (
+        row_inputs = (
             self.state,
-            EngineReachability(self.heard_ms, self.why) if self.why else EngineReachability(),
+            EngineReachability(self.last_seen_ms, self.why) if self.why else EngineReachability(),
         )
-        if self._row is None or self._drawn is None or not _same(told, self._drawn):
-            self._drawn = told
-            self._row = fleet_row(self.fleet.key, self.fleet.name, *told)
+        if self._row is None or self._drawn is None or not _same(row_inputs, self._drawn):
+            self._drawn = row_inputs
+            self._row = fleet_row(self.fleet.key, self.fleet.name, *row_inputs)
         return self._row
 
 
@@ -111,7 +111,7 @@ class FleetPoller:
         """Discover and poll fleets until the task is cancelled."""
         try:
             while True:
-                self.look()
+                self.poll()
                 await asyncio.sleep(FIND_EVERY_S)
         finally:
             tasks = [seen.following for seen in self._seen.values() if seen.following is not None]
@@ -119,7 +119,7 @@ class FleetPoller:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Connect to newly discovered fleets.
 
         A fleet that disappears stays in the list, because the user needs to see that it is no
@@ -140,6 +140,6 @@ class FleetPoller:
             seen.take(event, self._unix_ms())
 
         try:
-            await seen.fleet.place.link(take, SUBSCRIPTION).run()
+            await seen.fleet.locator.link(take, SUBSCRIPTION).run()
         except Exception as error:  # A bug that affects one engine must not hide the others.
             seen.why = f"the connection to the engine failed: {error!r}"

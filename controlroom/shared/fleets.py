@@ -27,7 +27,7 @@ class FleetUrgency(IntEnum):
     """An incident is open, and the swarm or an operator is working on it."""
     WARNED = 4
     """No incident is open, but a new one would not be detected or not be fixed."""
-    LOOKED_FOR = 5
+    CONNECTING = 5
     """The first connection to the engine is still being made."""
     CALM = 6
 
@@ -38,7 +38,7 @@ URGENCY_LABELS = {
     FleetUrgency.UNREACHED: "○ unreachable",
     FleetUrgency.OPEN: "▲ incident",
     FleetUrgency.WARNED: "▲ unprotected",
-    FleetUrgency.LOOKED_FOR: "○ connecting",
+    FleetUrgency.CONNECTING: "○ connecting",
     FleetUrgency.CALM: "● healthy",
 }
 
@@ -56,17 +56,17 @@ class FleetRow(msgspec.Struct, frozen=True):
 
     key: str
     name: str
-    standing: FleetUrgency
+    urgency: FleetUrgency = msgspec.field(name="standing")
     what: str = ""
     """Title of the fleet's worst incident, or another status message."""
-    asked: str = ""
+    action_needed: str = msgspec.field(name="asked", default="")
     """What a person must do: ``approve`` a plan, or a status such as ``handed over``. May be empty."""
     since_ms: int = 0
-    """Time at which the condition in ``standing`` began, or 0 if unknown."""
+    """Time at which the condition in ``urgency`` began, or 0 if unknown."""
     more: int = 0
     """Number of other open incidents."""
     services: int = 0
-    ailing: int = 0
+    unhealthy: int = msgspec.field(name="ailing", default=0)
     ready: int = 0
     agents: int = 0
 
@@ -77,12 +77,12 @@ def fleet_row(key: str, name: str, state: ScreenState, reached: EngineReachabili
     if not reached.since_ms:
         return row
     # Keep showing the last known problem, because its impact on users may have grown since.
-    known = row.what if row.standing < FleetUrgency.WARNED else ""
+    known = row.what if row.urgency < FleetUrgency.WARNED else ""
     return msgspec.structs.replace(
         row,
-        standing=FleetUrgency.UNREACHED,
+        urgency=FleetUrgency.UNREACHED,
         what=f"{reached.why}; last known: {known}" if known else reached.why,
-        asked="",
+        action_needed="",
         since_ms=reached.since_ms,
         services=0,
         agents=0,
@@ -91,23 +91,25 @@ def fleet_row(key: str, name: str, state: ScreenState, reached: EngineReachabili
 
 def worst_first(rows: Iterable[FleetRow]) -> list[FleetRow]:
     """Sort ``rows`` by urgency. Among equally urgent rows, the oldest problem comes first."""
-    return sorted(rows, key=lambda it: (it.standing, not it.asked, it.since_ms, it.name, it.key))
+    return sorted(
+        rows, key=lambda it: (it.urgency, not it.action_needed, it.since_ms, it.name, it.key)
+    )
 
 
 def _with_state(row: FleetRow, state: ScreenState) -> FleetRow:
     if state.swarm is None and not state.services:
-        return msgspec.structs.replace(row, standing=FleetUrgency.LOOKED_FOR)
+        return msgspec.structs.replace(row, urgency=FleetUrgency.CONNECTING)
     health = [service.health for service in state.services.values()]
     row = msgspec.structs.replace(
         row,
         services=len(health),
-        ailing=sum(it in (Health.WARN, Health.BROKEN) for it in health),
+        unhealthy=sum(it in (Health.WARN, Health.BROKEN) for it in health),
         ready=sum(agent.health is Health.OK for agent in state.agents.values()),
         agents=state.swarm.n if state.swarm is not None else len(state.agents),
     )
     shown = [state.incident] if state.incident is not None else []
     found = [it for it in (*shown, *state.beside.values()) if not it.closed_ms]
-    suffer, since_ms = _user_impact(state)
+    has_user_impact, since_ms = _user_impact(state)
     if found:
         worst = min(
             found,
@@ -115,19 +117,19 @@ def _with_state(row: FleetRow, state: ScreenState) -> FleetRow:
         )
         return msgspec.structs.replace(
             row,
-            standing=FleetUrgency.HURTS if suffer else _incident_urgency(worst),
+            urgency=FleetUrgency.HURTS if has_user_impact else _incident_urgency(worst),
             what=worst.title,
-            asked=_required_action(worst),
+            action_needed=_required_action(worst),
             since_ms=worst.started_ms,
             more=len(found) - 1,
         )
-    if suffer:
+    if has_user_impact:
         what = "users are affected; no incident yet"
         return msgspec.structs.replace(
-            row, standing=FleetUrgency.HURTS, what=what, since_ms=since_ms
+            row, urgency=FleetUrgency.HURTS, what=what, since_ms=since_ms
         )
-    if said := _unprotected_reason(state, health):
-        return msgspec.structs.replace(row, standing=FleetUrgency.WARNED, what=said)
+    if unprotected_reason := _unprotected_reason(state, health):
+        return msgspec.structs.replace(row, urgency=FleetUrgency.WARNED, what=unprotected_reason)
     return msgspec.structs.replace(row, what=next(iter(state.notices), ""))
 
 

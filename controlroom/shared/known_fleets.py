@@ -25,7 +25,7 @@ class KnownFleets:
         """
         self._registry = registry
         self._engines = engines or SavedEngines()
-        self._afar: dict[str, tuple[FleetEndpoint, Digest]] = {}
+        self._remotes: dict[str, tuple[FleetEndpoint, Digest]] = {}
         self._clusters: dict[str, Digest | None] = {}
         """Cluster ID of each local instance, or None if its operator key is unreadable."""
 
@@ -36,35 +36,37 @@ class KnownFleets:
         """
         here = [
             FleetEndpoint(
-                run.root, Path(run.root).name, EngineLocator(Path(run.root), apart=run.paths.apart)
+                instance.root,
+                Path(instance.root).name,
+                EngineLocator(Path(instance.root), apart=instance.paths.apart),
             )
-            for run in live_instances(self._registry)
+            for instance in live_instances(self._registry)
         ]
         names = self._engines.names()
-        for name in self._afar.keys() - set(names):
-            del self._afar[name]
+        for name in self._remotes.keys() - set(names):
+            del self._remotes[name]
         for name in names:
             self._remember(name)
         own = {self._cluster_of(fleet) for fleet in here} if names else set()
-        afar = [self._afar[name] for name in names if name in self._afar]
-        return [*here, *(fleet for fleet, cluster in afar if cluster not in own)]
+        remotes = [self._remotes[name] for name in names if name in self._remotes]
+        return [*here, *(fleet for fleet, cluster in remotes if cluster not in own)]
 
     def _remember(self, name: str) -> None:
-        if name in self._afar:
+        if name in self._remotes:
             return
         try:
-            place = find_remote_engine(name, engines=self._engines)
+            remote = find_remote_engine(name, engines=self._engines)
         except EngineUnavailable:
             return  # Its file is corrupt. The error is reported when the user selects it by name.
-        if place is not None:
+        if remote is not None:
             # The suffix "@" keeps the key distinct from the data directory paths of local
             # instances.
-            self._afar[name] = FleetEndpoint(f"{name}@", name, place), place.known.cluster
+            self._remotes[name] = FleetEndpoint(f"{name}@", name, remote), remote.known.cluster
 
     def _cluster_of(self, fleet: FleetEndpoint) -> Digest | None:
         if fleet.key not in self._clusters:
             try:
-                self._clusters[fleet.key] = fleet.place.operator().cluster
+                self._clusters[fleet.key] = fleet.locator.operator().cluster
             except EngineUnavailable:
                 self._clusters[fleet.key] = None
         return self._clusters[fleet.key]

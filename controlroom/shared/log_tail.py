@@ -33,8 +33,8 @@ class LogTail(NamedTuple):
         total = self.total + skipped
         gap = total - self.lines[-1].number if self.lines else total
         added = tuple(
-            TailLine(total + 1 + place, entry, 0 if place else gap)
-            for place, entry in enumerate(page.lines)
+            TailLine(total + 1 + index, entry, 0 if index else gap)
+            for index, entry in enumerate(page.lines)
         )
         return LogTail(
             (self.lines + added)[-MAX_LINES:] if added else self.lines,

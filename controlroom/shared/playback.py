@@ -26,16 +26,16 @@ class Playback:
         self._things = [0]
         """Indexes of the first frame and of the frames in which the timeline changed."""
         known, began = 0, 0
-        for place, frame in enumerate(frames):
+        for index, frame in enumerate(frames):
             self.store.take(
-                StateReceived(StateSnapshot(REPLAY_EPOCH, place + 1, frame.state), frame.at_ns)
+                StateReceived(StateSnapshot(REPLAY_EPOCH, index + 1, frame.state), frame.at_ns)
             )
-            if place and len(frame.state.timeline) != known:
-                self._things.append(place)
+            if index and len(frame.state.timeline) != known:
+                self._things.append(index)
             known = len(frame.state.timeline)
             shown = frame.state.incident
             if not began and shown is not None and shown.key == incident:
-                began = place
+                began = index
         self._due_ns: int | None = None
         """Time at which the next frame is due, or None while paused."""
         self.store.pause()
@@ -47,7 +47,7 @@ class Playback:
         return self.store.shown
 
     @property
-    def place(self) -> int:
+    def index(self) -> int:
         """Zero-based index of the current frame."""
         return self.last - self.store.behind
 
@@ -61,39 +61,39 @@ class Playback:
         """Whether playback is running."""
         return self._due_ns is not None
 
-    def go(self, place: int) -> None:
+    def go(self, index: int) -> None:
         """Seek to the frame with the given index, clamped to the valid range."""
-        self.store.step(min(max(0, place), self.last) - self.place)
+        self.store.step(min(max(0, index), self.last) - self.index)
 
     def step(self, by: int) -> None:
         """Pause playback and step forward by the given number of frames (backward if negative)."""
         self._due_ns = None
-        self.go(self.place + by)
+        self.go(self.index + by)
 
     def next_thing(self, by: int) -> None:
         """Pause playback and jump to the next event, or to the previous one if the step is negative."""
         self._due_ns = None
         if by > 0:
-            found = bisect_right(self._things, self.place)
+            found = bisect_right(self._things, self.index)
             self.go(self._things[found] if found < len(self._things) else self.last)
         else:
-            self.go(self._things[max(0, bisect_left(self._things, self.place) - 1)])
+            self.go(self._things[max(0, bisect_left(self._things, self.index) - 1)])
 
     def toggle(self, now_ns: int) -> None:
         """Start or pause playback. If playback is at the end, it restarts from the beginning."""
         if self._due_ns is not None:
             self._due_ns = None
             return
-        if self.place == self.last:
+        if self.index == self.last:
             self.go(0)
         self._due_ns = now_ns + self._until_next_ns()
 
     def tick(self, now_ns: int) -> None:
         """Advance playback to the frame that is due at ``now_ns``."""
         while self._due_ns is not None and now_ns >= self._due_ns:
-            self.go(self.place + 1)
-            self._due_ns = None if self.place == self.last else self._due_ns + self._until_next_ns()
+            self.go(self.index + 1)
+            self._due_ns = None if self.index == self.last else self._due_ns + self._until_next_ns()
 
     def _until_next_ns(self) -> int:
-        after = min(self.place + 1, self.last)
-        return min(int(MAX_GAP_S * 1e9), self._times_ns[after] - self._times_ns[self.place])
+        after = min(self.index + 1, self.last)
+        return min(int(MAX_GAP_S * 1e9), self._times_ns[after] - self._times_ns[self.index])

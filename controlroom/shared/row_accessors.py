@@ -24,7 +24,7 @@ _FAILED_PHASES = frozenset({"failed", "refused", "rolled back"})
 
 def quarantined_agents(state: ScreenState) -> tuple[str, ...]:
     """Return the agents that are quarantined because the log proves their Byzantine behaviour."""
-    return tuple(agent.id for agent in state.agents.values() if agent.convicted)
+    return tuple(agent.id for agent in state.agents.values() if agent.quarantined)
 
 
 def plan_title(row: IncidentRow) -> str:

@@ -105,8 +105,8 @@ class ScreenStore:
                 self._connected, self._waiting = False, event
             case StateReceived(snapshot, received_ns):
                 number = self._moments[-1].number + 1 if self._moments else 1
-                if self._moments and (said := finished_drill(self.live, snapshot.state)):
-                    self._news.append(said)
+                if self._moments and (drill_result := finished_drill(self.live, snapshot.state)):
+                    self._news.append(drill_result)
                 self._moments.append(ReceivedState(number, received_ns, snapshot.state))
                 self.epoch = snapshot.epoch
                 self.gaps += snapshot.skipped
@@ -149,7 +149,7 @@ class ScreenStore:
         self._views.append((state, self._chosen, view))
         return view
 
-    def look_at(self, key: str) -> None:
+    def select_incident(self, key: str) -> None:
         """Select the open incident with the given key for display.
 
         The selection is overridden if an incident that opens later affects users.

@@ -20,7 +20,7 @@ class UserFacingHealth(NamedTuple):
     """``healthy``, ``slow``, ``failing``, ``hanging``, ``some requests fail``, or why the status is unknown."""
     since_ms: int = 0
     """Unix time in milliseconds at which this status began, or 0 if unknown."""
-    asked: str = ""
+    probed_service: str = ""
     """The user-facing service that is probed."""
     remedy: str = ""
     """The setting that the user should add so that the status can be measured."""
@@ -59,18 +59,22 @@ def user_facing_health(state: ScreenState) -> UserFacingHealth | None:
             f"{len(down)} of {len(state.sites)} sites down" if len(state.sites) > 1 else "failing"
         )
         return UserFacingHealth(Health.BROKEN, word, min(it.since_ms for it in down), down[0].proxy)
-    told = [it for it in state.links.values() if it.health is not None]
-    if told:
-        row = max(told, key=lambda it: (it.health is Health.BROKEN, it.health is Health.WARN))
+    probed_links = [it for it in state.links.values() if it.health is not None]
+    if probed_links:
+        row = max(
+            probed_links, key=lambda it: (it.health is Health.BROKEN, it.health is Health.WARN)
+        )
         probe = state.sources.get(PROBE_SOURCE)
         if row.health is Health.OK and probe is not None and probe.health is Health.BROKEN:
             return UserFacingHealth(
                 Health.UNKNOWN, probe.why
             )  # The probe's successes are inconclusive.
         if row.health is Health.OK and _are_requests_failing(state, row.callee):
-            return UserFacingHealth(Health.WARN, "some requests fail", asked=row.callee)
+            return UserFacingHealth(Health.WARN, "some requests fail", probed_service=row.callee)
         if row.health is Health.OK and why_uncounted(state):
-            return UserFacingHealth(Health.UNKNOWN, "requests are not counted", asked=row.callee)
+            return UserFacingHealth(
+                Health.UNKNOWN, "requests are not counted", probed_service=row.callee
+            )
         return UserFacingHealth(row.health or Health.UNKNOWN, row.note, row.since_ms, row.callee)
     is_counted = any(it.caller not in state.services for it in state.links.values())
     if state.slo is not None or is_counted or not state.sources:

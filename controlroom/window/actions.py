@@ -17,7 +17,7 @@ class Action(NamedTuple):
     group: str
 
 
-COMMANDS, TIME, LOOKING, SCREEN = "commands", "playback", "camera", "display"
+COMMANDS, TIME, CAMERA, SCREEN = "commands", "playback", "camera", "display"
 
 ACTIONS = (
     Action("approve", "A", "Approve the plan", COMMANDS),
@@ -38,18 +38,18 @@ ACTIONS = (
     Action("faster", ".", "Faster", TIME),
     Action("live", "L", "Go to live, or to the end of a replay", TIME),
     Action("skip-quiet", "S", "Skip or play idle periods", TIME),
-    Action("overview", "O Home", "Show the whole scene", LOOKING),
-    Action("next-agent", "V Tab", "Go to the next agent", LOOKING),
-    Action("previous-agent", "Shift+V Shift+Tab", "Go to the previous agent", LOOKING),
-    Action("incident", "I", "Go to the failing service", LOOKING),
-    Action("search", "/ Ctrl+F", "Find by name", LOOKING),
-    Action("clear", "Esc", "Clear the selection", LOOKING),
-    Action("nearer", "+ =", "Zoom in", LOOKING),
-    Action("farther", "-", "Zoom out", LOOKING),
-    Action("turn-left", "Left", "Rotate", LOOKING),
-    Action("turn-right", "Right", "Rotate", LOOKING),
-    Action("turn-up", "Up", "Tilt", LOOKING),
-    Action("turn-down", "Down", "Tilt", LOOKING),
+    Action("overview", "O Home", "Show the whole scene", CAMERA),
+    Action("next-agent", "V Tab", "Go to the next agent", CAMERA),
+    Action("previous-agent", "Shift+V Shift+Tab", "Go to the previous agent", CAMERA),
+    Action("incident", "I", "Go to the failing service", CAMERA),
+    Action("search", "/ Ctrl+F", "Find by name", CAMERA),
+    Action("clear", "Esc", "Clear the selection", CAMERA),
+    Action("nearer", "+ =", "Zoom in", CAMERA),
+    Action("farther", "-", "Zoom out", CAMERA),
+    Action("turn-left", "Left", "Rotate", CAMERA),
+    Action("turn-right", "Right", "Rotate", CAMERA),
+    Action("turn-up", "Up", "Tilt", CAMERA),
+    Action("turn-down", "Down", "Tilt", CAMERA),
     Action("drawer", "D", "Show or hide the details panel", SCREEN),
     Action("legend", "G", "Show or hide the legend", SCREEN),
     Action("presentation", "M", "Presentation mode with captions", SCREEN),
@@ -60,7 +60,7 @@ ACTIONS = (
     Action("keys", "?", "Show this help", SCREEN),
     Action("quit", "Q Ctrl+Q", "Close the window", SCREEN),
 )
-GROUPS = (COMMANDS, TIME, LOOKING, SCREEN)
+GROUPS = (COMMANDS, TIME, CAMERA, SCREEN)
 
 
 def action_ids() -> set[str]:

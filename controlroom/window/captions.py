@@ -38,7 +38,7 @@ class Caption(NamedTuple):
     title: str
     sub: str
     colour: Colour
-    looks_at: str = OVERVIEW
+    camera_target: str = OVERVIEW
 
 
 class Cue(NamedTuple):
@@ -74,21 +74,23 @@ _ANIMATION_DELAY_S = {"certificate": FLY_S, "acted": CARRY_S, "recovered": FALL_
 def cues(marks: Sequence[TimelineMark]) -> list[Cue]:
     """Return the presentation captions for the given timeline events, in order."""
     found: list[Cue] = []
-    said: set[tuple[str, str]] = set()
+    announced: set[tuple[str, str]] = set()
     agreed = 0
     began_s: dict[str, float] = {}
     for mark in marks:
         kind = mark.entry.kind
         since_s = mark.t_s - began_s.setdefault(mark.incident, mark.t_s)
         if kind in ("attempt", "opened"):
-            said = {it for it in said if it[0] != mark.incident or it[1] == kind == "opened"}
+            announced = {
+                it for it in announced if it[0] != mark.incident or it[1] == kind == "opened"
+            }
             agreed = 0
         agreed += accepts(mark.entry)
         caption = _caption(mark, agreed, since_s)
         name = (mark.incident, kind)
-        if caption is None or (kind in _ONCE_PER_ATTEMPT and name in said):
+        if caption is None or (kind in _ONCE_PER_ATTEMPT and name in announced):
             continue
-        said.add(name)
+        announced.add(name)
         before_s = found[-1].at_s if found else float("-inf")
         at_s = max(mark.t_s, before_s + _ANIMATION_DELAY_S.get(kind, 0.0))
         found.append(Cue(at_s, caption))
@@ -139,26 +141,30 @@ class Presenter:
         return found[self._count].at_s - t_s if self._count < len(found) else float("inf")
 
 
-def pace(said: CaptionStatus, state: ScreenState, *, live: bool = False) -> float:
+def pace(caption_status: CaptionStatus, state: ScreenState, *, live: bool = False) -> float:
     """Return a playback speed that leaves time to read the current caption before the next event.
 
     Args:
-        said: The current caption and its timing.
+        caption_status: The current caption and its timing.
         state: The displayed state of the engine.
         live: Whether there is a live stream to catch up with.
     """
     incident = state.incident
-    under_way = incident is not None and not incident.closed_ms
+    is_ongoing = incident is not None and not incident.closed_ms
     free = (
         INCIDENT_SPEED
-        if under_way and not live
+        if is_ongoing and not live
         else CATCH_UP_SPEED
-        if live and not under_way
+        if live and not is_ongoing
         else 1.0
     )
-    if said.waiting:
+    if caption_status.waiting:
         return SLOWEST_SPEED
-    return min(free, max(SLOWEST_SPEED, said.ahead_s / said.left_s)) if said.left_s > 0 else free
+    return (
+        min(free, max(SLOWEST_SPEED, caption_status.ahead_s / caption_status.left_s))
+        if caption_status.left_s > 0
+        else free
+    )
 
 
 def _idle(state: ScreenState) -> Caption:
@@ -179,7 +185,7 @@ def _idle(state: ScreenState) -> Caption:
         return Caption("NOW", "Customer requests are failing", detail, WARN)
     users = user_facing_health(state)
     if users is not None and users.is_bad:
-        return Caption("NOW", "Users are affected", f"{users.asked} is {users.word}", WARN)
+        return Caption("NOW", "Users are affected", f"{users.probed_service} is {users.word}", WARN)
     rule = f"{swarm.quorum} of {swarm.n} must agree before anything is changed"
     if failing := [it.label for it in state.services.values() if it.health in _UNHEALTHY]:
         return Caption("NOW", "No incident is open", f"Not healthy: {', '.join(failing)}", WARN)
@@ -243,8 +249,8 @@ def _caption(mark: TimelineMark, agreed: int, since_s: float) -> Caption | None:
                 if good
                 else f"Closed: {cut(closed_label(entry.text), 40)}"
             )
-            told = f"{status_label(words)}, {since_s:.1f} s after the first agent detected it"
-            return Caption("CLOSED", title, told, OK if good else WARN)
+            detail = f"{status_label(words)}, {since_s:.1f} s after the first agent detected it"
+            return Caption("CLOSED", title, detail, OK if good else WARN)
         case "observed":
             return Caption(
                 "OBSERVE ONLY", "The policy does not allow this fix", words, WARN, AGENTS

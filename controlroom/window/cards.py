@@ -81,26 +81,26 @@ def text(words: str, colour: Colour = INK, *, mono: bool = False, large: bool = 
     return CardText((CardSpan(cut(words), colour, mono),), large=large)
 
 
-def wrapped(words: str, colour: Colour = INK, most: int = 6, wide: int = 44) -> list[Row]:
+def wrapped(words: str, colour: Colour = INK, max_lines: int = 6, wide: int = 44) -> list[Row]:
     """Wrap text to a given line width and maximum number of lines, ending in an ellipsis if cut."""
-    return [text(it, colour) for it in _wrap(words, most, wide)]
+    return [text(it, colour) for it in _wrap(words, max_lines, wide)]
 
 
-def _wrap(words: str, most: int, wide: int) -> list[str]:
+def _wrap(words: str, max_lines: int, wide: int) -> list[str]:
     words = cut(words, 400)
     # Capitals are wider, which matters for the names of variables.
     wide -= min(wide // 5, sum(len(it) for it in words.split() if it.isupper() and it[8:]) // 3)
     # A path or a host name is kept whole unless it is longer than a line.
     lines = textwrap.wrap(words, wide, break_on_hyphens=False) or [""]
-    if len(lines) > most:
-        lines = [*lines[: most - 1], lines[most - 1] + " …"]
+    if len(lines) > max_lines:
+        lines = [*lines[: max_lines - 1], lines[max_lines - 1] + " …"]
     return lines
 
 
-def cut(words: str, most: int = MAX_LINE_CHARS) -> str:
+def cut(words: str, max_chars: int = MAX_LINE_CHARS) -> str:
     """Replace the unprintable characters in a text and truncate it to the given length."""
-    said = "".join(letter if letter.isprintable() else "·" for letter in words)
-    return said if len(said) <= most else said[: most - 1] + "…"
+    printable = "".join(letter if letter.isprintable() else "·" for letter in words)
+    return printable if len(printable) <= max_chars else printable[: max_chars - 1] + "…"
 
 
 # --- the incident -----------------------------------------------------------------------------------
@@ -136,13 +136,13 @@ def status_row(row: IncidentRow, state: ScreenState) -> CardText:
     return CardText((CardSpan(*_status(row)),), (CardSpan(since, DIM, mono=True),))
 
 
-def _labelled(label: str, words: str, most: int, colour: Colour = INK) -> list[Row]:
+def _labelled(label: str, words: str, max_lines: int, colour: Colour = INK) -> list[Row]:
     """Return ``words`` on at most the given number of lines, to the right of ``label``."""
     return [
         CardText(
-            (CardSpan(("" if place else label).ljust(10), DIM, mono=True), CardSpan(line, colour))
+            (CardSpan(("" if index else label).ljust(10), DIM, mono=True), CardSpan(line, colour))
         )
-        for place, line in enumerate(_wrap(words, most, 36))
+        for index, line in enumerate(_wrap(words, max_lines, 36))
     ]
 
 
@@ -150,13 +150,13 @@ def path_rows(row: IncidentRow, state: ScreenState) -> list[Row]:
     """Return the hops of the failing requests, and the first test along them that has failed."""
     hops = failing_path(state).hops
     rows: list[Row] = []
-    for place, hop in enumerate(hops):
+    for index, hop in enumerate(hops):
         glyph, word, colour = ("!", "affected", WARN) if hop.is_failing else ("·", "", DIM)
-        if place == len(hops) - 1:
+        if index == len(hops) - 1:
             glyph, word, colour = "✖", cause_word(row), BAD
         elif hop.names[0] not in state.services:
             glyph, word, colour = "·", "entry", DIM
-        label = CardSpan(("    →" if place else "path").ljust(10), DIM, mono=True)
+        label = CardSpan(("    →" if index else "path").ljust(10), DIM, mono=True)
         for number, line in enumerate(_wrap(_hop_name(hop, state), 2, 25)):
             mark = CardSpan("  " if number else f"{glyph} ", colour, mono=True)
             left = (label._replace(text=" " * 10) if number else label, mark, CardSpan(line))
@@ -223,13 +223,13 @@ def _slo(state: ScreenState) -> list[Row]:
     slo = state.slo
     if slo is None:
         return [*_users(state), *_work(state)]
-    looks = {Health.OK: ("✓ green", OK), Health.WARN: ("! recent errors", WARN)}
-    word, colour = looks.get(slo_health(slo), ("✖ failing now", BAD))
-    said = CardText(
+    styles = {Health.OK: ("✓ green", OK), Health.WARN: ("! recent errors", WARN)}
+    word, colour = styles.get(slo_health(slo), ("✖ failing now", BAD))
+    headline = CardText(
         (CardSpan(f"{cut(slo.subject, 16)} SLO ", DIM), CardSpan(word, colour)),
         (CardSpan(f"{1 - slo.success:.0%} failed in 10 s", INK),),
     )
-    return [said, Sparkline(slo.history, 120)]
+    return [headline, Sparkline(slo.history, 120)]
 
 
 def _work(state: ScreenState) -> list[Row]:
@@ -248,15 +248,18 @@ def _users(state: ScreenState) -> list[Row]:
     # The advice on a missing probe would push an open incident's facts down.
     if users is None or (users.remedy and state.incident and not state.incident.closed_ms):
         return []
-    look = HEALTH[users.health]
+    health_style = HEALTH[users.health]
     lasts = (
         f"for {format_time_span(max(0, state.at_ms - users.since_ms))}" if users.since_ms else ""
     )
-    said = CardText(
-        (CardSpan("users ", DIM), CardSpan(f"{look.glyph} {cut(users.word, 36)}", look.colour)),
+    headline = CardText(
+        (
+            CardSpan("users ", DIM),
+            CardSpan(f"{health_style.glyph} {cut(users.word, 36)}", health_style.colour),
+        ),
         (CardSpan(lasts, DIM, mono=True),),
     )
-    return [said, *(wrapped(users.remedy, DIM) if users.remedy else ())]
+    return [headline, *(wrapped(users.remedy, DIM) if users.remedy else ())]
 
 
 def _plan(row: IncidentRow, state: ScreenState) -> list[Row]:
@@ -276,9 +279,9 @@ def _plan(row: IncidentRow, state: ScreenState) -> list[Row]:
         against = f", {row.rejects} against" if row.rejects else ""
         enough = row.accepts >= row.threshold
         glyph = "✓ " if enough else ""
-        said = f"{glyph}{row.accepts} of {total}{against}"
+        caption = f"{glyph}{row.accepts} of {total}{against}"
         colour = OK if enough else KINDS["commit"].colour
-        rows.append(Bar("votes in favour", row.accepts, total, row.threshold, colour, said))
+        rows.append(Bar("votes in favour", row.accepts, total, row.threshold, colour, caption))
     if row.certificate:
         rows.append(
             CardText(
@@ -303,11 +306,13 @@ def agents_card(frame: SceneFrame) -> Card:
     swarm, tally = frame.state.swarm, frame.tally
     if swarm is None:
         return Card("AGENTS", (text("○ no data yet", DIM),))
-    well = sum(frame.well.values())
-    glyph, colour = ("✓", OK) if well == swarm.n else ("!", WARN) if swarm.ready else ("✖", BAD)
+    healthy_count = sum(frame.healthy_by_role.values())
+    glyph, colour = (
+        ("✓", OK) if healthy_count == swarm.n else ("!", WARN) if swarm.ready else ("✖", BAD)
+    )
     budget = WARN if swarm.budget < swarm.f else INK
     rows: list[Row] = [
-        CardText((CardSpan(f"{glyph} {well} of {swarm.n} healthy", colour),),
+        CardText((CardSpan(f"{glyph} {healthy_count} of {swarm.n} healthy", colour),),
              (CardSpan(f"quorum {swarm.quorum}", INK, mono=True),)),
         CardText((CardSpan("primary ", DIM), CardSpan(f"♛ {cut(swarm.primary, 18)}")),
              (CardSpan(f"view {swarm.view}", DIM, mono=True),)),
@@ -334,9 +339,9 @@ def agents_card(frame: SceneFrame) -> Card:
 def votes_bar(label: str, votes: int, swarm: SwarmRow) -> Bar:
     """Return a bar with the number of votes in a consensus phase and a mark at the quorum."""
     done = votes >= swarm.quorum
-    said = f"{'✓ ' if done else ''}{votes} of {swarm.n}"
+    caption = f"{'✓ ' if done else ''}{votes} of {swarm.n}"
     colour = OK if done else KINDS[label].colour
-    return Bar(label, votes, swarm.n, swarm.quorum, colour, said)
+    return Bar(label, votes, swarm.n, swarm.quorum, colour, caption)
 
 
 # --- legend and notices -----------------------------------------------------------------------------
@@ -366,7 +371,7 @@ def aggregated_rows(frame: SceneFrame) -> list[Row]:
     """Return legend rows that count, by kind, the items that the scene does not draw individually."""
     return [
         CardText((CardSpan(f"{count} ", INK, mono=True), CardSpan(what, DIM)))
-        for what, count in frame.folded.items()
+        for what, count in frame.aggregated.items()
     ]
 
 

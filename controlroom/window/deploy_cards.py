@@ -23,12 +23,12 @@ def environment_label(row: DeployRow) -> str:
 def deploy_card(row: DeployRow | None) -> Card:
     """Return the panel content that shows the deployment status of one environment."""
     if row is None:
-        said = "Deployments are unavailable: this engine was started without a deployer."
-        return Card("DEPLOY", tuple(wrapped(said, DIM)))
+        message = "Deployments are unavailable: this engine was started without a deployer."
+        return Card("DEPLOY", tuple(wrapped(message, DIM)))
     status = HEALTH[row.health]
     rows: list[Row] = [
         text(row.environment, INK, large=True),
-        *wrapped(row.target, DIM, most=2),
+        *wrapped(row.target, DIM, max_lines=2),
         fact("health", f"{status.glyph} {status.word}", status.colour),
         fact("drift", drift_label(row.drift) or "–", WARN if row.drifted else INK),
         *_run(row),
@@ -54,7 +54,7 @@ def _run(row: DeployRow) -> list[Row]:
         named = " (type the name)" if row.needs_name else ""
         rows.append(text(f"! plan {row.plan[:12]} needs approval{named}", WARN))
     if row.reason:
-        rows += wrapped(row.reason, BAD if failed else WARN, most=_PART_LINES)
+        rows += wrapped(row.reason, BAD if failed else WARN, max_lines=_PART_LINES)
     return rows
 
 
@@ -68,10 +68,10 @@ def _lines(title: str, entries: Sequence[str], nothing: str = "") -> list[Row]:
         return [heading(title), text(nothing, DIM)] if nothing else []
     rows: list[Row] = [heading(title)]
     for entry in entries[:_MAX_LINES]:
-        health, said = split_health(entry)
+        health, message = split_health(entry)
         status = HEALTH[health]
         rows.append(
-            CardText((CardSpan(f"{status.glyph} ", status.colour), CardSpan(cut(said, 52))))
+            CardText((CardSpan(f"{status.glyph} ", status.colour), CardSpan(cut(message, 52))))
         )
     if len(entries) > _MAX_LINES:
         rows.append(text(f"and {len(entries) - _MAX_LINES} more", DIM))

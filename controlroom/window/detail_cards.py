@@ -99,9 +99,9 @@ def _agent(name: str, frame: SceneFrame) -> Card | None:
     row = state.agents.get(name)
     if row is None:
         return None
-    look, status = ROLES.get(row.role), HEALTH[row.health]
+    style, status = ROLES.get(row.role), HEALTH[row.health]
     rows: list[Row] = [
-        text(f"{look.glyph if look else '●'} {name}", look.colour if look else INK, large=True),
+        text(f"{style.glyph if style else '●'} {name}", style.colour if style else INK, large=True),
         fact("health", f"{status.glyph} {status.word}", status.colour),
         fact("phase", phase_label(row.phase)),
         fact("view, executed", f"{row.view}, {row.executed}"),
@@ -110,15 +110,17 @@ def _agent(name: str, frame: SceneFrame) -> Card | None:
     ]
     if row.primary:
         rows.append(fact("leads this view", "♛ primary"))
-    if name in frame.seats.row_of and frame.outside[frame.seats.row_of[name]] > 0:
+    if name in frame.seats.row_of and frame.quarantine_progress[frame.seats.row_of[name]] > 0:
         rows.append(text("✖ quarantined: its votes do not count", BAD))
     tally, swarm = frame.tally, state.swarm
     if tally is not None and swarm is not None and name in frame.seats.row_of:
-        place = frame.seats.row_of[name]
+        agent_index = frame.seats.row_of[name]
         for label, values in (("prepare", tally.prepares), ("commit", tally.commits)):
-            rows.append(votes_bar(label, int(values[place]), swarm))
-        if tally.against[place]:
-            rows.append(text(f"≠ has {int(tally.against[place])} votes for another digest", WARN))
+            rows.append(votes_bar(label, int(values[agent_index]), swarm))
+        if tally.against[agent_index]:
+            rows.append(
+                text(f"≠ has {int(tally.against[agent_index])} votes for another digest", WARN)
+            )
     if row.vote:
         word, colour = _VOTES.get(row.vote, (row.vote, INK))
         rows.append(fact("vote on the plan", word, colour))
@@ -128,8 +130,8 @@ def _agent(name: str, frame: SceneFrame) -> Card | None:
 def _agent_entries(name: str, state: ScreenState) -> list[Row]:
     """Return rows with the agent's latest entries in the incident's timeline, newest first."""
     rows: list[Row] = []
-    said = [entry for entry in state.timeline if entry.who == name]
-    for entry in reversed(said[-_MAX_AGENT_ENTRIES:]):
+    entries = [entry for entry in state.timeline if entry.who == name]
+    for entry in reversed(entries[-_MAX_AGENT_ENTRIES:]):
         rows += [
             heading(f"{event_label(entry.kind)}  entry {entry.sequence_number}"),
             *wrapped(entry.text),
@@ -182,15 +184,15 @@ def _service(name: str, state: ScreenState) -> Card | None:
         for call in calls[:6]:
             other = call.caller if title == "called by" else call.callee
             colour = BAD if call.errors >= 0.1 else WARN if call.errors >= 0.02 else INK
-            said = f"{call.rate:.1f}/s  {call.errors:.0%} errors"
+            summary = f"{call.rate:.1f}/s  {call.errors:.0%} errors"
             if not (call.rate or call.errors) or call.health is not None:
-                said = f"probe: {call.note}" if call.health is not None else "none counted"
-            rows.append(fact(other, said, colour))
+                summary = f"probe: {call.note}" if call.health is not None else "none counted"
+            rows.append(fact(other, summary, colour))
     claims = [entry for entry in state.timeline if concerns(entry, name)]
     for entry in reversed(claims[-3:]):
         rows += [
             heading(f"{event_label(entry.kind)}  {author_label(entry.who)}"),
-            *wrapped(entry.text, most=4),
+            *wrapped(entry.text, max_lines=4),
         ]
     return Card("SERVICE", tuple(rows), status.colour)
 
@@ -201,17 +203,20 @@ def _map_object(key: str, state: ScreenState) -> Card | None:
     if name not in (state.sites if kind == "site" else state.externals):
         return None
     status = status_of(state, kind, name)
-    look = HEALTH[status.health]
-    rows: list[Row] = [text(name, INK, large=True), *wrapped(f"{look.glyph} {status.text}", most=4)]
+    health_style = HEALTH[status.health]
+    rows: list[Row] = [
+        text(name, INK, large=True),
+        *wrapped(f"{health_style.glyph} {status.text}", max_lines=4),
+    ]
     if kind == "external":
         calls = state.map.connections if state.map else ()
         rows += _section("called by", [caller for caller, callee in calls if callee == name])
-        return Card("EXTERNAL DEPENDENCY", tuple(rows), look.colour)
+        return Card("EXTERNAL DEPENDENCY", tuple(rows), health_style.colour)
     site = state.sites[name]
     figures = zip(("latency", "up in 24 h", "traffic"), site_figures(site), strict=True)
     rows += [fact(label, it or "not measured") for label, it in figures]
     rows += _section("served by", [*site.backends, site.proxy])
-    return Card("SITE", tuple(rows), look.colour)
+    return Card("SITE", tuple(rows), health_style.colour)
 
 
 def _traffic(row: ServiceRow | LinkRow, rate: float | None, errors: float | None) -> list[Row]:
@@ -230,8 +235,11 @@ def _link(row: LinkRow) -> Card:
     title = text(f"{row.caller} → {row.callee}", INK, large=True)
     if row.health is not None:
         # This link is checked by a synthetic probe, so it has no request counts.
-        look = HEALTH[row.health]
-        return Card("CALL", (title, fact("probe result", f"{look.glyph} {row.note}", look.colour)))
+        health_style = HEALTH[row.health]
+        return Card(
+            "CALL",
+            (title, fact("probe result", f"{health_style.glyph} {row.note}", health_style.colour)),
+        )
     if not (row.rate or row.errors):
         return Card("CALL", (title, fact("requests", "none counted")))
     return Card(
@@ -241,10 +249,10 @@ def _link(row: LinkRow) -> Card:
 
 def _message(sent: TimedMessage, frame: SceneFrame) -> Card:
     event = sent.event
-    look = KINDS.get(event.kind)
+    style = KINDS.get(event.kind)
     flight_ms = (sent.received_s - sent.sent_s) * 1000
     rows: list[Row] = [
-        text(f"{look.glyph if look else '·'} {event.kind}", look.colour if look else INK, large=True),
+        text(f"{style.glyph if style else '·'} {event.kind}", style.colour if style else INK, large=True),
         fact("from", event.sender),
         fact("to", event.receiver),
         fact("view, number", f"{event.view}, {event.sequence_number}"),
@@ -266,15 +274,17 @@ def _message(sent: TimedMessage, frame: SceneFrame) -> Card:
 
 
 def _missing_message(lack: MissingDelivery) -> Card:
-    said = lack.saying
-    look = KINDS.get(said.kind)
+    broadcast = lack.broadcast
+    style = KINDS.get(broadcast.kind)
     rows = (
         text(
-            f"{look.glyph if look else '·'} {said.kind}", look.colour if look else INK, large=True
+            f"{style.glyph if style else '·'} {broadcast.kind}",
+            style.colour if style else INK,
+            large=True,
         ),
-        fact("from", said.sender),
+        fact("from", broadcast.sender),
         fact("to", lack.receiver),
-        fact("view, number", f"{said.view}, {said.sequence_number}"),
+        fact("view, number", f"{broadcast.view}, {broadcast.sequence_number}"),
         fact("digest", lack.first.event.digest.hex()),
         fact("result", "? no record of arrival", WARN),
         *wrapped(
@@ -304,18 +314,20 @@ def _contradicted(sent: TimedMessage, frame: SceneFrame) -> tuple[str, str] | No
 
 
 def _role(name: str, frame: SceneFrame) -> Card:
-    look = ROLES.get(name)
+    style = ROLES.get(name)
     rows = [row for row in frame.state.agents.values() if row.role == name]
     counts = {status: sum(row.health is status for row in rows) for status in HEALTH}
-    said: list[Row] = [text(f"{look.glyph if look else '●'} {name} × {len(rows)}", large=True)]
-    said += [
+    card_rows: list[Row] = [
+        text(f"{style.glyph if style else '●'} {name} × {len(rows)}", large=True)
+    ]
+    card_rows += [
         fact(f"{HEALTH[status].glyph} {HEALTH[status].word}", str(count), HEALTH[status].colour)
         for status, count in counts.items()
         if count
     ]
     unhealthy = [row for row in rows if HEALTH[row.health].word != "ok"]
-    said += [fact(row.id, phase_label(row.phase)) for row in unhealthy[:8]]
-    return Card("ROLE", tuple(said))
+    card_rows += [fact(row.id, phase_label(row.phase)) for row in unhealthy[:8]]
+    return Card("ROLE", tuple(card_rows))
 
 
 def _actuator(state: ScreenState) -> Card:
@@ -361,17 +373,17 @@ def _incident(state: ScreenState) -> Card | None:
         fact("risk", row.risk or "–"),
         fact("certificate", row.certificate[:24] or "not yet", GOLD if row.certificate else DIM),
         heading("cause"),
-        *wrapped(brief.cause or "unknown", most=6),
+        *wrapped(brief.cause or "unknown", max_lines=6),
     ]
     if brief.request_path:
         rows.append(heading("tests along the request"))
         for line in brief.request_path:
-            rows += wrapped(line.replace("✗", "✖", 1), BAD if "✗" in line[:3] else INK, most=4)
+            rows += wrapped(line.replace("✗", "✖", 1), BAD if "✗" in line[:3] else INK, max_lines=4)
     rows += _section("evidence", brief.evidence)
     rows += _section("what changed", [with_short_paths(it) for it in row.what_changed or ()])
     rows += _diff_rows(brief.diff)
     if row.finding is not None and row.finding.next_command:
-        rows += [heading("next command"), *wrapped(row.finding.next_command, most=6)]
+        rows += [heading("next command"), *wrapped(row.finding.next_command, max_lines=6)]
     if state.slo is not None:
         rows.append(Sparkline(state.slo.history, 120))
     return Card(incident_label(row), tuple(rows), BAD if not row.closed_ms else OK)
@@ -393,18 +405,18 @@ def _fix_rows(row: IncidentRow) -> list[Row]:
         return wrapped(row.plan or "none yet")
     rows: list[Row] = []
     for step in row.brief.fix:
-        rows += wrapped(step.text, most=8)
+        rows += wrapped(step.text, max_lines=8)
         if step.command:
             prompt = f"on {step.host}:" if " " in step.host else f"{step.host}$"
-            rows += wrapped(f"{prompt} {step.command}", DIM, most=10)
+            rows += wrapped(f"{prompt} {step.command}", DIM, max_lines=10)
     return rows + [
-        it for words in row.brief.warnings for it in wrapped(f"! {words}", WARN, most=10)
+        it for words in row.brief.warnings for it in wrapped(f"! {words}", WARN, max_lines=10)
     ]
 
 
 def _section(title: str, texts: Sequence[str]) -> list[Row]:
     """Return a heading and the first few ``texts``, or nothing if there are no texts."""
-    rows = [row for words in texts[:_MAX_SECTION_ITEMS] for row in wrapped(words, most=6)]
+    rows = [row for words in texts[:_MAX_SECTION_ITEMS] for row in wrapped(words, max_lines=6)]
     if len(texts) > _MAX_SECTION_ITEMS:
         rows.append(text(f"and {len(texts) - _MAX_SECTION_ITEMS} more", DIM))
     return [heading(title), *rows] if rows else []

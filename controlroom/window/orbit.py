@@ -20,7 +20,7 @@ ZOOM = 0.88
 """Factor by which one mouse wheel step multiplies the camera distance."""
 CLOSE_UP_DISTANCE = 9.5
 """Camera distance for a close-up of a single object."""
-MAX_REACH = 40.0
+MAX_TARGET_OFFSET = 40.0
 OVERVIEW_MARGIN = 1.2
 """Factor by which the overview camera moves back, because panels cover the corners of the view."""
 
@@ -36,7 +36,7 @@ class Pose(NamedTuple):
     goal: Point3D
 
     @property
-    def place(self) -> Point3D:
+    def position(self) -> Point3D:
         """The camera's position."""
         flat = self.distance * math.cos(self.elevation)
         return (
@@ -66,7 +66,7 @@ class Orbit:
         self._from = self._to = _overview_pose(1280, 720, 5.2)
         self._since_s = -FLIGHT_S
         self._overview = True
-        self._reach = 5.2
+        self._scene_radius = 5.2
         self.covered = 0.0
         """Fraction of the view's height that an overlay covers at the bottom. The overview avoids it."""
         self.shift = 0.0
@@ -74,7 +74,7 @@ class Orbit:
 
     # --- user input -------------------------------------------------------------------------------
 
-    def turn(self, dx: float, dy: float, now_s: float) -> None:
+    def rotate(self, dx: float, dy: float, now_s: float) -> None:
         """Orbit the camera by a pointer drag, given in pixels."""
         pose = self.pose(now_s)
         elevation = min(max(pose.elevation + dy * DRAG_RAD, MIN_ELEVATION_RAD), MAX_ELEVATION_RAD)
@@ -106,36 +106,36 @@ class Orbit:
         self._hold(pose._replace(distance=distance))
         self.view = follows
 
-    def home(self, width: int, height: int, now_s: float, reach: float = 5.2) -> None:
+    def home(self, width: int, height: int, now_s: float, scene_radius: float = 5.2) -> None:
         """Fly the camera to the overview of the whole scene, given the radius of the ring of agents."""
-        self._reach = reach
-        self._fly(self._all(width, height, reach), now_s)
+        self._scene_radius = scene_radius
+        self._fly(self._all(width, height, scene_radius), now_s)
         self._overview = True
         self.view = CameraFollow()
 
     def go_to(
-        self, thing: str, place: Point3D, now_s: float, distance: float = CLOSE_UP_DISTANCE
+        self, thing: str, position: Point3D, now_s: float, distance: float = CLOSE_UP_DISTANCE
     ) -> None:
         """Fly the camera to the given scene object, and follow that object when it moves."""
         pose = self.pose(now_s)
-        self._fly(pose._replace(goal=place, distance=min(pose.distance, distance)), now_s)
+        self._fly(pose._replace(goal=position, distance=min(pose.distance, distance)), now_s)
         self.view = CameraFollow(thing)
 
-    def keep_up(self, place: Point3D, now_s: float) -> None:
+    def keep_up(self, position: Point3D, now_s: float) -> None:
         """Move the camera's target to the new position of the object that the camera follows."""
         if now_s - self._since_s < FLIGHT_S:
-            self._to = self._to._replace(goal=place)
+            self._to = self._to._replace(goal=position)
         else:
-            self._to = self._from = self.pose(now_s)._replace(goal=place)
+            self._to = self._from = self.pose(now_s)._replace(goal=position)
 
-    def fit(self, width: int, height: int, now_s: float, reach: float) -> None:
+    def fit(self, width: int, height: int, now_s: float, scene_radius: float) -> None:
         """Fit the whole scene into view again after the window or the ring of agents changed size.
 
         This does nothing unless the camera rests in the overview position.
         """
         if self._overview and now_s - self._since_s >= FLIGHT_S:
-            self._reach = reach
-            self._from = self._to = self._all(width, height, reach)
+            self._scene_radius = scene_radius
+            self._from = self._to = self._all(width, height, scene_radius)
 
     # --- queries ----------------------------------------------------------------------------------
 
@@ -146,9 +146,9 @@ class Orbit:
             return self._to
         eased = share * share * (3 - 2 * share)
         start, end = self._from, self._to
-        turn = (end.azimuth - start.azimuth + math.pi) % (2 * math.pi) - math.pi
+        azimuth_delta = (end.azimuth - start.azimuth + math.pi) % (2 * math.pi) - math.pi
         return Pose(
-            start.azimuth + turn * eased,
+            start.azimuth + azimuth_delta * eased,
             _lerp(start.elevation, end.elevation, eased),
             _lerp(start.distance, end.distance, eased),
             (
@@ -161,10 +161,10 @@ class Orbit:
     def eye(self, width: int, height: int, now_s: float) -> SceneCamera:
         """Return the camera projection at ``now_s`` for a view of the given size."""
         pose = self.pose(now_s)
-        return camera_looking_at(pose.place, pose.goal, max(1, width), max(1, height))
+        return camera_looking_at(pose.position, pose.goal, max(1, width), max(1, height))
 
-    def _all(self, width: int, height: int, reach: float) -> Pose:
-        pose = pose_above_overlay(_overview_pose(width, height, reach), self.covered)
+    def _all(self, width: int, height: int, scene_radius: float) -> Pose:
+        pose = pose_above_overlay(_overview_pose(width, height, scene_radius), self.covered)
         return _shifted(pose, self.shift, width / max(1, height)) if self.shift else pose
 
     def _fly(self, pose: Pose, now_s: float) -> None:
@@ -180,14 +180,14 @@ class Orbit:
 
 def pose_of(eye: SceneCamera) -> Pose:
     """Return the orbit pose (angles, distance and target) that matches the given camera."""
-    dx, dy, dz = (float(it) for it in eye.place - eye.goal)
+    dx, dy, dz = (float(it) for it in eye.position - eye.goal)
     distance = math.sqrt(dx * dx + dy * dy + dz * dz)
     goal = (float(eye.goal[0]), float(eye.goal[1]), float(eye.goal[2]))
     return Pose(math.atan2(dy, dx), math.asin(dz / max(distance, 1e-9)), distance, goal)
 
 
-def _overview_pose(width: int, height: int, reach: float) -> Pose:
-    pose = pose_of(overview(max(1, width), max(1, height), reach))
+def _overview_pose(width: int, height: int, scene_radius: float) -> Pose:
+    pose = pose_of(overview(max(1, width), max(1, height), scene_radius))
     return pose._replace(distance=pose.distance * OVERVIEW_MARGIN)
 
 
@@ -222,4 +222,4 @@ def _lerp(a: float, b: float, share: float) -> float:
 
 
 def _clamp(value: float) -> float:
-    return min(max(value, -MAX_REACH), MAX_REACH)
+    return min(max(value, -MAX_TARGET_OFFSET), MAX_TARGET_OFFSET)

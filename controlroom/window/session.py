@@ -11,7 +11,7 @@ import msgspec
 from controlroom.shared.store import ScreenStore
 from controlroom.window.captions import AGENTS, SERVICE
 from controlroom.window.orbit import Orbit
-from controlroom.window.scene.agent_ring import HEIGHT as COUNCIL_HIGH
+from controlroom.window.scene.agent_ring import HEIGHT as AGENT_RING_HEIGHT
 from controlroom.window.scene.camera import SceneCamera
 from controlroom.window.scene.model import SceneFrame, SceneModel
 from controlroom.window.scene.picking import PickedObject, related, search
@@ -70,21 +70,21 @@ class Session:
         for event in others:
             self.store.take(event)
             if isinstance(event, EventsReceived):
-                self._hear(event, now_s)
+                self._ingest(event, now_s)
         for event in states:
-            self._begin_anew_if_other(event)
+            self._reset_if_engine_changed(event)
             self.store.take(event)
             self._show(event.received_ns / 1e9, event.snapshot.state)
 
-    def _begin_anew_if_other(self, event: StateReceived) -> None:
+    def _reset_if_engine_changed(self, event: StateReceived) -> None:
         if self._epoch is not None and event.snapshot.epoch != self._epoch:
-            self.timeline.begin_anew()
+            self.timeline.reset()
         self._epoch = event.snapshot.epoch
 
-    def _hear(self, event: EventsReceived, now_s: float) -> None:
+    def _ingest(self, event: EventsReceived, now_s: float) -> None:
         self.timeline.lose(event.lost)
         events = [it.trace for it in event.events if it.trace is not None]
-        self.scene.hear(self.timeline.hear(events, now_s))
+        self.scene.ingest(self.timeline.ingest(events, now_s))
 
     def _show(self, t_s: float, state: ScreenState) -> None:
         self.timeline.show(t_s, state)
@@ -93,7 +93,7 @@ class Session:
     def _load(self, recording: StreamRecording) -> None:
         for frame in recording.frames:
             self._show(frame.at_ns / 1e9, frame.state)
-        self.scene.hear(self.timeline.hear(recording.messages))
+        self.scene.ingest(self.timeline.ingest(recording.messages))
         self.store.take(Connected(recording.source))
 
     # --- output -----------------------------------------------------------------------------------
@@ -120,12 +120,12 @@ class Session:
         frame = self._frame
         if frame is None:
             return
-        reach = float(abs(frame.agents[:, :2]).max()) if len(frame.agents) else 5.2
-        self.orbit.fit(width, height, now_s, max(5.2, reach))
+        scene_radius = float(abs(frame.agents[:, :2]).max()) if len(frame.agents) else 5.2
+        self.orbit.fit(width, height, now_s, max(5.2, scene_radius))
         follows = self.orbit.view.follows
-        place = self.place_of(follows) if follows else None
-        if place is not None:
-            self.orbit.keep_up(place, now_s)
+        position = self.position_of(follows) if follows else None
+        if position is not None:
+            self.orbit.keep_up(position, now_s)
 
     @property
     def shown(self) -> ScreenState:
@@ -157,16 +157,16 @@ class Session:
     def visit(self, picked: PickedObject, now_s: float) -> None:
         """Select an object, fly the camera to it and follow it."""
         self.choose(picked.id)
-        self.orbit.go_to(picked.id, picked.place, now_s)
+        self.orbit.go_to(picked.id, picked.position, now_s)
 
     def look_at(self, what: str, now_s: float, width: int, height: int) -> None:
         """Point the presentation's camera at a part of the scene, from a moderate distance."""
         it = self._frame.episode if self._frame is not None else None
-        place = self.place_of(f"service:{it.service}") if it is not None else None
-        if what == SERVICE and it is not None and place is not None:
-            self.orbit.go_to("", (place[0], place[1], 0.9), now_s, PRESENTATION_DISTANCE)
+        position = self.position_of(f"service:{it.service}") if it is not None else None
+        if what == SERVICE and it is not None and position is not None:
+            self.orbit.go_to("", (position[0], position[1], 0.9), now_s, PRESENTATION_DISTANCE)
         elif what == AGENTS:
-            self.orbit.go_to("", (0.0, 0.0, COUNCIL_HIGH - 0.8), now_s, PRESENTATION_DISTANCE)
+            self.orbit.go_to("", (0.0, 0.0, AGENT_RING_HEIGHT - 0.8), now_s, PRESENTATION_DISTANCE)
         else:
             self.orbit.home(width, height, now_s)
 
@@ -179,10 +179,10 @@ class Session:
         if not ids:
             return ""
         kind, _, name = self.choice.thing.partition(":")
-        place = ids.index(name) + by if kind == "agent" and name in ids else 0
-        return f"agent:{ids[place % len(ids)]}"
+        index = ids.index(name) + by if kind == "agent" and name in ids else 0
+        return f"agent:{ids[index % len(ids)]}"
 
-    def place_of(self, thing: str) -> tuple[float, float, float] | None:
+    def position_of(self, thing: str) -> tuple[float, float, float] | None:
         """Return the position of an agent or a service, or None if it is not in the scene."""
         frame = self._frame
         kind, _, name = thing.partition(":")
@@ -191,8 +191,8 @@ class Session:
         if kind == "agent" and name in frame.seats.row_of:
             x, y, z = frame.agents[frame.seats.row_of[name]].tolist()
             return x, y, z
-        if kind == "service" and name in frame.ground.row_of:
-            x, y, z = frame.ground.places[frame.ground.row_of[name]].tolist()
+        if kind == "service" and name in frame.fleet_layout.row_of:
+            x, y, z = frame.fleet_layout.positions[frame.fleet_layout.row_of[name]].tolist()
             return x, y, z
         return None
 

@@ -100,7 +100,7 @@ class Timeline:
             del self._moments[:spare]
             self.moments_forgotten += spare
 
-    def hear(
+    def ingest(
         self, events: Sequence[TraceEvent], now_s: float | None = None
     ) -> Sequence[TimedMessage]:
         """Store trace messages and return them with their timeline times, in the order of ``events``.
@@ -129,7 +129,7 @@ class Timeline:
         """Add ``count`` to the number of traced messages that the engine dropped before sending them."""
         self.messages_lost += count
 
-    def begin_anew(self) -> None:
+    def reset(self) -> None:
         """Forget the measured offset between the engine's clock and the local clock.
 
         This is needed when the engine process changes, because the new one may use a different clock.

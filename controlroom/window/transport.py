@@ -118,8 +118,8 @@ class Transport:
 
         If playback is running, it continues from there. If the window was showing live data, it pauses.
         """
-        within_s = min(max(t_s, self._timeline.first_s), self._timeline.last_s)
-        self._set(within_s, now_s)
+        clamped_s = min(max(t_s, self._timeline.first_s), self._timeline.last_s)
+        self._set(clamped_s, now_s)
         if self.mode is Mode.FOLLOWING:
             self.mode = Mode.PAUSED
 
@@ -129,7 +129,7 @@ class Transport:
         The steps are those in ``SPEEDS``. A speed below 1× switches from the live view to playback.
         """
         t_s = self.position(now_s)
-        nearest = min(range(len(SPEEDS)), key=lambda place: abs(SPEEDS[place] - self.speed))
+        nearest = min(range(len(SPEEDS)), key=lambda index: abs(SPEEDS[index] - self.speed))
         self.speed = SPEEDS[min(max(nearest + by, 0), len(SPEEDS) - 1)]
         self._set(t_s, now_s)
         if self.mode is Mode.FOLLOWING and self.speed < 1:

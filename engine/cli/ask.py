@@ -13,7 +13,7 @@ import msgspec
 from engine.cli import CommandError
 from engine.cli.common.engine_selection import run_remotely
 from engine.cli.incident.history import (
-    LEAST_WIDTH,
+    MIN_WIDTH,
     WIDEST,
     add_ledger_arguments,
     default_data_dir,
@@ -103,16 +103,16 @@ def run(args: argparse.Namespace) -> int:
         return 0
     text = " ".join(args.question)
     named, given = parse_evidence_id(text), _read_diff(args)
-    folder: Path | None = None if args.ledger else args.run_dir or default_data_dir()
+    directory: Path | None = None if args.ledger else args.run_dir or default_data_dir()
     try:
-        library = EvidenceLookup(args.ledger if folder is None else ledger_at(folder))
+        library = EvidenceLookup(args.ledger if directory is None else ledger_at(directory))
         try:
             if named is not None and not named.is_incident:
                 _show_evidence(library.open(named), as_json=args.json)
                 return 0
-            asked = f"incident {named.incident}" if named is not None else text
-            known = library.look_up(asked, datetime.now().astimezone(), _progress)
-            _answer(args, known, library, given, None if args.no_model else folder)
+            question = f"incident {named.incident}" if named is not None else text
+            known = library.look_up(question, datetime.now().astimezone(), _progress)
+            _answer(args, known, library, given, None if args.no_model else directory)
         finally:
             library.close()
     except Malformed as error:
@@ -135,7 +135,7 @@ def _answer(
     known: AnswerFacts,
     library: EvidenceLookup,
     given: str,
-    folder: Path | None,
+    directory: Path | None,
 ) -> None:
     """Print the rule-based answer to the user's question, then replace it with the LLM's, if any."""
     from engine.llm.request import LlmFailure, LlmTask
@@ -145,7 +145,7 @@ def _answer(
     from engine.reports.assistant.ask.external_context import add_external_context
     from engine.reports.assistant.ask.flow import llm_worker_socket
     from engine.reports.assistant.ask.pasted_input import explain_diff
-    from engine.reports.assistant.ask.rewriting import first_line, template_with_llm_story
+    from engine.reports.assistant.ask.rewriting import first_line, template_with_llm_narrative
     from engine.reports.incidents.postmortem.history import zone_at
     from engine.reports.incidents.postmortem.log_examples import with_log_examples
     from engine.reports.incidents.postmortem.template import DocumentFormat, render_postmortem
@@ -153,35 +153,41 @@ def _answer(
     services = tuple(it.name for it in library.fleet.service)
     more = partial(add_external_context, library.ledger, known, _progress)
     if args.postmortem:
-        if known.told is None:
+        if known.postmortem is None:
             raise CommandError("there are no incidents yet")
         if known.is_ambiguous and not known.question.is_of_now:
             numbers = ", ".join(f"#{it.number}" for it in known.incidents[:MAX_NAMED_INCIDENTS])
             raise CommandError(f"several incidents fit, such as {numbers}; name one of them")
-        order = build_llm_request(known, LlmTask.POSTMORTEM, services, strong=args.strong)
-        written = _ask_llm(order, llm_worker_socket(folder), more)
-        template = None if written is None else template_with_llm_story(written)
-        zone = zone_at(known.told.began_ms)
+        llm_request = build_llm_request(
+            known, LlmTask.POSTMORTEM, services, use_fallback=args.strong
+        )
+        written = _ask_llm(llm_request, llm_worker_socket(directory), more)
+        template = None if written is None else template_with_llm_narrative(written)
+        zone = zone_at(known.postmortem.began_ms)
         # The model has written its part, so the real log lines can be added.
-        told = with_log_examples(library.for_people(known).told or known.told, library.ledger)
-        print(render_postmortem(told, DocumentFormat.MARKDOWN, zone, template), end="")
+        postmortem = with_log_examples(
+            library.for_people(known).postmortem or known.postmortem, library.ledger
+        )
+        print(render_postmortem(postmortem, DocumentFormat.MARKDOWN, zone, template), end="")
         return
     if args.change is not None:
-        ours, task = explain_diff(given, known.told), LlmTask.CHANGE
+        ours, task = explain_diff(given, known.postmortem), LlmTask.CHANGE
     else:
         ours = build_answer(library.for_people(known))
         task = LlmTask.ANSWER if known.question.text else LlmTask.EXPLAIN
     first = first_line(build_answer(known)) if task is not LlmTask.CHANGE else ""
-    order = build_llm_request(known, task, services, given=given, ours=first, strong=args.strong)
-    scribe = llm_worker_socket(folder)
+    llm_request = build_llm_request(
+        known, task, services, given=given, ours=first, use_fallback=args.strong
+    )
+    worker_socket = llm_worker_socket(directory)
 
     def by_model() -> CitedAnswer | None:
         is_question = task is LlmTask.ANSWER and parse_evidence_id(" ".join(args.question)) is None
-        if is_question and folder is not None and scribe is not None:
+        if is_question and directory is not None and worker_socket is not None:
             from engine.reports.assistant.investigations.questions import investigate_question
 
             found = investigate_question(
-                folder, scribe, known, ours, _progress, fallback_only=args.strong
+                directory, worker_socket, known, ours, _progress, fallback_only=args.strong
             )
             if isinstance(found, LlmFailure):
                 _report_failure(found.why)
@@ -189,9 +195,9 @@ def _answer(
             if found is not None or known.is_ambiguous:
                 return found
         # Without evidence, the LLM could only invent an answer.
-        return _reworded(ours, order, scribe, more) if order.pieces else None
+        return _reworded(ours, llm_request, worker_socket, more) if llm_request.pieces else None
 
-    _print_answer(ours, by_model if scribe is not None else None, as_json=args.json)
+    _print_answer(ours, by_model if worker_socket is not None else None, as_json=args.json)
 
 
 def _explain_line(args: argparse.Namespace) -> None:
@@ -202,21 +208,23 @@ def _explain_line(args: argparse.Namespace) -> None:
     from engine.reports.assistant.ask.pasted_input import explain_log_line
 
     live = live_instances()
-    folder = args.run_dir or (live[0].paths.private if live else None)
-    order = LlmRequest(LlmTask.LINE, given=mask_variables(args.line), strong=args.strong)
-    scribe = None if args.no_model else llm_worker_socket(folder)
+    directory = args.run_dir or (live[0].paths.private if live else None)
+    llm_request = LlmRequest(
+        LlmTask.LINE, given=mask_variables(args.line), use_fallback=args.strong
+    )
+    worker_socket = None if args.no_model else llm_worker_socket(directory)
     ours = explain_log_line(args.line)
-    by_model = partial(_reworded, ours, order, scribe, lambda it: it)
-    _print_answer(ours, by_model if scribe is not None else None, as_json=args.json)
+    by_model = partial(_reworded, ours, llm_request, worker_socket, lambda it: it)
+    _print_answer(ours, by_model if worker_socket is not None else None, as_json=args.json)
 
 
 def _reworded(
-    ours: CitedAnswer, order: LlmRequest, worker_socket: Path | None, more: More
+    ours: CitedAnswer, llm_request: LlmRequest, worker_socket: Path | None, more: More
 ) -> CitedAnswer | None:
     """Return the rule-based answer with the LLM's description of the evidence, or None on failure."""
     from engine.reports.assistant.ask.rewriting import merge_llm_text
 
-    written = _ask_llm(order, worker_socket, more)
+    written = _ask_llm(llm_request, worker_socket, more)
     return None if written is None else merge_llm_text(ours, written)
 
 
@@ -243,7 +251,7 @@ def _print_answer(
         _show(ours)
 
 
-def _ask_llm(order: LlmRequest, scribe: Path | None, more: More) -> LlmAnswer | None:
+def _ask_llm(llm_request: LlmRequest, worker_socket: Path | None, more: More) -> LlmAnswer | None:
     """Send a request through the LLM worker's socket and return the response, or None on failure.
 
     The socket is None if there is no LLM. The reason for a failure goes to standard error. The
@@ -253,9 +261,9 @@ def _ask_llm(order: LlmRequest, scribe: Path | None, more: More) -> LlmAnswer | 
     from engine.llm.request import LlmAnswer
     from engine.reports.assistant.ask.flow import request_llm_answer
 
-    if scribe is None:
+    if worker_socket is None:
         return None
-    word = request_llm_answer(more(order), scribe, _progress)
+    word = request_llm_answer(more(llm_request), worker_socket, _progress)
     _progress("")
     if isinstance(word, LlmAnswer):
         return word
@@ -290,7 +298,7 @@ def _show(answer: CitedAnswer) -> int:
     from engine.reports.assistant.ask.answer import format_answer
 
     width = terminal_width(PIPED_WIDTH)
-    text = format_answer(answer, min(max(width, LEAST_WIDTH), WIDEST))
+    text = format_answer(answer, min(max(width, MIN_WIDTH), WIDEST))
     print(text, end="", flush=True)
     return text.count("\n")
 

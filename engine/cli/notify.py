@@ -166,15 +166,15 @@ def _settings(args: argparse.Namespace) -> NotifierProcessConfig:
     policy = args.config
     if not files:
         runs = [DataPaths(args.run_dir)] if args.run_dir else [it.paths for it in live_instances()]
-        files = [file for paths in runs[:1] for file in (paths.settings, paths.tell)]
+        files = [file for paths in runs[:1] for file in (paths.settings, paths.notify_settings)]
         policy = runs[0].policy if runs and runs[0].policy.exists() else None
-    tell = next(filter(None, map(read_notify_config, files)), None)
+    notify = next(filter(None, map(read_notify_config, files)), None)
     if files:
         AWS_SECRETS.add_from_file(files[0], SECRET_VARIABLES)
     orders = NotifierProcessConfig(
-        tell, _handover_in(policy) if policy is not None else EscalationConfig()
+        notify, _handover_in(policy) if policy is not None else EscalationConfig()
     )
-    if tell is not None or orders.ways:
+    if notify is not None or orders.channel_names:
         return orders
     where = (
         str(args.config)
@@ -203,29 +203,29 @@ def _handover_in(file: Path) -> EscalationConfig:
 
 
 async def _test(orders: NotifierProcessConfig, only: str) -> int:
-    tell = orders.tell or NotifyConfig()
+    notify = orders.notify or NotifyConfig()
     # A [handover] alert is never resolved, so it is tested only on explicit request.
     handover = orders.handover if only == HANDOVER else EscalationConfig()
     system, good, tried = SystemClock(), True, False
     await AWS_SECRETS.prefetch(*SECRET_VARIABLES)
-    secrets = ReferencedSecrets(tell.secrets)
+    secrets = ReferencedSecrets(notify.secrets)
     async with http_session() as session:
-        for crew in build_channels(tell, secrets, session, system, handover=handover):
+        for crew in build_channels(notify, secrets, session, system, handover=handover):
             if only and crew.member.name.split()[0] != only:
                 continue
             tried = True
             is_delivered = True
             async for result in check_channel(crew, "test", system.unix_ms()):
-                print(f"{result.way:<12} {plain(result.said)}", flush=True)
+                print(f"{result.channel:<12} {plain(result.message)}", flush=True)
                 is_delivered = is_delivered and result.is_good
-            reach = await check_channel_extras(crew) if is_delivered else None
-            if reach is not None:
-                print(f"{reach.way:<12} {plain(reach.said)}", flush=True)
-            good = good and is_delivered and (reach is None or reach.is_good)
+            extras_check = await check_channel_extras(crew) if is_delivered else None
+            if extras_check is not None:
+                print(f"{extras_check.channel:<12} {plain(extras_check.message)}", flush=True)
+            good = good and is_delivered and (extras_check is None or extras_check.is_good)
     if not tried:
         instead = (
             f"; to test [handover], run: {COMMAND} notify test {HANDOVER}"
-            if HANDOVER in orders.ways
+            if HANDOVER in orders.channel_names
             else ""
         )
         raise CommandError(
@@ -243,29 +243,34 @@ def open_notification_lines(paths: DataPaths) -> Iterator[str]:
     Raises:
         Malformed: The notifier's journal cannot be read.
     """
-    if not paths.teller_journal.exists():
+    if not paths.notifier_journal.exists():
         yield (
             "no notifications are sent, because the settings have no [notify] section "
             "(docs/how-to/notifications.md)"
         )
         return
-    with closing(DeliveryJournal(paths.teller_journal)) as journal:
+    with closing(DeliveryJournal(paths.notifier_journal)) as journal:
         memory = msgspec.json.decode(journal.state or b"{}", type=DispatcherState)
-        open_ones = [case for case in memory.board.cases if case.open]
+        open_ones = [case for case in memory.grouper.cases if case.open]
         for name in dict.fromkeys(case.home for case in open_ones):
             cases = [case for case in open_ones if case.home == name]
             keys = {key for case in cases for key in case.open}
             has = journal.who_has(name) + [
-                way
-                for way in (COMMAND_CHANNEL, WEBHOOK)
-                if any(it.get(ABOUT) in keys for it in journal.standing_at(way).values())
+                channel
+                for channel in (COMMAND_CHANNEL, WEBHOOK)
+                if any(it.get(ABOUT) in keys for it in journal.open_on_channel(channel).values())
             ]
             titles = ", ".join(case.last.title for case in cases)
             since = format_time_of_day(min(case.since_ms for case in cases), None)
-            told = memory.board.acknowledged
-            said = [told[key].person for case in cases for key in case.open if key in told]
-            said += [it.acknowledged for case in cases for it in case.open.values()]
-            people = ", ".join(dict.fromkeys(filter(None, said)))
+            acknowledgements = memory.grouper.acknowledged
+            acknowledged_by = [
+                acknowledgements[key].person
+                for case in cases
+                for key in case.open
+                if key in acknowledgements
+            ]
+            acknowledged_by += [it.acknowledged for case in cases for it in case.open.values()]
+            people = ", ".join(dict.fromkeys(filter(None, acknowledged_by)))
             answered = f"; acknowledged by {people}" if people else ""
             yield f"{titles}, since {since}: {', '.join(has) or 'not delivered yet'}{answered}"
         if not open_ones:
@@ -302,14 +307,14 @@ def personal_link(paths: DataPaths, person: str, until_ms: int) -> str:
     name = message_plain(person, MAX_PERSON_LENGTH)
     if not name:
         raise Malformed("a person's name is required. Example: notify link ana")
-    tell = read_notifier_config(paths).tell if paths.teller_orders.exists() else None
-    if tell is None or not tell.public_url:
+    notify = read_notifier_config(paths).notify if paths.notifier_config.exists() else None
+    if notify is None or not notify.public_url:
         raise Malformed(
             'links need public_url = "https://…" in [notify] '
             "(docs/how-to/notifications.md). Add it, then restart the engine"
         )
     link = PageLinkSigner(
-        tell.public_url,
+        notify.public_url,
         lambda: load_or_create_link_key(paths.links_key),
         LinkRevocations(paths).count,
     ).personal(ALL, name, until_ms)
@@ -324,20 +329,20 @@ def personal_link(paths: DataPaths, person: str, until_ms: int) -> str:
 async def _authorize_notifier(paths: DataPaths) -> None:
     """Register the notifier's key, so that it can record acknowledgements and notes in the log."""
     genesis = genesis_file.read(paths.genesis)
-    now = read_epoch_configs(paths.charters, genesis, Ed25519Verifier())[-1]
-    if not (paths.teller / "key").exists():
+    now = read_epoch_configs(paths.epoch_configs, genesis, Ed25519Verifier())[-1]
+    if not (paths.notifier_dir / "key").exists():
         raise CommandError(
             f"{paths.root}: the notifier has never run, because the settings have no "
             "[notify] section"
         )
-    signer = Ed25519Signer.load(paths.teller / "key")
+    signer = Ed25519Signer.load(paths.notifier_dir / "key")
     if amendments_of(now).speakers.get(NOTIFIER_AUTHOR) == signer.public_key:
         print("the notifier is already authorized")
         return
-    asking = OperatorClient(paths)
-    await fetch_config_status(asking)
+    client = OperatorClient(paths)
+    await fetch_config_status(client)
 
-    def order(command: CommandId) -> RoleGranted:
+    def make_operation(command: CommandId) -> RoleGranted:
         return RoleGranted(
             command,
             NOTIFIER_AUTHOR,
@@ -345,8 +350,8 @@ async def _authorize_notifier(paths: DataPaths) -> None:
             claim(AgentId(NOTIFIER_AUTHOR), now, signer),
         )
 
-    ordered = await submit_and_wait(asking, order, TIMEOUT_S)
-    await wait_for_next_epoch(asking, ordered, lambda line: print(line, flush=True), TIMEOUT_S)
+    ordered = await submit_and_wait(client, make_operation, TIMEOUT_S)
+    await wait_for_next_epoch(client, ordered, lambda line: print(line, flush=True), TIMEOUT_S)
     print(
         "acknowledgements and notes from Slack or PagerDuty are now recorded in the "
         "ledger, under the responder's name in that tool"

@@ -98,12 +98,12 @@ def run(args: argparse.Namespace) -> int:
     if args.last is not None and (args.since is not None or args.to is not None):
         raise CommandError("--last cannot be combined with --from or --to", exit_code=2)
     try:
-        tape, manifest_file = _sources(args)
+        telemetry_buffer, manifest_file = _sources(args)
         manifest = read_manifest(manifest_file)
-        first, last = buffer_time_range(tape)
+        first, last = buffer_time_range(telemetry_buffer)
         since = last - args.last if args.last is not None else args.since
         found = export_recording(
-            tape,
+            telemetry_buffer,
             manifest,
             first if since is None else since,
             last if args.to is None else args.to,
@@ -113,17 +113,19 @@ def run(args: argparse.Namespace) -> int:
         )
     except (Malformed, EngineUnavailable) as error:
         raise CommandError(str(error)) from None
-    print(f"{found.folder}: {found.points} samples, {found.logs} log lines, {found.spans} spans")
+    print(f"{found.directory}: {found.points} samples, {found.logs} log lines, {found.spans} spans")
     if found.unknown:
         print(f"skipped {found.unknown} records from services that are not in the fleet")
-    print(f"to replay it, run: {COMMAND} lab evaluate {found.folder} --out results.jsonl")
+    print(f"to replay it, run: {COMMAND} lab evaluate {found.directory} --out results.jsonl")
     return 0
 
 
 def _sources(args: argparse.Namespace) -> tuple[Path, Path]:
     """Return the paths of the telemetry buffer and the fleet manifest to record from."""
     if args.ledger is not None:
-        folder: Path = args.ledger.parent
-        return folder / TELEMETRY_BUFFER_FILE_NAME, folder / DataPaths(folder).manifest.name
+        directory: Path = args.ledger.parent
+        return directory / TELEMETRY_BUFFER_FILE_NAME, directory / DataPaths(
+            directory
+        ).manifest.name
     paths = EngineLocator(root=args.run_dir).paths()
-    return paths.tape, paths.manifest
+    return paths.telemetry_buffer, paths.manifest

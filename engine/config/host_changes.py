@@ -268,7 +268,7 @@ def _removals(
     """Yield the services that are gone or excluded, each with how long that must last."""
     config = settings.discovery or DiscoveryConfig()
     bindings = with_discovered_workloads(settings, fleet).resources
-    probed = settings.promise.service if settings.promise is not None else ""
+    probed = settings.probe.service if settings.probe is not None else ""
     for spec in (it for it in fleet.service if it.is_on_host and it.name != probed):
         binding, removal = bindings.get(spec.name), RemovedWorkload(spec.name, spec.bound)
         there = scan.found.get(spec.workload)
@@ -294,7 +294,7 @@ def additions(
     listed = {config.workload_of(it): name for name, it in settings.resources.items()}
     skipped = {*(it.workload for it in fleet.service), *watch.deleted}
     # The user has described these in another way, such as by commands or without a resource.
-    own = (it for it in fleet.service if not it.workload and not it.place)
+    own = (it for it in fleet.service if not it.workload and not it.node)
     described = {name_key(name) for it in own for name in (it.name, *it.aliases)}
     taken = {*names_in_use(fleet), *map(name_key, settings.resources)}
     for workload in sorted(found.keys() - skipped):
@@ -328,7 +328,7 @@ def _names(service: DiscoveredService, workload: str) -> Iterator[str]:
     yield internal_name(service.name)
     if qualified := name_with_project(service):
         yield internal_name(qualified)
-    yield internal_name(f"{service.name} {service.place}")
+    yield internal_name(f"{service.name} {service.location}")
     digest = hashlib.sha256(workload.encode()).hexdigest()
     for digits in range(6, 24):
         yield f"{internal_name(service.name)[:40]}-{digest[:digits]}"
@@ -350,7 +350,7 @@ def _details(service: DiscoveredService) -> HostWorkload:
 
 def missing_calls(fleet: Manifest, connections: Sequence[Connection]) -> list[LearnedCall]:
     """Return the configured or observed connections between local services that ``fleet`` lacks."""
-    names = {it.name for it in fleet.service if not it.place}
+    names = {it.name for it in fleet.service if not it.node}
     known = {(it.caller, it.callee) for it in fleet.call}
     return [
         LearnedCall(

@@ -53,7 +53,7 @@ class DiscoveryConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def workload_of(self, binding: Binding | None) -> str:
         """Return the workload of a resource in the scope, or an empty string for any other."""
-        if not isinstance(binding, OrchestratorBinding) or binding.folder not in self.tools:
+        if not isinstance(binding, OrchestratorBinding) or binding.package_name not in self.tools:
             return ""
         if (socket := supervisor_socket(binding)) and socket not in self.supervisord:
             return ""

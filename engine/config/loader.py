@@ -202,7 +202,7 @@ class ProbeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         if self.ca_file and not Path(self.ca_file).is_absolute():
             raise ValueError(f"ca_file {self.ca_file!r} is a relative path. Use an absolute path")
 
-    def asked(self, server: PrometheusConfig | None) -> ProbeSource:
+    def probe_source(self, server: PrometheusConfig | None) -> ProbeSource:
         """Return the URL or Prometheus query that the probe sends. A query goes to ``server``."""
         return ProbeSource(
             self.url,
@@ -245,7 +245,7 @@ class LedgerMirrorConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True
 class RunbooksConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The location of the user's runbooks, and the model that searches them."""
 
-    folder: str
+    directory: str = msgspec.field(name="folder")
     """The directory of Markdown files, relative to the settings file."""
     model: str = ""
     """A local embedding model for semantic search: a huggingface.co name, or a directory.
@@ -255,12 +255,12 @@ class RunbooksConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def beside(self, settings_file: Path) -> Path:
         """Return the absolute runbook directory, resolved against the original ``settings_file``."""
-        return (settings_file.parent / Path(self.folder).expanduser()).absolute()
+        return (settings_file.parent / Path(self.directory).expanduser()).absolute()
 
     def model_beside(self, settings_file: Path) -> str:
         """Return the model's name, or its absolute directory resolved against the original ``settings_file``."""
-        folder = (settings_file.parent / Path(self.model).expanduser()).absolute()
-        return str(folder) if self.model and folder.is_dir() else self.model
+        directory = (settings_file.parent / Path(self.model).expanduser()).absolute()
+        return str(directory) if self.model and directory.is_dir() else self.model
 
 
 class EventExportConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -286,13 +286,13 @@ class EngineSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
     handover: EscalationConfig | None = None
     """The command or webhook that receives incidents that the agents escalate. Used if there is no policy file."""
-    tell: NotifyConfig | None = None
+    notify: NotifyConfig | None = msgspec.field(name="tell", default=None)
     """The notification channels and recipients. Notifications are updated as an incident changes."""
-    models: LlmConfig | None = None
+    llm: LlmConfig | None = msgspec.field(name="models", default=None)
     """The LLMs that write answers and drafts. Without this section, no LLM is used."""
     agents: int = 5
     """The number of agents in the swarm."""
-    doors: IngestConfig | None = None
+    ingest: IngestConfig | None = msgspec.field(name="doors", default=None)
     """The ingest endpoint for OTLP telemetry and Alertmanager webhooks."""
     prometheus: tuple[PrometheusConfig, ...] = ()
     """The Prometheus servers to query."""
@@ -300,7 +300,7 @@ class EngineSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The logs to follow."""
     health: dict[str, HealthUrl] = {}
     """The health check of each service: a URL that returns 200 while the service is healthy, or ``tcp://host:port``."""
-    promise: ProbeConfig | None = None
+    probe: ProbeConfig | None = msgspec.field(name="promise", default=None)
     """The synthetic request that measures whether the site meets its SLO."""
     limit: tuple[MetricLimitConfig, ...] = ()
     """Metrics of resources that can run out, such as a connection pool, each with its maximum value."""
@@ -351,14 +351,14 @@ class EngineSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     def secret_variables(self, *uses: SecretUse) -> set[str]:
         """Return the variables from which the given tables, by default all, read secrets."""
         by_use: dict[SecretUse, list[str]] = {
-            "notify": [*map(variable_of, used_secrets(self.tell))] if self.tell else [],
+            "notify": [*map(variable_of, used_secrets(self.notify))] if self.notify else [],
             "checks": [
                 *(it.password_env for it in self.checks.datastore.values()),
                 *(it.env for flow in self.checks.flow for it in flow.secrets.values()),
             ],
-            "llm": [self.models.key_variable] if self.models else [],
+            "llm": [self.llm.key_variable] if self.llm else [],
             "mcp": [it.token_variable for it in self.mcp.values()],
-            "ingest": [self.doors.token_variable] if self.doors else [],
+            "ingest": [self.ingest.token_variable] if self.ingest else [],
         }
         return {it for use in uses or by_use for it in by_use[use] if it}
 
@@ -376,7 +376,7 @@ class EngineSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     @property
     def probe_host(self) -> str:
         """The host name that the synthetic probe requests, or "" if there is no probe."""
-        probe = self.promise
+        probe = self.probe
         return (probe.host or urlsplit(probe.url).hostname or "") if probe else ""
 
     def __post_init__(self) -> None:
@@ -505,14 +505,16 @@ def _with_known_names(settings: EngineSettings, manifest: Manifest) -> EngineSet
 
     def callers(binding: Binding) -> Binding:
         """Normalize the service names in the runtime parameters of a ``[resources]`` entry."""
-        if not isinstance(binding, ParameterizedBinding) or not binding.dial:
+        if not isinstance(binding, ParameterizedBinding) or not binding.parameters:
             return binding
-        dials = (msgspec.structs.replace(it, caller=known(it.caller)) for it in binding.dial)
-        return msgspec.structs.replace(binding, dial=tuple(dials))
+        parameters = (
+            msgspec.structs.replace(it, caller=known(it.caller)) for it in binding.parameters
+        )
+        return msgspec.structs.replace(binding, parameters=tuple(parameters))
 
-    promise, cloudwatch = settings.promise, settings.cloudwatch
-    if promise is not None:
-        promise = row(promise)
+    probe_config, cloudwatch = settings.probe, settings.cloudwatch
+    if probe_config is not None:
+        probe_config = row(probe_config)
     if cloudwatch is not None:
         cloudwatch = msgspec.structs.replace(
             cloudwatch,
@@ -540,7 +542,7 @@ def _with_known_names(settings: EngineSettings, manifest: Manifest) -> EngineSet
         log=tuple(map(row, settings.log)),
         action=tuple(map(row, settings.action)),
         limit=tuple(map(row, settings.limit)),
-        promise=promise,
+        probe=probe_config,
         cloudwatch=cloudwatch,
     )
 
@@ -552,7 +554,7 @@ def _expectation_error(settings: EngineSettings) -> str:
             return (
                 f"expect of {service!r} needs an HTTP health check; set its health to an HTTP URL"
             )
-        if settings.promise is not None and url == settings.promise.url:
+        if settings.probe is not None and url == settings.probe.url:
             return (
                 f"expect of {service!r}: only the probe requests this URL; move expect to [probe]"
             )
@@ -583,7 +585,7 @@ def _settings_error(settings: EngineSettings, manifest: Manifest) -> str:
         *(it.service for it in settings.checks.heartbeat if it.service),
         *(log.service for log in settings.log),
         *(it.service for it in settings.action if it.service),
-        *([settings.promise.service] if settings.promise and settings.promise.service else []),
+        *([settings.probe.service] if settings.probe and settings.probe.service else []),
         *(bound.service for bound in settings.limit),
         *(m.service for m in (settings.cloudwatch.metric if settings.cloudwatch else ())),
     ]
@@ -595,17 +597,18 @@ def _settings_error(settings: EngineSettings, manifest: Manifest) -> str:
     for table in ("automation", "handover") if settings.policy else ():
         if getattr(settings, table) is not None:
             return f"[{table}] is set both here and in {settings.policy}; remove one of the two"
-    if settings.promise is not None and settings.promise.query and not settings.prometheus:
+    if settings.probe is not None and settings.probe.query and not settings.prometheus:
         return "promise: a query needs a Prometheus server; add [[prometheus]]"
     for service, binding in on_this_machine(settings.resources).items():
         commands = dict(binding.commands)
-        for dial in binding.dial:
+        for parameter in binding.parameters:
             commands |= {
-                f"parameter {dial.title}: {it}": argv for it, argv in dial.commands.items()
+                f"parameter {parameter.title}: {it}": argv
+                for it, argv in parameter.commands.items()
             }
-            if dial.caller and dial.caller not in callers:
+            if parameter.caller and parameter.caller not in callers:
                 return (
-                    f"resources.{service}: parameter {dial.title}: its caller is not a "
+                    f"resources.{service}: parameter {parameter.title}: its caller is not a "
                     "service that calls another service"
                 )
         for field, argv in commands.items():
@@ -630,15 +633,15 @@ def prepare(settings_file: Path, paths: DataPaths) -> EngineSettings:
         write_rules(rules, paths.policy)
     # Copy the settings after the manifest, which readers need to resolve the names in them.
     copy_settings(settings_file.read_bytes(), paths)
-    replace_file(paths.settings_place, f"{settings_file.resolve()}\n")
+    replace_file(paths.settings_origin, f"{settings_file.resolve()}\n")
     paths.runbooks.unlink(missing_ok=True)
     if settings.runbooks is not None:
         # Store absolute paths, because the copy of the settings is in another directory.
-        places = (
+        runbook_paths = (
             settings.runbooks.beside(settings_file),
             settings.runbooks.model_beside(settings_file),
         )
-        replace_file(paths.runbooks, f"{places[0]}\n{places[1]}\n")
+        replace_file(paths.runbooks, f"{runbook_paths[0]}\n{runbook_paths[1]}\n")
     return settings
 
 
@@ -654,10 +657,10 @@ def repository_of(settings: EngineSettings | None, paths: DataPaths) -> Path | N
     if settings is None or not settings.changes.repository:
         return None
     try:
-        place = paths.settings_place.read_text(encoding="utf-8").strip()
+        origin = paths.settings_origin.read_text(encoding="utf-8").strip()
     except OSError, UnicodeDecodeError:
-        place = str(paths.settings)
-    return settings.changes.beside(Path(place))
+        origin = str(paths.settings)
+    return settings.changes.beside(Path(origin))
 
 
 def binding_digests(settings: EngineSettings | None) -> dict[str, str]:
@@ -684,7 +687,7 @@ def services_with_unapplied_bindings(
     No action runs on these services until an operator applies the change.
     """
     bound = binding_digests(settings)
-    here = (it for it in manifest.service if it.bound and not it.place)
+    here = (it for it in manifest.service if it.bound and not it.node)
     return [it.name for it in here if it.bound != bound.get(it.name, "")]
 
 
@@ -731,7 +734,7 @@ def with_discovered_workloads(settings: EngineSettings, fleet: Manifest) -> Engi
     gone = _watched_workloads(settings).keys() - {it.name for it in fleet.service}
     resources = {name: it for name, it in settings.resources.items() if name not in gone}
     for spec in fleet.service:
-        if not spec.workload or spec.place or spec.name in resources:
+        if not spec.workload or spec.node or spec.name in resources:
             continue
         for scope in settings.workload_scopes:
             binding = scope.binding_at(spec.workload)

@@ -11,13 +11,13 @@ from engine.observe.topology.peers import Announcement
 
 def missing_node_calls(fleet: Manifest, hosts: Iterable[Announcement]) -> tuple[NodeCall, ...]:
     """Return as many of the missing calls as one report can hold. ``[discovery]`` adds local ones."""
-    places = {str(it.name): it.place for it in fleet.service}
+    nodes = {str(it.name): it.node for it in fleet.service}
     known = {(it.caller, it.callee) for it in fleet.call}
     missing = {
         (it.caller, it.callee): "environment" if Provenance.CONFIGURED in it.known_by else "sockets"
         for it in announced_calls(hosts)
-        if it.caller in places and it.callee in places and it.caller != it.callee
-        if (places[it.caller] or places[it.callee]) and (it.caller, it.callee) not in known
+        if it.caller in nodes and it.callee in nodes and it.caller != it.callee
+        if (nodes[it.caller] or nodes[it.callee]) and (it.caller, it.callee) not in known
     }
     return tuple(
         NodeCall(ServiceName(caller), ServiceName(callee), how)

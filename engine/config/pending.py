@@ -34,7 +34,7 @@ def _comparable_manifest(manifest: Manifest, pinned: Container[str]) -> Manifest
     """
     services = tuple(
         msgspec.structs.replace(
-            it, release="-", may={}, bound=it.bound if it.name in pinned else ""
+            it, release="-", modes={}, bound=it.bound if it.name in pinned else ""
         )
         for it in manifest.service
     )

@@ -46,7 +46,7 @@ async def watch_settings(
 
 def _stamp(paths: DataPaths) -> tuple[int, int]:
     try:
-        found = paths.settings_place.stat()
+        found = paths.settings_origin.stat()
     except OSError:
         return 0, 0
     return found.st_ino, found.st_mtime_ns

@@ -76,14 +76,16 @@ def take_fleet(found: Tables, default_name: str) -> tuple[Manifest | None, Table
             f"no services are defined. Add a [[service]] with a name, or run: {COMMAND} connect"
         )
     rest = {key: value for key, value in found.items() if key not in FLEET_KEYS}
-    rows = [_table(f"service {place}", row) for place, row in enumerate(_list(found, "service"), 1)]
+    rows = [
+        _table(f"service {number}", row) for number, row in enumerate(_list(found, "service"), 1)
+    ]
     if len(rows) > MAX_SERVICES:
         raise Malformed(f"{len(rows)} services are listed; a fleet has 1 to {MAX_SERVICES}")
-    calls = [_table(f"call {place}", row) for place, row in enumerate(_list(found, "call"), 1)]
-    for place, row in enumerate(rows, 1):
+    calls = [_table(f"call {number}", row) for number, row in enumerate(_list(found, "call"), 1)]
+    for number, row in enumerate(rows, 1):
         name = row.get("name")
         if not isinstance(name, str) or not name.strip():
-            raise Malformed(f'service {place} has no name. Add one, such as name = "orders"')
+            raise Malformed(f'service {number} has no name. Add one, such as name = "orders"')
         calls += _calls_of(name, row.pop("calls", []))
         _put(rest, "resources", name, _resource_with_parameters(name, row))
         _put(rest, "health", name, row.pop("health", None))
@@ -101,15 +103,15 @@ def _resource_with_parameters(service: str, row: Tables) -> object:
 
     Return them combined as one ``[resources]`` entry.
     """
-    resource, dials = row.pop("resource", None), row.pop("dial", None)
-    if dials is None:
+    resource, parameters = row.pop("resource", None), row.pop("dial", None)
+    if parameters is None:
         return resource
     if resource is None:
         raise Malformed(
             f"service {service!r} has a parameter but no resource. Define both in its "
             f"[[service]], or both under [resources.{service}]"
         )
-    return {**_table("resource", resource), "dial": dials}
+    return {**_table("resource", resource), "dial": parameters}
 
 
 def _calls_of(caller: str, callees: object) -> list[Tables]:
@@ -164,11 +166,11 @@ def _manifest(found: Tables, rows: list[Tables], calls: list[Tables], name: str)
         return (isinstance(text, str) and spellings.match(text)) or _internal(text)
 
     edges = [{**it, **{end: known(it.get(end)) for end in ("caller", "callee")}} for it in calls]
-    objective = {**DEFAULT_SLO, **_table("objective", found.get("objective", {}))}
+    slo = {**DEFAULT_SLO, **_table("objective", found.get("objective", {}))}
     tables = {
         "name": _internal(found.get("name", name)),
         "earns_trust": found.get("earns_trust", False),
-        "objective": {**objective, "subject": _internal(objective["subject"])},
+        "objective": {**slo, "subject": _internal(slo["subject"])},
         "service": services,
         "call": edges,
     }
@@ -219,9 +221,9 @@ def _list(found: Mapping[str, Any], key: str) -> list[Any]:
     return value
 
 
-def _table(place: str, value: object) -> Tables:
+def _table(key_path: str, value: object) -> Tables:
     if not isinstance(value, dict):
-        raise Malformed(f"{place} must be a table; see docs/how-to/operations.md for the format")
+        raise Malformed(f"{key_path} must be a table; see docs/how-to/operations.md for the format")
     return dict(value)
 
 

@@ -117,9 +117,9 @@ def _removals(
     """Yield the services whose workload is gone. Selectors do not apply to a listed service."""
     bindings = with_discovered_workloads(settings, fleet).resources
     listed = set(map(workload_key, settings.resources.values()))
-    probed = settings.promise.service if settings.promise is not None else ""
+    probed = settings.probe.service if settings.probe is not None else ""
     for spec in fleet.service:
-        if not spec.workload or spec.place or spec.is_on_host or spec.name == probed:
+        if not spec.workload or spec.node or spec.is_on_host or spec.name == probed:
             continue
         binding = bindings.get(spec.name)
         if binding is None:

@@ -35,12 +35,12 @@ class CatchUp:
         """The newest stable checkpoint that each peer has proved."""
         self._further: set[int] = set()
         """Peers that sent messages of a newer epoch, whose signatures cannot be verified yet."""
-        self._said: tuple[object, ...] = ()
-        self._said_ms: int | None = None
+        self._last_status: tuple[object, ...] = ()
+        self._status_sent_ms: int | None = None
         self._gap_ms: int | None = None
         self._fetch_ms = 0
-        self._asked = 0
-        self._heard_ms: dict[int, int] = {}
+        self._fetch_count = 0
+        self._last_seen_ms: dict[int, int] = {}
         self._helped_ms: dict[int, int] = {}
         self._answered: dict[int, int] = {}
 
@@ -53,9 +53,9 @@ class CatchUp:
 
     def shun(self) -> None:
         """Discard the status reports of quarantined replicas."""
-        for place in self._state.quarantine.places:
-            self._peers.pop(place, None)
-            self._heard_ms.pop(place, None)
+        for replica_index in self._state.quarantine.replica_indexes:
+            self._peers.pop(replica_index, None)
+            self._last_seen_ms.pop(replica_index, None)
 
     def in_touch(self) -> bool:
         """Check whether this replica has recently received status messages from enough peers for a quorum.
@@ -64,8 +64,8 @@ class CatchUp:
         """
         s = self._state
         since = s.now_ms - 2 * s.settings.idle_status_ms
-        heard = sum(heard_ms >= since for heard_ms in self._heard_ms.values())
-        return heard + 1 >= s.committee.quorum
+        live_peers = sum(last_seen_ms >= since for last_seen_ms in self._last_seen_ms.values())
+        return live_peers + 1 >= s.committee.quorum
 
     def _ahead(self) -> list[int]:
         executed = self._state.executed
@@ -74,14 +74,14 @@ class CatchUp:
         ahead.update(peer for peer, number in self._proved.items() if number > executed)
         # A peer in a newer epoch can most likely supply them too.
         ahead |= self._further
-        return sorted(ahead - self._state.quarantine.places) if ahead else []
+        return sorted(ahead - self._state.quarantine.replica_indexes) if ahead else []
 
     # --- sending ----------------------------------------------------------------------------------
 
     def tick(self, *, is_idle: bool = False) -> None:
         """Broadcast this replica's status if it is due, and fetch missing entries."""
         self._answered.clear()
-        self._say(is_idle=is_idle)
+        self._broadcast_status(is_idle=is_idle)
         s = self._state
         ahead = [] if s.quarantine.is_violated else self._ahead()
         if not ahead:
@@ -89,25 +89,25 @@ class CatchUp:
             return
         if self._gap_ms is None:
             self._gap_ms = s.now_ms
-        patience = max(self._gap_ms, s.progress_ms) + s.settings.fetch_ms
-        if s.now_ms >= max(patience, self._fetch_ms):
-            self._asked += 1
-            self._fetch(ahead[self._asked % len(ahead)])
+        deadline_ms = max(self._gap_ms, s.progress_ms) + s.settings.fetch_ms
+        if s.now_ms >= max(deadline_ms, self._fetch_ms):
+            self._fetch_count += 1
+            self._fetch(ahead[self._fetch_count % len(ahead)])
 
-    def _say(self, *, is_idle: bool) -> None:
+    def _broadcast_status(self, *, is_idle: bool) -> None:
         s = self._state
-        silent = None if self._said_ms is None else s.now_ms - self._said_ms
+        silent = None if self._status_sent_ms is None else s.now_ms - self._status_sent_ms
         if silent is not None and silent < min(s.settings.status_ms, s.settings.idle_status_ms):
             return
         stable = s.checkpoints.stable.sequence_number
         news = (s.view, s.entered, s.executed, stable)
         waits = s.is_at_end or s.oldest_work_ms() is not None
-        busy = news != self._said or not s.entered or waits
+        busy = news != self._last_status or not s.entered or waits
         # An idle process ticks only once in the interval, and that tick may be slightly early.
-        pause = s.settings.status_ms if busy else s.settings.idle_status_ms // (1 + is_idle)
-        if silent is not None and silent < pause:
+        interval_ms = s.settings.status_ms if busy else s.settings.idle_status_ms // (1 + is_idle)
+        if silent is not None and silent < interval_ms:
             return
-        self._said, self._said_ms = news, s.now_ms
+        self._last_status, self._status_sent_ms = news, s.now_ms
         committee = s.committee
         message = ReplicaStatusMessage(
             committee.cluster,
@@ -146,7 +146,7 @@ class CatchUp:
         ):
             s.accuse(kept[1], frame)
         self._peers[status.replica] = (status, frame)
-        self._heard_ms[status.replica] = s.now_ms
+        self._last_seen_ms[status.replica] = s.now_ms
         if s.now_ms < self._helped_ms.get(status.replica, 0):
             return
         older_view = status.view < s.view or (status.view == s.view and not status.entered)
@@ -183,7 +183,7 @@ class CatchUp:
         s = self._state
         if epoch > s.committee.epoch:
             self._further.add(peer)
-            self._said = ()
+            self._last_status = ()
         elif handover is not None and s.now_ms >= self._helped_ms.get(peer, 0):
             self._help(peer, StableCheckpointPacket(handover))
 

@@ -23,7 +23,7 @@ class Checkpoints:
         self._reached: dict[int, bytes] = {}
         self._offered: StableCheckpoint | None = None
 
-    def reach(self, number: int, chain: bytes) -> None:
+    def record_executed(self, number: int, chain: bytes) -> None:
         """Record that this replica has executed up to the given entry, and the ledger hash at that entry."""
         self._reached[number] = chain
 

@@ -33,7 +33,7 @@ class _InFlightSubmission:
     """A submission that awaits consensus, with the sequence number that each replica reported."""
 
     done: asyncio.Event = field(default_factory=asyncio.Event)
-    said: dict[int, int] = field(default_factory=dict)
+    sequence_by_replica: dict[int, int] = field(default_factory=dict)
     number: int = 0
 
 
@@ -62,13 +62,13 @@ class Submitter:
         self._author = author
         self._committee = Committee(genesis, verifier)
         self._cluster = genesis.cluster
-        self.on_charter: Callable[[EpochStartProof], None] = lambda _: None
+        self.on_epoch_start: Callable[[EpochStartProof], None] = lambda _: None
         """Callback for each new epoch. It receives the proof that the epoch began."""
-        self.charters: Callable[[], Sequence[EpochStartProof]] = tuple
+        self.epoch_proofs: Callable[[], Sequence[EpochStartProof]] = tuple
         """Callback that returns all stored epoch proofs. It is used when one was missed on the bus."""
         self._clock = clock
         self._counter = after
-        self._under_way: dict[int, _InFlightSubmission] = {}
+        self._in_flight: dict[int, _InFlightSubmission] = {}
         self._room = asyncio.Semaphore(MAX_IN_FLIGHT)
         self._waiting = 0
         self._subscribed = False
@@ -100,8 +100,8 @@ class Submitter:
             self._waiting -= 1
 
     async def _insist(self, counter: int, operations: tuple[Operation, ...]) -> int:
-        waiting = self._under_way[counter] = _InFlightSubmission()
-        pause_s = FIRST_RETRY_DELAY_S
+        waiting = self._in_flight[counter] = _InFlightSubmission()
+        delay_s = FIRST_RETRY_DELAY_S
         epoch, frame = -1, b""
         try:
             while True:
@@ -111,14 +111,14 @@ class Submitter:
                     epoch, frame = self._committee.epoch, self._signed(counter, operations)
                 await self._bus.publish(f"submit.{self._author}", frame)
                 try:
-                    async with asyncio.timeout(pause_s):
+                    async with asyncio.timeout(delay_s):
                         await waiting.done.wait()
                 except TimeoutError:
-                    pause_s = min(2 * pause_s, MAX_RETRY_DELAY_S)
+                    delay_s = min(2 * delay_s, MAX_RETRY_DELAY_S)
                 else:
                     return waiting.number
         finally:
-            del self._under_way[counter]
+            del self._in_flight[counter]
 
     def _signed(self, counter: int, operations: tuple[Operation, ...]) -> bytes:
         epoch = self._committee.epoch
@@ -127,10 +127,10 @@ class Submitter:
 
     def follow(self, began: EpochStartProof) -> None:
         """Switch this client to the next epoch if the given proof that the epoch has started is valid."""
-        if began.charter.epoch > self._committee.epoch + 1:
+        if began.epoch_config.epoch > self._committee.epoch + 1:
             # An epoch was missed: catch up from the stored proofs.
-            for earlier in self.charters():
-                if earlier.charter.epoch > self._committee.epoch:
+            for earlier in self.epoch_proofs():
+                if earlier.epoch_config.epoch > self._committee.epoch:
                     self._follow(earlier)
         self._follow(began)
 
@@ -140,24 +140,24 @@ class Submitter:
         except FrameRejected:
             return
         self.speak_in(following.genesis)
-        self.on_charter(began)
+        self.on_epoch_start(began)
 
-    def speak_in(self, constitution: Genesis) -> None:
+    def speak_in(self, epoch_config: Genesis) -> None:
         """Sign future submissions for the epoch with the given configuration.
 
         The caller must have verified that configuration.
         """
-        self._committee = self._committee.amended(constitution)
-        for waiting in self._under_way.values():
+        self._committee = self._committee.amended(epoch_config)
+        for waiting in self._in_flight.values():
             # Replies from the old epoch must not be counted together with those from the new one.
-            waiting.said.clear()
+            waiting.sequence_by_replica.clear()
 
     def _next_counter(self) -> int:
         self._counter = max(self._counter + 1, self._clock.unix_ms() * 1_000_000)
         return self._counter
 
     def _is_awaited(self, counter: int) -> bool:
-        waiting = self._under_way.get(counter)
+        waiting = self._in_flight.get(counter)
         return waiting is not None and not waiting.done.is_set()
 
     async def _subscribe(self) -> None:
@@ -165,9 +165,9 @@ class Submitter:
             return
         self._subscribed = True
         for agent in self._committee.ids:
-            await self._bus.subscribe(f"ordered.{agent}", self._heard)
+            await self._bus.subscribe(f"ordered.{agent}", self._on_message)
 
-    def _heard(self, _subject: str, payload: bytes) -> None:
+    def _on_message(self, _subject: str, payload: bytes) -> None:
         if b"began" in payload[:16]:
             with suppress(Malformed):
                 self.follow(decode(payload, EpochStartProof))
@@ -187,10 +187,10 @@ class Submitter:
         except FrameRejected:
             return
         for counter in own:
-            waiting = self._under_way[counter]
-            waiting.said[notice.replica] = notice.sequence_number
+            waiting = self._in_flight[counter]
+            waiting.sequence_by_replica[notice.replica] = notice.sequence_number
             # f + 1 matching replies include one from an honest agent.
-            agreeing = list(waiting.said.values()).count(notice.sequence_number)
+            agreeing = list(waiting.sequence_by_replica.values()).count(notice.sequence_number)
             if agreeing >= self._committee.weak_quorum:
                 waiting.number = notice.sequence_number
                 waiting.done.set()

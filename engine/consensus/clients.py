@@ -173,7 +173,7 @@ class PendingSubmission(msgspec.Struct, gc=False):
     proposed: bool = False
     """Whether it is in a batch of the current view, so that the primary does not propose it again."""
     relayed_ms: int = 0
-    relay_pause_ms: int = 0
+    relay_delay_ms: int = msgspec.field(name="relay_pause_ms", default=0)
     """Delay until the next relay. 0 before the first relay, which goes to the primary; later ones go to all."""
 
 
@@ -181,9 +181,9 @@ class PendingSubmission(msgspec.Struct, gc=False):
 class SubmissionQueue:
     """The submissions that await consensus, oldest first. Bounded in total and per author."""
 
-    most: int
-    most_per_author: int
-    most_bytes_per_author: int
+    max_submissions: int
+    max_per_author: int
+    max_bytes_per_author: int
     waiting: dict[Key, PendingSubmission] = field(default_factory=dict)
     unproposed: int = 0
     """Number of submissions that are not in any batch of the current view."""
@@ -196,9 +196,9 @@ class SubmissionQueue:
         author = key[0]
         count = self._by_author.get(author, 0)
         size = self._bytes.get(author, 0) + len(frame)
-        if len(self.waiting) >= self.most or count >= self.most_per_author:
+        if len(self.waiting) >= self.max_submissions or count >= self.max_per_author:
             return False
-        if size > self.most_bytes_per_author:
+        if size > self.max_bytes_per_author:
             return False
         self.waiting[key] = PendingSubmission(frame, now_ms)
         self.unproposed += 1

@@ -64,7 +64,7 @@ class Committee:
         self.ids: tuple[AgentId, ...] = tuple(member.id for member in genesis.agents)
         self._keys = tuple(member.public_key for member in genesis.agents)
         self._author_keys = genesis.author_keys()
-        self.place_of = {agent: place for place, agent in enumerate(self.ids)}.get
+        self.index_of = {agent: index for index, agent in enumerate(self.ids)}.get
         """Return an agent's replica number, or None if it is not a member."""
         self.verifier = verifier
         self.unpack = unpack
@@ -79,14 +79,14 @@ class Committee:
         self.known_submission = self._submissions.get
         """Return the submission key of an already verified frame, or None for any other frame."""
 
-    def amended(self, charter: Genesis) -> Committee:
+    def amended(self, epoch_config: Genesis) -> Committee:
         """Return the set of voting replicas for the given epoch configuration.
 
         Keys may change between epochs, but the number of replicas and the quorum size do not.
         """
         following = self._following()
-        if following is None or following.genesis != charter:
-            following = Committee(charter, self.verifier, self.unpack)
+        if following is None or following.genesis != epoch_config:
+            following = Committee(epoch_config, self.verifier, self.unpack)
             self._following = ref(following)
             assert (following.n, following.f) == (self.n, self.f), (
                 "a new epoch cannot change n or f"

@@ -99,7 +99,7 @@ class EpochStartProof(VoteLogRecord, frozen=True, tag="began"):
     The same message announces the epoch to clients.
     """
 
-    charter: EpochConfig
+    epoch_config: EpochConfig = msgspec.field(name="charter")
     proof: tuple[bytes, ...]
     """A quorum's CHECKPOINTs at the epoch boundary. Empty if the replica inferred the epoch from entries."""
 
@@ -211,9 +211,9 @@ class PacketTrace(Value, frozen=True):
     refused: str = ""
 
     @property
-    def place(self) -> MessagePosition:
+    def position(self) -> MessagePosition:
         """The packet's PBFT view, sequence number and digest. Each is 0 or empty if the message has none."""
-        return (0, 0, b"") if self.message is None else self.message.place
+        return (0, 0, b"") if self.message is None else self.message.position
 
 
 Effect = (

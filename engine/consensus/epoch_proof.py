@@ -23,12 +23,12 @@ def next_committee(began: EpochStartProof, committee: Committee) -> Committee:
     Raises:
         FrameRejected: The proof is not for the next epoch, or a quorum did not sign it.
     """
-    charter = began.charter
-    if charter.epoch > committee.epoch + 1 and may_skip_to(committee.genesis, charter):
-        committee = committee.amended(replace(committee.genesis, epoch=charter.epoch - 1))
-    if charter.cluster != committee.cluster or charter.epoch != committee.epoch + 1:
+    epoch_config = began.epoch_config
+    if epoch_config.epoch > committee.epoch + 1 and may_skip_to(committee.genesis, epoch_config):
+        committee = committee.amended(replace(committee.genesis, epoch=epoch_config.epoch - 1))
+    if epoch_config.cluster != committee.cluster or epoch_config.epoch != committee.epoch + 1:
         raise FrameRejected(
             "the epoch configuration is for another cluster, or not for the next epoch"
         )
-    check_stable(StableCheckpoint(*charter.base, began.proof), committee)
-    return committee.amended(charter)
+    check_stable(StableCheckpoint(*epoch_config.base, began.proof), committee)
+    return committee.amended(epoch_config)

@@ -21,7 +21,7 @@ from engine.consensus.cluster.epoch_history import (
 )
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.key_holders import KeyIssuer
-from engine.consensus.cluster.next_epoch import AgentSighting, Change, OperatorChange
+from engine.consensus.cluster.next_epoch import AgentObservation, Change, OperatorChange
 from engine.consensus.committee import Committee
 from engine.consensus.digests import chain_link
 from engine.consensus.settings import ConsensusSettings, settings_of
@@ -35,8 +35,8 @@ _TAGS = tuple(encode(it.__struct_config__.tag) for it in get_args(Change))
 class SavedEpochState(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """Epoch state that is stored with a ledger, so that the ledger need not be read from the start."""
 
-    charters: tuple[StoredEpoch, ...] = ()
-    pending: tuple[OperatorChange | AgentSighting | KeyIssuer, ...] = ()
+    epoch_configs: tuple[StoredEpoch, ...] = msgspec.field(name="charters", default=())
+    pending: tuple[OperatorChange | AgentObservation | KeyIssuer, ...] = ()
     first: int = 0
     used: tuple[bytes, ...] = ()
 
@@ -71,7 +71,7 @@ class Epochs:
         """The number of the current epoch's last entry, or None while no change is pending."""
         self._stored: list[StoredEpoch] = []
         """The configurations of the committees after the first, in their stored form."""
-        for stored in kept.charters if kept else ():
+        for stored in kept.epoch_configs if kept else ():
             self._begin(stored)
         if kept is not None:
             self._changes.resume(kept.pending, kept.first, kept.used)
@@ -83,12 +83,12 @@ class Epochs:
         return self.committees[-1]
 
     @property
-    def constitution(self) -> Genesis:
+    def epoch_config(self) -> Genesis:
         """The cluster configuration (members, keys and policy) that applies to the next ledger entry."""
         return self.committee.genesis
 
     @property
-    def constitutions(self) -> Sequence[Genesis]:
+    def epoch_configs(self) -> Sequence[Genesis]:
         """The cluster's initial configuration (genesis) and those of the kept later epochs, in order."""
         return [committee.genesis for committee in self.committees]
 
@@ -124,7 +124,7 @@ class Epochs:
         """Check whether the given hash is the ledger's correct running hash after ``entry``."""
         number, committee = entry.sequence_number, self.committee_at(entry.sequence_number)
         linked = chain_link(previous, number, committee.digest_of(entry.batch))
-        newest = self.constitution
+        newest = self.epoch_config
         if isinstance(newest, EpochConfig) and newest.after == number:
             return newest.chain == linked and newest.base[1] == chain
         return linked == chain
@@ -142,27 +142,27 @@ class Epochs:
         ) in entry.batch:  # ``find`` is faster than ``in``, which first checks for an integer.
             for tag in _TAGS:
                 if frame.find(tag) >= 0:
-                    self._hear(entry.sequence_number, frame)
+                    self._process_frame(entry.sequence_number, frame)
                     break
         if entry.sequence_number != self.boundary:
             return False
-        self._begin(shorten_epoch(self._changes.charter(self.head[1]), self.constitution))
-        self.head = self.constitution.base
+        self._begin(shorten_epoch(self._changes.build_next_config(self.head[1]), self.epoch_config))
+        self.head = self.epoch_config.base
         return True
 
     def kept(self) -> SavedEpochState:
         """Return the epoch configurations and pending changes to save, so that tracking can resume."""
-        charters, changes = tuple(self._stored), self._changes
+        epoch_configs, changes = tuple(self._stored), self._changes
         ordered = tuple(changes.ordered)
-        return SavedEpochState(charters, ordered, changes.first, tuple(sorted(changes.used)))
+        return SavedEpochState(epoch_configs, ordered, changes.first, tuple(sorted(changes.used)))
 
     def _begin(self, stored: StoredEpoch) -> None:
-        charter = expand_epoch(stored, self.constitution)
+        epoch_config = expand_epoch(stored, self.epoch_config)
         self._stored.append(stored)
         if len(self.committees) > 1:
             self.committees[-2].clear_caches()  # Messages of the epoch that ends may still arrive.
-        self._changes, self.boundary = self._changes.following(charter), None
-        following = self.committee.amended(charter)
+        self._changes, self.boundary = self._changes.following(epoch_config), None
+        following = self.committee.amended(epoch_config)
         if self._keeps_all:
             self.committees.append(following)
         elif at := append_and_prune(self.committees, following, lambda it: it.genesis):
@@ -171,7 +171,7 @@ class Epochs:
             assert isinstance(whole, EpochConfig), "every epoch after the first has an EpochConfig"
             self._stored[at - 1 : at + 1] = [whole]
 
-    def _hear(self, number: int, frame: bytes) -> None:
+    def _process_frame(self, number: int, frame: bytes) -> None:
         try:
             submission = submission_in(frame)
         except Malformed:

@@ -83,16 +83,16 @@ def make_evidence_checker(
     Messages from an older epoch count as evidence only if the agent still has the same key.
     """
 
-    def proves(operation: EquivocationProven, constitutions: Sequence[Genesis]) -> bool:
+    def proves(operation: EquivocationProven, epoch_configs: Sequence[Genesis]) -> bool:
         evidence = ByzantineEvidence(
             operation.culprit, operation.kind, operation.first, operation.second
         )
-        newest = constitutions[-1]
-        window = (settings or settings_of(constitutions[0])).window
+        newest = epoch_configs[-1]
+        window = (settings or settings_of(epoch_configs[0])).window
         key = newest.agent_keys().get(operation.culprit)
         known = [
             Committee(it, verifier)
-            for it in epochs_for_evidence(evidence, constitutions)
+            for it in epochs_for_evidence(evidence, epoch_configs)
             if it.agent_keys().get(operation.culprit) == key
         ]
         return is_evidence(evidence, known, window, contradiction)
@@ -216,7 +216,7 @@ def submission_conflict(
     if one is None or other is None:
         return None
     culprit = AgentId(one.author)
-    if one.author != other.author or committees[0].place_of(culprit) is None:
+    if one.author != other.author or committees[0].index_of(culprit) is None:
         return None
     kind = contradiction(one, other)
     low, high = sorted((first, second))

@@ -44,7 +44,7 @@ class Execution:
             s.failed_views = 0
             s.pace.executed()
         s.out.append(Execute(entry, s.chain))
-        s.quarantine.convict(self._application(entry))
+        s.quarantine.set_quarantined(self._application(entry))
         keys = s.clients.note(entry, s.committee.known_submission)
         for key in keys:
             s.pending.discard(key)
@@ -68,7 +68,7 @@ class Execution:
         s = self._state
         vote = Checkpoint(s.committee.cluster, s.committee.epoch, s.me, s.executed, s.chain)
         ballot = Ballot(s.chain, s.sign(vote))
-        s.checkpoints.reach(s.executed, s.chain)
+        s.checkpoints.record_executed(s.executed, s.chain)
         s.checkpoints.votes.setdefault(s.executed, {})[s.me] = ballot
         s.persist(VoteRecord(ballot.frame))
         s.broadcast(Vote(ballot.frame))

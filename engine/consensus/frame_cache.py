@@ -18,9 +18,9 @@ class VerifiedFrameCache[DecodedT]:
     When it is full, the older half is evicted.
     """
 
-    def __init__(self, most_bytes: int = MAX_CACHE_BYTES) -> None:
+    def __init__(self, max_bytes: int = MAX_CACHE_BYTES) -> None:
         self._known: dict[bytes, DecodedT] = {}
-        self._room = most_bytes
+        self._room = max_bytes
         self.get = self._known.get
         """Return the decoded value of a frame, or None if the frame is not cached."""
 

@@ -7,9 +7,9 @@ from collections.abc import Hashable, Iterator
 class Inbox[Sender: Hashable]:
     """Per-source queues, limited in messages and bytes. On overflow, new messages are dropped and counted."""
 
-    def __init__(self, most_messages: int = 1024, most_bytes: int = 8 << 20) -> None:
-        self._most_messages = most_messages
-        self._most_bytes = most_bytes
+    def __init__(self, max_messages: int = 1024, max_bytes: int = 8 << 20) -> None:
+        self._max_messages = max_messages
+        self._max_bytes = max_bytes
         self._waiting: dict[Sender, deque[tuple[bytes, int]]] = {}
         """The non-empty queues, by source."""
         self._bytes: dict[Sender, int] = {}
@@ -19,7 +19,7 @@ class Inbox[Sender: Hashable]:
         """Queue a message. Return False if its source's queue is full."""
         waiting = self._waiting.get(source) or deque()
         size = self._bytes.get(source, 0) + len(payload)
-        if len(waiting) >= self._most_messages or size > self._most_bytes:
+        if len(waiting) >= self._max_messages or size > self._max_bytes:
             self.dropped += 1
             return False
         waiting.append((payload, received_ns))

@@ -50,10 +50,10 @@ class LogSlot(msgspec.Struct, gc=False):
     """The keys of the submissions in this view's batch."""
     shown_to: frozenset[int] = frozenset()
     """The peers that were sent our PRE-PREPARE because they voted for a different batch."""
-    told_on: frozenset[tuple[str, int]] = frozenset()
+    forwarded_votes: frozenset[tuple[str, int]] = msgspec.field(name="told_on", default=frozenset())
     """The votes for a different batch, as (kind, replica), that were forwarded to all peers."""
     resend_at_ms: int = 0
-    resend_pause_ms: int = 0
+    resend_delay_ms: int = msgspec.field(name="resend_pause_ms", default=0)
 
     def accept(self, digest: bytes, frame: bytes) -> None:
         """Record an accepted PRE-PREPARE, evicting the oldest if there are too many."""
@@ -71,8 +71,8 @@ class LogSlot(msgspec.Struct, gc=False):
         self.own.clear()
         self.keys = ()
         self.shown_to = frozenset()
-        self.told_on = frozenset()
-        self.resend_at_ms = self.resend_pause_ms = 0
+        self.forwarded_votes = frozenset()
+        self.resend_at_ms = self.resend_delay_ms = 0
 
     def digests(self) -> Iterator[bytes]:
         """Yield the hashes of the proposed batches that must be kept for this sequence number."""

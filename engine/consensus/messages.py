@@ -44,7 +44,7 @@ class SlotMessage(ConsensusMessage, frozen=True):
     digest: Hash
 
     @property
-    def place(self) -> MessagePosition:
+    def position(self) -> MessagePosition:
         """The view, sequence number and digest, for display."""
         return self.view, self.sequence_number, self.digest
 
@@ -76,7 +76,7 @@ class Checkpoint(ConsensusMessage, frozen=True, tag="checkpoint"):
     chain: Hash
 
     @property
-    def place(self) -> MessagePosition:
+    def position(self) -> MessagePosition:
         """The sequence number and chain digest, for display. The view is 0."""
         return 0, self.sequence_number, self.chain
 
@@ -112,7 +112,7 @@ class ViewChange(ConsensusMessage, frozen=True, tag="view-change"):
     """For each sequence number above the stable checkpoint, the prepared certificate of the highest view."""
 
     @property
-    def place(self) -> MessagePosition:
+    def position(self) -> MessagePosition:
         """The view, for display. The sequence number is 0 and the digest is empty."""
         return self.view, 0, b""
 
@@ -128,7 +128,7 @@ class NewView(ConsensusMessage, frozen=True, tag="new-view"):
     pre_prepares: tuple[bytes, ...]
 
     @property
-    def place(self) -> MessagePosition:
+    def position(self) -> MessagePosition:
         """The view, for display. The sequence number is 0 and the digest is empty."""
         return self.view, 0, b""
 
@@ -147,7 +147,7 @@ class ReplicaStatusMessage(ConsensusMessage, frozen=True, tag="status"):
     stable: Count
 
     @property
-    def place(self) -> MessagePosition:
+    def position(self) -> MessagePosition:
         """The view, last executed sequence number and chain digest, for display."""
         return self.view, self.executed, self.chain
 
@@ -159,7 +159,7 @@ class OrderedReply(ConsensusMessage, frozen=True, tag="ordered"):
     submissions: tuple[tuple[AuthorId, Count], ...]
 
     @property
-    def place(self) -> MessagePosition:
+    def position(self) -> MessagePosition:
         """The sequence number, for display. The view is 0 and the digest is empty."""
         return 0, self.sequence_number, b""
 

@@ -64,14 +64,14 @@ class NormalCaseProtocol:
         again: list[bytes] = []
         room = s.settings.batch_bytes
         for item in islice(s.pending.waiting.values(), MAX_RESENT):
-            pause = item.relay_pause_ms or s.settings.relay_ms
-            if s.now_ms - max(item.since_ms, item.relayed_ms) >= pause:
+            delay_ms = item.relay_delay_ms or s.settings.relay_ms
+            if s.now_ms - max(item.since_ms, item.relayed_ms) >= delay_ms:
                 room -= len(item.frame)
                 if room < 0:
                     break  # Leave the rest for the next tick, so that each packet fits in a frame.
-                (again if item.relay_pause_ms else first).append(item.frame)
+                (again if item.relay_delay_ms else first).append(item.frame)
                 item.relayed_ms = s.now_ms
-                item.relay_pause_ms = min(2 * pause, s.settings.resend_most_ms)
+                item.relay_delay_ms = min(2 * delay_ms, s.settings.max_resend_ms)
         if first and not s.is_primary:
             s.send(s.primary, RelayPacket(tuple(first)))
         if again:
@@ -195,7 +195,7 @@ class NormalCaseProtocol:
         for word, votes in (("prepare", slot.prepares), ("commit", slot.commits)):
             for replica, ballot in votes.items():
                 if ballot.digest != header.digest:
-                    self._tell_on(slot, word, replica, ballot.frame)
+                    self._forward_vote(slot, word, replica, ballot.frame)
         s.persist(PrePrepareRecord(header.frame, batch))
         if leads:
             slot.own.setdefault("pre-prepare", header)
@@ -283,13 +283,13 @@ class NormalCaseProtocol:
         if vote.replica not in slot.shown_to:
             slot.shown_to |= {vote.replica}
             self._state.send(vote.replica, Vote(first.frame))
-        self._tell_on(slot, vote.kind, vote.replica, frame)
+        self._forward_vote(slot, vote.kind, vote.replica, frame)
 
-    def _tell_on(self, slot: LogSlot, word: str, replica: int, frame: bytes) -> None:
+    def _forward_vote(self, slot: LogSlot, word: str, replica: int, frame: bytes) -> None:
         # Peers may hold a different vote from that replica. The two would prove that it
         # equivocated.
-        if (word, replica) not in slot.told_on:
-            slot.told_on |= {(word, replica)}
+        if (word, replica) not in slot.forwarded_votes:
+            slot.forwarded_votes |= {(word, replica)}
             self._state.broadcast(Vote(frame))
 
     def on_shown_vote(self, vote: Prepare | Commit, frame: bytes) -> None:
@@ -363,13 +363,13 @@ class NormalCaseProtocol:
         if not s.entered:
             return
         for slot in list(s.log.undecided(s.executed))[:MAX_RESENT]:
-            if slot.resend_pause_ms and s.now_ms >= slot.resend_at_ms:
+            if slot.resend_delay_ms and s.now_ms >= slot.resend_at_ms:
                 self._resend_slot(slot)
-            elif slot.resend_pause_ms:
+            elif slot.resend_delay_ms:
                 continue
-            pause = 2 * slot.resend_pause_ms or s.settings.resend_ms
-            slot.resend_pause_ms = min(pause, s.settings.resend_most_ms)
-            slot.resend_at_ms = s.now_ms + slot.resend_pause_ms
+            delay_ms = 2 * slot.resend_delay_ms or s.settings.resend_ms
+            slot.resend_delay_ms = min(delay_ms, s.settings.max_resend_ms)
+            slot.resend_at_ms = s.now_ms + slot.resend_delay_ms
         if s.now_ms >= self._fetch_batches_ms and (missing := self._missing()):
             self._fetch_batches_ms = s.now_ms + s.settings.fetch_ms
             s.broadcast(FetchBatches(tuple(missing[:MAX_RESENT])))

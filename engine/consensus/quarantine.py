@@ -31,31 +31,35 @@ class Quarantine:
     def __init__(self, committee: Committee, me: int) -> None:
         """Start with no quarantined agents, for the replica with the given number."""
         self._committee = committee
-        self._peers = {it: place for place, it in enumerate(committee.ids) if place != me}
-        self._convicted: frozenset[AgentId] = frozenset()
+        self._peers = {it: index for index, it in enumerate(committee.ids) if index != me}
+        self._quarantined: frozenset[AgentId] = frozenset()
         self._accused: set[tuple[AgentId, str]] = set()
         self.is_violated = False
         """Whether more than f replicas are proven Byzantine, in which case no quorum can be trusted."""
-        self.places: frozenset[int] = frozenset()
+        self.replica_indexes: frozenset[int] = frozenset()
         """The numbers of the quarantined replicas."""
-        self.heard = self._peers
+        self.voting_peers = self._peers
         """The peers whose votes count, with their replica numbers. Empty once ``is_violated`` is set."""
 
     @property
     def proven(self) -> frozenset[AgentId]:
         """All agents against which there is evidence, whether or not it is in the log yet."""
-        return self._convicted | {culprit for culprit, _ in self._accused}
+        return self._quarantined | {culprit for culprit, _ in self._accused}
 
-    def convict(self, agents: Collection[AgentId]) -> None:
+    def set_quarantined(self, agents: Collection[AgentId]) -> None:
         """Set the quarantined agents to ``agents``, as decided in the ledger. Unknown IDs are ignored."""
-        if not agents and not self._convicted:
+        if not agents and not self._quarantined:
             return
-        places = {agent: self._committee.place_of(agent) for agent in agents}
-        members = {agent: place for agent, place in places.items() if place is not None}
-        if members.keys() == self._convicted:
+        replica_indexes = {agent: self._committee.index_of(agent) for agent in agents}
+        members = {
+            agent: replica_index
+            for agent, replica_index in replica_indexes.items()
+            if replica_index is not None
+        }
+        if members.keys() == self._quarantined:
             return
-        self._convicted = frozenset(members)
-        self.places = frozenset(members.values())
+        self._quarantined = frozenset(members)
+        self.replica_indexes = frozenset(members.values())
         self._count()
 
     def accuse(self, evidence: ByzantineEvidence) -> bool:
@@ -70,12 +74,14 @@ class Quarantine:
         self._count()
         return True
 
-    def hear_nobody(self) -> None:
+    def ignore_all_peers(self) -> None:
         """Permanently stop counting the votes of all peers."""
-        self._peers = self.heard = {}
+        self._peers = self.voting_peers = {}
 
     def _count(self) -> None:
         self.is_violated = len(self.proven) > self._committee.f
         if self.is_violated:
-            self.hear_nobody()
-        self.heard = {agent: it for agent, it in self._peers.items() if it not in self.places}
+            self.ignore_all_peers()
+        self.voting_peers = {
+            agent: it for agent, it in self._peers.items() if it not in self.replica_indexes
+        }

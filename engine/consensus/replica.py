@@ -86,8 +86,8 @@ class Replica:
         Raises:
             ValueError: ``agent`` is not a member, or the settings do not suit the committee.
         """
-        place = committee.place_of(agent)
-        if place is None:
+        replica_index = committee.index_of(agent)
+        if replica_index is None:
             raise ValueError(
                 f"{agent} is not an agent of this cluster, whose agents are: "
                 f"{', '.join(committee.ids)}"
@@ -101,12 +101,12 @@ class Replica:
         voting = vote_log_committee(epochs, began) or first_committee_with_key(
             signer.public_key, agent, epochs
         )
-        self._state = state = ReplicaState(voting, place, signer, settings, epochs)
+        self._state = state = ReplicaState(voting, replica_index, signer, settings, epochs)
         self._keep_beginning(began[-1] if began else None)
         state.clients = resume.clients or state.clients
         restore(state, resume.records)
-        self._convicted = resume.convicted
-        state.quarantine.convict(resume.convicted)
+        self._quarantined = resume.quarantined
+        state.quarantine.set_quarantined(resume.quarantined)
         self._set_to_work(state)
         if resume.records:
             self._succession.resumed_view = state.view
@@ -147,8 +147,8 @@ class Replica:
             self._succession.start(s.renounced)
 
     def _apply(self, entry: LedgerEntry) -> Collection[AgentId]:
-        self._convicted = self._application(entry)
-        return self._convicted
+        self._quarantined = self._application(entry)
+        return self._quarantined
 
     # --- status for the runtime -------------------------------------------------------------------
 
@@ -183,7 +183,7 @@ class Replica:
         return self._state.committee.epoch
 
     @property
-    def constitution(self) -> Genesis:
+    def epoch_config(self) -> Genesis:
         """The cluster configuration (members, keys and policy) of the current epoch."""
         return self._state.committee.genesis
 
@@ -263,7 +263,7 @@ class Replica:
                 replica's state is corrupt.
         """
         s = self._state
-        if not s.quarantine.heard:
+        if not s.quarantine.voting_peers:
             self._step_halted(event)
         elif type(event) is not Receive or self._receive(event):
             if type(event) is Submit:
@@ -282,7 +282,7 @@ class Replica:
         next epoch or propose pending submissions.
         """
         s = self._state
-        if s.quarantine.places is not self._shunned:
+        if s.quarantine.replica_indexes is not self._shunned:
             self._shun()
         if s.entered and s.view != self._replayed:
             self._replay_future()
@@ -296,13 +296,13 @@ class Replica:
 
     def _shun(self) -> None:
         """Discard the buffered messages and reports of any newly quarantined replicas."""
-        places = self._state.quarantine.places
+        replica_indexes = self._state.quarantine.replica_indexes
         if self._state.quarantine.is_violated:
             return
-        known, self._shunned = self._shunned, places
-        if places != known:
-            for place in places:
-                self._future[self._state.committee.ids[place]].clear()
+        known, self._shunned = self._shunned, replica_indexes
+        if replica_indexes != known:
+            for replica_index in replica_indexes:
+                self._future[self._state.committee.ids[replica_index]].clear()
             self._catch_up.shun()
             self._succession.shun()
 
@@ -312,23 +312,25 @@ class Replica:
         """Leave the finished epoch. Start the next one with fresh state, or retire if the key was replaced."""
         old = self._state
         following = old.epochs.committee_after(old.committee.epoch)
-        charter, stable = following.genesis, old.checkpoints.stable
-        assert isinstance(charter, EpochConfig), "every epoch after the first has an EpochConfig"
+        epoch_config, stable = following.genesis, old.checkpoints.stable
+        assert isinstance(epoch_config, EpochConfig), (
+            "every epoch after the first has an EpochConfig"
+        )
         me = old.committee.ids[old.me]
-        proof = stable.proof if stable.sequence_number == charter.after else ()
-        if charter.agent_keys()[me] != old.signer.public_key:
+        proof = stable.proof if stable.sequence_number == epoch_config.after else ()
+        if epoch_config.agent_keys()[me] != old.signer.public_key:
             self._retired = True
-            self._farewell = EpochStartProof(charter, proof) if proof else None
-            old.quarantine.hear_nobody()
-            old.out.append(ReplicaRetired(charter.epoch))
+            self._farewell = EpochStartProof(epoch_config, proof) if proof else None
+            old.quarantine.ignore_all_peers()
+            old.out.append(ReplicaRetired(epoch_config.epoch))
             return
         state = ReplicaState(following, old.me, old.signer, old.settings, old.epochs)
         state.clients, state.now_ms, state.out = old.clients, old.now_ms, old.out
         state.view_ms = state.progress_ms = old.now_ms
         state.renounced = old.renounced
         self._state = state
-        self._keep_beginning(EpochStartProof(charter, proof))
-        state.quarantine.convict(self._convicted)
+        self._keep_beginning(EpochStartProof(epoch_config, proof))
+        state.quarantine.set_quarantined(self._quarantined)
         self._set_to_work(state)
         state.out.append(Compact(snapshot(state)))
         self._leave_renounced()
@@ -337,8 +339,8 @@ class Replica:
     def _keep_beginning(self, began: EpochStartProof | None) -> None:
         self._state.began = began
         if began is not None and began.proof:
-            ended = began.charter.epoch - 1
-            self._handovers[ended] = StableCheckpoint(*began.charter.base, began.proof)
+            ended = began.epoch_config.epoch - 1
+            self._handovers[ended] = StableCheckpoint(*began.epoch_config.base, began.proof)
             self._handovers = dict(list(self._handovers.items())[-RECENT_EPOCHS:])
 
     def _halt(self) -> None:
@@ -357,11 +359,11 @@ class Replica:
         if isinstance(event, Tick):
             self._pass_time(event)
             self._catch_up.tick()
-            self._say_farewell()
+            self._broadcast_final_checkpoint()
         elif isinstance(event, Receive):
             self._receive(event)
 
-    def _say_farewell(self) -> None:
+    def _broadcast_final_checkpoint(self) -> None:
         """After this replica's key was replaced, periodically broadcast its epoch's final checkpoint.
 
         Peers can then start the next epoch without waiting for this replica's vote.
@@ -399,12 +401,12 @@ class Replica:
     def _receive(self, event: Receive) -> bool:
         """Process a packet from a peer. Return False if it was just a vote that changed nothing else."""
         s = self._state
-        peer, frame = s.quarantine.heard.get(event.peer), event.frame
+        peer, frame = s.quarantine.voting_peers.get(event.peer), event.frame
         kind, message, refused = "unknown", None, ""
         proposal, moved = None, True
         try:
             if peer is None:
-                peer = s.committee.place_of(event.peer)
+                peer = s.committee.index_of(event.peer)
                 if peer is None or peer == s.me:
                     raise FrameRejected("sender is not a peer")
                 kind = s.committee.unpack(frame).kind
@@ -424,7 +426,7 @@ class Replica:
             if message.replica != peer:
                 # Label forwarded messages, or the UI would show honest peers as equivocating.
                 kind = f"passed-on {kind}"
-                self._hear_of(message, frame, proposal, event)
+                self._handle_forwarded(message, frame, proposal, event)
             # Votes are the hot path. ``type() is`` is much faster on structs than ``match`` or
             # ``isinstance``.
             elif type(message) is Commit or type(message) is Prepare:
@@ -432,7 +434,7 @@ class Replica:
                     self._check_view(message.view, event)
                 moved = self._ordering.on_vote(message, frame)
             else:
-                self._hear(message, frame, proposal, event)
+                self._receive_message(message, frame, proposal, event)
         except OtherEpoch as error:
             refused = str(error)
             assert peer is not None, "unknown senders are rejected before their frames are read"
@@ -470,7 +472,7 @@ class Replica:
             case stable:
                 self._catch_up.on_stable(peer, stable)
 
-    def _hear(
+    def _receive_message(
         self,
         message: InfrequentMessage,
         frame: bytes,
@@ -499,7 +501,7 @@ class Replica:
             case status:
                 self._catch_up.on_status(status, frame)
 
-    def _hear_of(
+    def _handle_forwarded(
         self, message: AnyMessage, frame: bytes, proposal: ProposalPacket | None, event: Receive
     ) -> None:
         """Handle a message that a peer forwarded from another replica.
@@ -511,7 +513,7 @@ class Replica:
             FrameRejected: Only the signer may send this kind of message.
         """
         s = self._state
-        if message.replica in s.quarantine.places:
+        if message.replica in s.quarantine.replica_indexes:
             raise FrameRejected("signer is quarantined")
         match message:
             case Commit() | Prepare() if message.replica != s.me:

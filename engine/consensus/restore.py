@@ -79,7 +79,7 @@ def _restore_view(state: ReplicaState, record: AnyRecord) -> None:
         message = state.committee.read(record.frame)
         assert isinstance(message, NewView), "the vote log holds what was written"
         # Views only increase, and records are in the order in which they were written.
-        state.turn_to(message.view, entered=True)
+        state.switch_view(message.view, entered=True)
         state.new_view_frame, state.view_change_frame = record.frame, b""
         votes = [state.committee.read(frame) for frame in message.view_changes]
         state.plan_stable = max(
@@ -91,7 +91,7 @@ def _restore_view(state: ReplicaState, record: AnyRecord) -> None:
     elif isinstance(record, VoteRecord):
         message = state.committee.read(record.frame)
         if isinstance(message, ViewChange) and message.view > state.view:
-            state.turn_to(message.view, entered=False)
+            state.switch_view(message.view, entered=False)
             state.new_view_frame, state.view_change_frame = b"", record.frame
 
 
@@ -138,7 +138,7 @@ def _restore_vote(state: ReplicaState, frame: bytes) -> None:
     if isinstance(vote, Checkpoint):
         number = vote.sequence_number
         if number > state.log.low and number <= state.executed:
-            state.checkpoints.reach(number, vote.chain)
+            state.checkpoints.record_executed(number, vote.chain)
             state.checkpoints.votes.setdefault(number, {})[state.me] = Ballot(vote.chain, frame)
     elif isinstance(vote, (Prepare, Commit)) and vote.view == state.view and state.entered:
         slot = state.slot(vote.sequence_number)

@@ -18,7 +18,7 @@ class ReplicaStartState:
         head: tuple[int, bytes] | None = None,
         clients: ClientTable | None = None,
         records: Iterable[AnyRecord] = (),
-        convicted: Collection[AgentId] = (),
+        quarantined: Collection[AgentId] = (),
         epochs: Epochs | None = None,
     ) -> None:
         """Store the state that a replica loaded from disk, including its write-ahead vote log (``records``).
@@ -26,7 +26,7 @@ class ReplicaStartState:
         The record of committed submissions, the epoch tracker and the set of quarantined agents
         must reflect every entry up to the ledger's last one (``head``).
         """
-        self.convicted = convicted
+        self.quarantined = quarantined
         self.head = head
         self.epochs = epochs
         self.clients = clients
@@ -41,15 +41,15 @@ def vote_log_committee(epochs: Epochs, began: Sequence[EpochStartProof]) -> Comm
     """
     if not began:
         return None
-    charter = began[-1].charter
-    if known := next((it for it in epochs.committees if it.epoch == charter.epoch), None):
-        if known.genesis != charter:
+    epoch_config = began[-1].epoch_config
+    if known := next((it for it in epochs.committees if it.epoch == epoch_config.epoch), None):
+        if known.genesis != epoch_config:
             raise ReplicaDiverged(
                 "the vote log and the ledger have different configurations for epoch "
-                f"{charter.epoch}. An operator must investigate."
+                f"{epoch_config.epoch}. An operator must investigate."
             )
         return known
-    return epochs.committees[0].amended(charter)
+    return epochs.committees[0].amended(epoch_config)
 
 
 def first_committee_with_key(public_key: bytes, agent: AgentId, epochs: Epochs) -> Committee:

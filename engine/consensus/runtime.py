@@ -77,7 +77,7 @@ class ApplicationState(NamedTuple):
     """The callback that applies committed entries, with its state after the ledger's last entry."""
 
     apply: Application = no_application
-    convicted: Collection[AgentId] = ()
+    quarantined: Collection[AgentId] = ()
     clients: ClientTable | None = None
     """The client table, if the application has it. Otherwise it is rebuilt from the whole ledger."""
     epochs: SavedEpochState | None = None
@@ -122,12 +122,12 @@ class ReplicaRuntime:
         self._inbox: Inbox[MessageSource] = Inbox()
         self._awake = asyncio.Event()
         self._server = EntryServer(agent, bus, store)
-        self._room = DiskSpaceGuard(votes.folder)
+        self._room = DiskSpaceGuard(votes.directory)
         self.on_execute: OnExecute = lambda _entry: None
         self.on_trace: OnTrace | None = None
         self.on_evidence: OnEvidence = lambda _evidence: None
         self.on_retired: Callable[[int], None] = lambda _epoch: None
-        self._told_ns = 0
+        self._epoch_announced_ns = 0
         self._peers: tuple[AgentId, ...] = ()
         self._authors: tuple[str, ...] = ()
         self._subscribed = 0
@@ -149,12 +149,12 @@ class ReplicaRuntime:
         on_trace: OnTrace | None = None,
         on_evidence: OnEvidence | None = None,
         settings: ConsensusSettings | None = None,
-        fold: ApplicationState | None = None,
+        application_state: ApplicationState | None = None,
         may_begin: bool | None = None,
     ) -> ReplicaRuntime:
         """Create the runtime of ``agent``, resuming from its ledger and vote log.
 
-        The application state (``fold``) must already reflect every entry in ``store``. Its callback
+        The application state (``application_state``) must already reflect every entry in ``store``. Its callback
         receives each new entry as it is committed, and ``on_execute`` receives the entry once it is
         stored. ``may_begin`` states that this key has never signed a vote. By default that is
         assumed if the ledger is empty.
@@ -165,15 +165,17 @@ class ReplicaRuntime:
         """
         chosen = settings or settings_of(genesis)
         committee = Committee(genesis, verifier)
-        fold = fold or ApplicationState()
-        if fold.clients is not None:
-            clients = fold.clients
-            epochs = Epochs(committee, chosen, head=store.head, kept=fold.epochs)
+        application_state = application_state or ApplicationState()
+        if application_state.clients is not None:
+            clients = application_state.clients
+            epochs = Epochs(committee, chosen, head=store.head, kept=application_state.epochs)
         else:
             clients, epochs = _scan_ledger(store, Epochs(committee, chosen))
         kept = VoteLog(votes, may_begin=store.head[0] == 0 if may_begin is None else may_begin)
-        resume = ReplicaStartState(store.head, clients, kept.records, fold.convicted, epochs)
-        replica = Replica(committee, agent, signer, chosen, resume, fold.apply)
+        resume = ReplicaStartState(
+            store.head, clients, kept.records, application_state.quarantined, epochs
+        )
+        replica = Replica(committee, agent, signer, chosen, resume, application_state.apply)
         runtime = cls(agent, replica, bus, store, kept, clock)
         runtime._peers = tuple(peer for peer in committee.ids if peer != agent)
         runtime._authors = tuple(genesis.author_keys())
@@ -258,8 +260,8 @@ class ReplicaRuntime:
                         ticked_ns = self._clock.monotonic_ns()
                     await self._round()
                     continue
-                pause = BUSY_TICK_S if self._replica.busy else IDLE_TICK_S
-                due_s = pause - (self._clock.monotonic_ns() - ticked_ns) / 1e9
+                tick_s = BUSY_TICK_S if self._replica.busy else IDLE_TICK_S
+                due_s = tick_s - (self._clock.monotonic_ns() - ticked_ns) / 1e9
                 if due_s <= 0:
                     await self._periodic_work(is_idle=False)
                     ticked_ns = self._clock.monotonic_ns()
@@ -271,8 +273,8 @@ class ReplicaRuntime:
 
     async def _periodic_work(self, *, is_idle: bool) -> None:
         await self._carry_out(self._tick(is_idle=is_idle))
-        await self._tell_of_epoch()
-        await self._hear_newcomers()
+        await self._announce_epoch()
+        await self._subscribe_new_authors()
 
     async def _sleep(self, seconds: float) -> None:
         # Use a timer and an event. A timeout's cancellation would cost more than handling the
@@ -284,26 +286,26 @@ class ReplicaRuntime:
         finally:
             timer.cancel()
 
-    def hear_from(self, authors: Iterable[str]) -> None:
+    def accept_authors(self, authors: Iterable[str]) -> None:
         """Also accept submissions from ``authors``, such as operators added after bootstrap.
 
         Each author publishes on its own bus subject.
         """
         self._authors = tuple(dict.fromkeys((*self._authors, *authors)))
 
-    async def _hear_newcomers(self) -> None:
+    async def _subscribe_new_authors(self) -> None:
         for author in self._authors[self._subscribed :]:
             self._subscribed += 1
-            await self._bus.subscribe(f"submit.{author}", self._heard)
+            await self._bus.subscribe(f"submit.{author}", self._on_message)
 
     async def _subscribe(self) -> None:
         for peer in self._peers:
             for subject in (f"pbft.{peer}", f"pbft.{peer}.{self._agent}", f"head.{peer}"):
-                await self._bus.subscribe(subject, self._heard)
-        await self._hear_newcomers()
-        await self._bus.subscribe("fetch.*", self._heard)
+                await self._bus.subscribe(subject, self._on_message)
+        await self._subscribe_new_authors()
+        await self._bus.subscribe("fetch.*", self._on_message)
 
-    def _heard(self, subject: str, payload: bytes) -> None:
+    def _on_message(self, subject: str, payload: bytes) -> None:
         self._take(_source_of(subject), payload)
 
     def _take(self, source: MessageSource, payload: bytes) -> None:
@@ -314,12 +316,12 @@ class ReplicaRuntime:
         self._server.tick()
         return self._replica.step(Tick(self._clock.monotonic_ns() // 1_000_000, is_idle))
 
-    async def _tell_of_epoch(self) -> None:
+    async def _announce_epoch(self) -> None:
         """Periodically announce the current epoch configuration to clients."""
         handover, now_ns = self._replica.handover, self._clock.monotonic_ns()
-        if handover is None or now_ns - self._told_ns < EPOCH_ANNOUNCE_INTERVAL_S * 1e9:
+        if handover is None or now_ns - self._epoch_announced_ns < EPOCH_ANNOUNCE_INTERVAL_S * 1e9:
             return
-        self._told_ns = now_ns
+        self._epoch_announced_ns = now_ns
         await self._bus.publish(f"ordered.{self._agent}", encode(handover))
 
     async def _round(self) -> None:
@@ -344,7 +346,7 @@ class ReplicaRuntime:
     async def _carry_out(self, effects: Sequence[Effect]) -> None:
         # Records that follow a compaction must be written after it, or the compaction would drop
         # them.
-        ends = [place for place, effect in enumerate(effects, 1) if type(effect) is Compact]
+        ends = [position for position, effect in enumerate(effects, 1) if type(effect) is Compact]
         first = 0
         for end in (*ends, len(effects)):
             part, first = effects[first:end], end
@@ -358,13 +360,13 @@ class ReplicaRuntime:
                     pass  # Already written by ``_keep``.
                 case Broadcast():
                     word = "head" if effect.status else "pbft"
-                    await self._say(f"{word}.{self._agent}", effect.frame)
+                    await self._publish(f"{word}.{self._agent}", effect.frame)
                 case Execute():
-                    await self._tell(effect)
+                    await self._announce_entry(effect)
                 case Acknowledge():
                     await self._bus.publish(f"ordered.{self._agent}", effect.frame)
                 case Send():
-                    await self._say(f"pbft.{self._agent}.{effect.peer}", effect.frame)
+                    await self._publish(f"pbft.{self._agent}.{effect.peer}", effect.frame)
                 case Compact():
                     # After a power failure, an unsynced entry exists only as votes. Sync the ledger
                     # before discarding them.
@@ -372,7 +374,7 @@ class ReplicaRuntime:
                     await self._room.write(partial(self._votes.replace, effect.records))
                 case Serve():
                     frame = self._server.answer(effect.first, effect.limit)
-                    await self._say(f"pbft.{self._agent}.{effect.peer}", frame)
+                    await self._publish(f"pbft.{self._agent}.{effect.peer}", frame)
                 case PacketTrace():
                     self._trace(effect, 0, self._clock.monotonic_ns())
                 case rare:
@@ -407,20 +409,20 @@ class ReplicaRuntime:
             received_ns = self._clock.monotonic_ns()
             await self._room.write(partial(self._store.append, entries, received_ns))
 
-    async def _tell(self, effect: Execute) -> None:
+    async def _announce_entry(self, effect: Execute) -> None:
         """Announce a newly stored ledger entry to the callback and to non-voting followers."""
         self.on_execute(effect.entry)
         announced = encode(EntryAnnouncement(effect.entry, effect.chain))
         await self._bus.publish(f"ledger.{self._agent}", announced)
 
-    async def _say(self, subject: str, frame: bytes) -> None:
+    async def _publish(self, subject: str, frame: bytes) -> None:
         stamp = self._clock.monotonic_ns().to_bytes(_TIMESTAMP_BYTES, "big")
         await self._bus.publish(subject, stamp + frame)
 
     def _trace(self, effect: PacketTrace, sent_ns: int, received_ns: int) -> None:
         if self.on_trace is None:
             return
-        view, number, digest = effect.place
+        view, number, digest = effect.position
         self.on_trace(
             TraceEvent(
                 sender=effect.sender,

@@ -40,17 +40,17 @@ class EntryServer:
     async def announce_again(self, payload: bytes) -> None:
         """Announce the entries that a follower requested. Ignore invalid requests and those over the limit."""
         try:
-            asked = decode(payload, LedgerFetch)
+            request = decode(payload, LedgerFetch)
         except Malformed:
             return
         if (
-            asked.agent != self._agent
-            or asked.first < 1
+            request.agent != self._agent
+            or request.first < 1
             or self._answered >= MAX_RESPONSES_PER_TICK
         ):
             return
         self._answered += 1
-        for entry in self._entries(asked.first, asked.limit):
+        for entry in self._entries(request.first, request.limit):
             await self._bus.publish(f"ledger.{self._agent}", encode(EntryAnnouncement(entry, b"")))
 
     def _entries(self, first: int, limit: int) -> Sequence[LedgerEntry]:

@@ -63,7 +63,7 @@ class ConsensusSettings(msgspec.Struct, frozen=True):
     """Interval between Status messages while the replica is idle."""
     resend_ms: int = 200
     """Initial delay before a replica resends its votes for an uncommitted batch. It doubles each time."""
-    resend_most_ms: int = 2000
+    max_resend_ms: int = msgspec.field(name="resend_most_ms", default=2000)
     relay_ms: int = 200
     """Delay before a pending submission is forwarded to the primary. After twice that, it goes to all."""
     fetch_ms: int = 200
@@ -130,7 +130,7 @@ def settings_for(n: int, f: int) -> ConsensusSettings:
     return ConsensusSettings(checkpoint_period=period, in_flight=LARGE_IN_FLIGHT, **times)
 
 
-def settings_of(founding: Genesis) -> ConsensusSettings:
+def settings_of(genesis: Genesis) -> ConsensusSettings:
     """Return the consensus timeouts and limits for the cluster with the given initial configuration."""
-    usual = settings_for(founding.n, founding.f)
-    return msgspec.structs.replace(usual, checkpoint_period=cluster_checkpoint_period(founding))
+    usual = settings_for(genesis.n, genesis.f)
+    return msgspec.structs.replace(usual, checkpoint_period=cluster_checkpoint_period(genesis))

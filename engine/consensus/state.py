@@ -65,7 +65,7 @@ class ReplicaState:
         self.log = Log(settings.window, self.digest_of(()), committee.base[0])
         self.log.end_at(epochs.last_of(committee.epoch))
         self.checkpoints = Checkpoints(committee)
-        self.turn_to(0, entered=True)
+        self.switch_view(0, entered=True)
         self.new_view_frame = b""
         """The NEW-VIEW that started the current view. Empty in view 0."""
         self.view_change_frame = b""
@@ -111,7 +111,7 @@ class ReplicaState:
             return False
         return self.superseded or self.checkpoints.stable.sequence_number >= last
 
-    def turn_to(self, view: int, *, entered: bool) -> None:
+    def switch_view(self, view: int, *, entered: bool) -> None:
         """Switch this replica to the given PBFT view. ``entered`` is False while the view change is in progress."""
         self.view = view
         self.entered = entered

@@ -76,8 +76,8 @@ def check_prepared(proof: PreparedCertificate, committee: Committee) -> PrePrepa
         vote = committee.open(frame)
         if not isinstance(vote, Prepare) or vote.replica == primary:
             raise FrameRejected("prepared proof contains a message that is not a backup's prepare")
-        place = (vote.view, vote.sequence_number, vote.digest)
-        if place != (header.view, header.sequence_number, header.digest):
+        vote_key = (vote.view, vote.sequence_number, vote.digest)
+        if vote_key != (header.view, header.sequence_number, header.digest):
             raise FrameRejected("prepared proof mixes votes")
         voters.add(vote.replica)
     if len(voters) < committee.quorum - 1:

@@ -68,8 +68,8 @@ class ViewChanger:
         s = self._state
         if self._pre_votes.get(s.me, 0) > s.view:
             is_idle = s.entered and s.oldest_work_ms() is None
-            pause_ms = s.settings.idle_status_ms if is_idle else s.settings.status_ms
-            if s.now_ms >= self._pre_vote_ms + pause_ms:
+            interval_ms = s.settings.idle_status_ms if is_idle else s.settings.status_ms
+            if s.now_ms >= self._pre_vote_ms + interval_ms:
                 self._pre_vote()
         elif s.entered:
             self._judge()
@@ -137,9 +137,9 @@ class ViewChanger:
     def shun(self) -> None:
         """Discard the VIEW-CHANGE votes of quarantined replicas, and leave the view if its primary is quarantined."""
         s = self._state
-        for place in s.quarantine.places & self._newest.keys() - {s.me}:
-            del self._newest[place]
-        if s.primary in s.quarantine.places:
+        for replica_index in s.quarantine.replica_indexes & self._newest.keys() - {s.me}:
+            del self._newest[replica_index]
+        if s.primary in s.quarantine.replica_indexes:
             self.start(s.view + 1)
 
     def start(self, view: int) -> None:
@@ -149,7 +149,7 @@ class ViewChanger:
         """
         s = self._state
         assert view > s.view, "view numbers only increase"
-        while s.committee.primary_of(view) in s.quarantine.places:
+        while s.committee.primary_of(view) in s.quarantine.replica_indexes:
             view += 1
         committee, log = s.committee, s.log
         proofs = tuple(
@@ -157,7 +157,7 @@ class ViewChanger:
             for number, slot in sorted(log.slots.items())
             if slot.proof is not None and number > s.checkpoints.stable.sequence_number
         )
-        s.turn_to(view, entered=False)
+        s.switch_view(view, entered=False)
         s.new_view_frame = b""
         s.failed_views += 1
         log.enter_view(s.now_ms)
@@ -199,7 +199,11 @@ class ViewChanger:
         # f + 1 replicas that request higher views include an honest one (Castro and Liskov 1999,
         # section 4.5.2).
         s = self._state
-        wanted = {it: view for it, view in self._pre_votes.items() if it not in s.quarantine.places}
+        wanted = {
+            it: view
+            for it, view in self._pre_votes.items()
+            if it not in s.quarantine.replica_indexes
+        }
         for replica, (vote, _) in self._newest.items():
             wanted[replica] = max(vote.view, wanted.get(replica, 0))
         higher = [view for view in wanted.values() if view > s.view]
@@ -267,7 +271,7 @@ class ViewChanger:
 
     def _enter(self, message: NewView, frame: bytes, plan: NewViewPlan) -> None:
         s = self._state
-        s.turn_to(message.view, entered=True)
+        s.switch_view(message.view, entered=True)
         s.new_view_frame, s.view_change_frame = frame, b""
         s.persist(NewViewRecord(frame))
         s.view_ms = s.progress_ms = self._paced_ms = s.now_ms

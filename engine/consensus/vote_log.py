@@ -57,7 +57,7 @@ class VoteLog:
             raise
 
     @property
-    def folder(self) -> Path:
+    def directory(self) -> Path:
         """The directory that contains the vote log."""
         return self._path.parent
 
@@ -105,7 +105,7 @@ class VoteLog:
         A full disk has no room for a new file, so the log then grows into its reserved space.
         """
         has_checkpoint = any(isinstance(it, StableCheckpointRecord) for it in records)
-        if has_checkpoint and disk_usage(self.folder).free < MIN_FREE_BYTES:
+        if has_checkpoint and disk_usage(self.directory).free < MIN_FREE_BYTES:
             self._file.append(encode_replacing_group(records))
             return
         self._file.replace(chain((MAGIC,), (encode_record_group((record,)) for record in records)))

@@ -18,9 +18,9 @@ from typing import NamedTuple
 
 _DIRECTORY = Path(__file__).parents[1] / "integrations"
 _MODULES = {
-    folder.name: frozenset(it.stem for it in folder.glob("*.py"))
-    for folder in sorted(_DIRECTORY.iterdir())
-    if (folder / "__init__.py").is_file()
+    directory.name: frozenset(it.stem for it in directory.glob("*.py"))
+    for directory in sorted(_DIRECTORY.iterdir())
+    if (directory / "__init__.py").is_file()
 }
 
 

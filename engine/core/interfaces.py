@@ -83,7 +83,7 @@ class ExecutorReport(msgspec.Struct, frozen=True):
     """An executor's result for one action."""
 
     outcome: OutcomeKind
-    generation: InstanceId | None = None
+    process_instance: InstanceId | None = msgspec.field(name="generation", default=None)
     """The process instance that is now running."""
     reason: str = ""
     """One of a few fixed explanations for users. It is never parsed."""

@@ -68,7 +68,7 @@ class ProcessLifecycleState(StrEnum):
     """Starting for the first time, or restarted automatically by the orchestrator."""
     RESTARTED = "restarted"
     """Restarted by a person or a deployment, and not serving yet."""
-    MENDED = "restarted by the swarm"
+    RESTARTED_BY_SWARM = "restarted by the swarm"
     """Restarted by the swarm, and not serving yet."""
     SERVING = "serving"
     ENDED = "ended well"
@@ -80,7 +80,11 @@ class ProcessLifecycleState(StrEnum):
 
 
 STARTING_STATES = frozenset(
-    {ProcessLifecycleState.STARTING, ProcessLifecycleState.RESTARTED, ProcessLifecycleState.MENDED}
+    {
+        ProcessLifecycleState.STARTING,
+        ProcessLifecycleState.RESTARTED,
+        ProcessLifecycleState.RESTARTED_BY_SWARM,
+    }
 )
 EXPECTED_DOWN_STATES = frozenset({ProcessLifecycleState.ENDED, ProcessLifecycleState.STOPPED})
 """The states in which the process is intentionally not running."""
@@ -209,7 +213,7 @@ class LifecycleTracking(msgspec.Struct, frozen=True):
 def track_lifecycle(
     service: str,
     known: LifecycleTracking | None,
-    told: OrchestratorReading,
+    reading: OrchestratorReading,
     now_ms: int,
     *,
     ours: bool = False,
@@ -219,109 +223,113 @@ def track_lifecycle(
     Args:
         service: The service's name.
         known: The state after the previous poll, or None on the first poll.
-        told: The status that the orchestrator reports now.
+        reading: The status that the orchestrator reports now.
         now_ms: The current time in Unix milliseconds.
         ours: Whether the swarm is acting on the service, so that a restart is attributed to it.
 
     Returns:
         The new state, and the events (such as a crash or a restart) since the previous poll.
     """
-    life = _next_lifecycle(known, told, now_ms, ours=ours)
-    release = told.release or (known.release if known is not None else "")
-    course = LifecycleTracking(life, told.run, release, told.restarts, told.replicas, told.made)
-    return course, tuple(_events(service, known, course, told, now_ms, ours=ours))
+    life = _next_lifecycle(known, reading, now_ms, ours=ours)
+    release = reading.release or (known.release if known is not None else "")
+    course = LifecycleTracking(
+        life, reading.run, release, reading.restarts, reading.replicas, reading.made
+    )
+    return course, tuple(_events(service, known, course, reading, now_ms, ours=ours))
 
 
 def _next_lifecycle(
-    known: LifecycleTracking | None, told: OrchestratorReading, now_ms: int, *, ours: bool
+    known: LifecycleTracking | None, reading: OrchestratorReading, now_ms: int, *, ours: bool
 ) -> ProcessLifecycle:
     before = known.life if known is not None else None
-    if told.alive or told.phase is OrchestratorPhase.STARTING:
-        if told.phase is not OrchestratorPhase.STOPPING:
-            return _running_lifecycle(known, told, now_ms, ours=ours)
+    if reading.alive or reading.phase is OrchestratorPhase.STARTING:
+        if reading.phase is not OrchestratorPhase.STOPPING:
+            return _running_lifecycle(known, reading, now_ms, ours=ours)
         state, by = ProcessLifecycleState.STOPPED, Who.PERSON
-    elif told.on_purpose:
+    elif reading.on_purpose:
         state, by = ProcessLifecycleState.STOPPED, Who.PERSON
-    elif told.phase is OrchestratorPhase.ENDED:
+    elif reading.phase is OrchestratorPhase.ENDED:
         state, by = ProcessLifecycleState.ENDED, Who.UNKNOWN
     else:
         state, by = ProcessLifecycleState.DEAD, Who.UNKNOWN
     if ours:
         state, by = (
-            ProcessLifecycleState.MENDED,
+            ProcessLifecycleState.RESTARTED_BY_SWARM,
             Who.SWARM,
         )  # It is down because the swarm is restarting it.
-    again = state is ProcessLifecycleState.DEAD and told.phase is OrchestratorPhase.RETRYING
+    again = state is ProcessLifecycleState.DEAD and reading.phase is OrchestratorPhase.RETRYING
     same = before is not None and before.state is state
-    since_ms = before.since_ms if before is not None and same else told.ended_ms or now_ms
+    since_ms = before.since_ms if before is not None and same else reading.ended_ms or now_ms
     return ProcessLifecycle(state, since_ms, by, again)
 
 
 def _running_lifecycle(
-    known: LifecycleTracking | None, told: OrchestratorReading, now_ms: int, *, ours: bool
+    known: LifecycleTracking | None, reading: OrchestratorReading, now_ms: int, *, ours: bool
 ) -> ProcessLifecycle:
     """Return the lifecycle of a process instance that is running or starting."""
-    life = _classify_start(known, told, now_ms, ours=ours)
+    life = _classify_start(known, reading, now_ms, ours=ours)
     # The released protocol has no such member.
-    health: ContainerHealth = getattr(told, "health", ContainerHealth.NONE)
-    return msgspec.structs.replace(life, may_take_ms=told.may_take_ms, health=health)
+    health: ContainerHealth = getattr(reading, "health", ContainerHealth.NONE)
+    return msgspec.structs.replace(life, may_take_ms=reading.may_take_ms, health=health)
 
 
 def _classify_start(
-    known: LifecycleTracking | None, told: OrchestratorReading, now_ms: int, *, ours: bool
+    known: LifecycleTracking | None, reading: OrchestratorReading, now_ms: int, *, ours: bool
 ) -> ProcessLifecycle:
-    up_ms = now_ms if told.phase is OrchestratorPhase.NONE else 0
+    up_ms = now_ms if reading.phase is OrchestratorPhase.NONE else 0
     if known is None:
         # On the first poll the history is unknown, and the process may be very old. A process that
         # is not running yet gets its start allowance from now.
-        since_ms = told.started_ms or (0 if told.alive else now_ms)
+        since_ms = reading.started_ms or (0 if reading.alive else now_ms)
         return ProcessLifecycle(ProcessLifecycleState.STARTING, since_ms, up_ms=up_ms)
     before = known.life
-    is_same = told.run == known.run and told.restarts <= known.restarts
-    if (is_same or _is_scaled_down(known, told)) and before.state in STARTING_STATES:
+    is_same = reading.run == known.run and reading.restarts <= known.restarts
+    if (is_same or _is_scaled_down(known, reading)) and before.state in STARTING_STATES:
         return msgspec.structs.replace(before, up_ms=before.up_ms or up_ms)
-    if _got_instance_id(known, told):
-        since_ms = told.started_ms or before.since_ms
+    if _got_instance_id(known, reading):
+        since_ms = reading.started_ms or before.since_ms
         ordered_ms = before.ordered_ms or before.since_ms
         return msgspec.structs.replace(
             before, since_ms=since_ms, up_ms=up_ms, ordered_ms=ordered_ms
         )
     if is_same and known.run and before.state is ProcessLifecycleState.STOPPED:
         return ProcessLifecycle(
-            ProcessLifecycleState.STARTING, told.started_ms, up_ms=up_ms
+            ProcessLifecycleState.STARTING, reading.started_ms, up_ms=up_ms
         )  # The stop did not happen.
-    since_ms = told.started_ms or now_ms
+    since_ms = reading.started_ms or now_ms
     if ours:
-        return ProcessLifecycle(ProcessLifecycleState.MENDED, since_ms, Who.SWARM, up_ms=up_ms)
-    if before.state is ProcessLifecycleState.ENDED and not _differ(known.release, told.release):
+        return ProcessLifecycle(
+            ProcessLifecycleState.RESTARTED_BY_SWARM, since_ms, Who.SWARM, up_ms=up_ms
+        )
+    if before.state is ProcessLifecycleState.ENDED and not _differ(known.release, reading.release):
         # A timer or a similar scheduler started it, so this is not manual work.
         return ProcessLifecycle(
             ProcessLifecycleState.STARTING, since_ms, Who.ORCHESTRATOR, up_ms=up_ms
         )
-    if _is_automatic_restart(known, told):
-        broke = told.last_exit != CLEAN_EXIT
+    if _is_automatic_restart(known, reading):
+        broke = reading.last_exit != CLEAN_EXIT
         return ProcessLifecycle(
             ProcessLifecycleState.STARTING, since_ms, Who.ORCHESTRATOR, again=broke, up_ms=up_ms
         )
-    is_new = _differ(known.release, told.release) or _differ(known.made, told.made)
-    by = Who.DEPLOYMENT if is_new else told.replaced_by or Who.PERSON
+    is_new = _differ(known.release, reading.release) or _differ(known.made, reading.made)
+    by = Who.DEPLOYMENT if is_new else reading.replaced_by or Who.PERSON
     return ProcessLifecycle(ProcessLifecycleState.RESTARTED, since_ms, by, up_ms=up_ms)
 
 
-def _is_scaled_down(known: LifecycleTracking, told: OrchestratorReading) -> bool:
+def _is_scaled_down(known: LifecycleTracking, reading: OrchestratorReading) -> bool:
     """Check whether the service lost replicas since the previous poll without any process starting."""
-    is_older = 0 < told.started_ms <= known.life.since_ms and told.restarts <= known.restarts
-    is_fewer = 0 < told.replicas < known.replicas
-    return is_fewer and is_older and not _differ(known.release, told.release)
+    is_older = 0 < reading.started_ms <= known.life.since_ms and reading.restarts <= known.restarts
+    is_fewer = 0 < reading.replicas < known.replicas
+    return is_fewer and is_older and not _differ(known.release, reading.release)
 
 
-def _got_instance_id(known: LifecycleTracking, told: OrchestratorReading) -> bool:
+def _got_instance_id(known: LifecycleTracking, reading: OrchestratorReading) -> bool:
     """Check whether a starting service had no process instance ID in the previous poll but has one now."""
     return (
         known.life.state in STARTING_STATES
         and not known.run
-        and bool(told.run)
-        and not told.restarts
+        and bool(reading.run)
+        and not reading.restarts
     )
 
 
@@ -330,19 +338,19 @@ def _differ(before: str, now: str) -> bool:
     return bool(before and now) and before != now
 
 
-def _is_automatic_restart(known: LifecycleTracking, told: OrchestratorReading) -> bool:
+def _is_automatic_restart(known: LifecycleTracking, reading: OrchestratorReading) -> bool:
     """Check whether the orchestrator restarted the service automatically after it exited."""
-    if told.replaced_by is not None:
-        return told.replaced_by is Who.ORCHESTRATOR
+    if reading.replaced_by is not None:
+        return reading.replaced_by is Who.ORCHESTRATOR
     # The orchestrator counts only its automatic restarts. Any other start was requested.
-    return told.restarts > known.restarts or known.life.again
+    return reading.restarts > known.restarts or known.life.again
 
 
 def _events(
     service: str,
     known: LifecycleTracking | None,
     now: LifecycleTracking,
-    told: OrchestratorReading,
+    reading: OrchestratorReading,
     now_ms: int,
     *,
     ours: bool,
@@ -351,35 +359,35 @@ def _events(
         return []
     found: list[ServiceLifecycleEvent] = []
 
-    def tell(what: What, by: Who, at_ms: int) -> None:
+    def add_event(what: What, by: Who, at_ms: int) -> None:
         found.append(ServiceLifecycleEvent(service, what, by, at_ms))
 
     before, life = known.life, now.life
     is_news = (before.state, before.since_ms, before.by) != (life.state, life.since_ms, life.by)
-    if is_news and not (life.state in STARTING_STATES and _got_instance_id(known, told)):
+    if is_news and not (life.state in STARTING_STATES and _got_instance_id(known, reading)):
         if (
             life.again
             and life.state in STARTING_STATES
             and before.state is not ProcessLifecycleState.DEAD
         ):
-            tell(What.CRASHED, Who.UNKNOWN, told.ended_ms or life.since_ms)
+            add_event(What.CRASHED, Who.UNKNOWN, reading.ended_ms or life.since_ms)
         if life.state in _EVENT_BY_STATE:
-            tell(_EVENT_BY_STATE[life.state], life.by, life.since_ms)
+            add_event(_EVENT_BY_STATE[life.state], life.by, life.since_ms)
         elif _differ(known.release, now.release):
-            tell(What.RELEASED, life.by, life.since_ms)
+            add_event(What.RELEASED, life.by, life.since_ms)
         elif _differ(known.made, now.made):
-            tell(What.CONFIGURED, life.by, life.since_ms)
+            add_event(What.CONFIGURED, life.by, life.since_ms)
         elif life.by is Who.UNKNOWN or (before.state, life.by) == (
             ProcessLifecycleState.ENDED,
             Who.ORCHESTRATOR,
         ):
-            tell(What.STARTED, Who.UNKNOWN, life.since_ms)
+            add_event(What.STARTED, Who.UNKNOWN, life.since_ms)
         elif (
-            told.alive or not told.run
+            reading.alive or not reading.run
         ):  # Between two process instances there is no restart to report.
-            tell(What.RESTARTED, life.by, life.since_ms)
+            add_event(What.RESTARTED, life.by, life.since_ms)
     if known.replicas and now.replicas and known.replicas != now.replicas:
-        tell(What.SCALED, Who.SWARM if ours else Who.UNKNOWN, now_ms)
+        add_event(What.SCALED, Who.SWARM if ours else Who.UNKNOWN, now_ms)
     return found
 
 
@@ -439,8 +447,8 @@ class ObservedLifecycle(msgspec.Struct, frozen=True):
 
         After this time they count as an outage.
         """
-        least_ms = LOADING_OUTAGE_MS if self.is_loading else START_OUTAGE_MS
-        start_ms = max(least_ms, self.usual_ms * 5 // 4)
+        min_ms = LOADING_OUTAGE_MS if self.is_loading else START_OUTAGE_MS
+        start_ms = max(min_ms, self.usual_ms * 5 // 4)
         allowed_ms = (
             STOP_OUTAGE_MS if self.life.state is ProcessLifecycleState.STOPPED else start_ms
         )
@@ -524,7 +532,7 @@ class ObservedLifecycle(msgspec.Struct, frozen=True):
 
 
 def with_orchestrator_report(
-    known: ObservedLifecycle | None, life: ProcessLifecycle, at_ms: int, *, is_asked: bool
+    known: ObservedLifecycle | None, life: ProcessLifecycle, at_ms: int, *, has_health_check: bool
 ) -> ObservedLifecycle:
     """Return the observed state of a service's process, updated with its orchestrator's latest report.
 
@@ -532,7 +540,7 @@ def with_orchestrator_report(
         known: The previous observed state, or None if there is none.
         life: The lifecycle that the orchestrator reports now.
         at_ms: The time of the report.
-        is_asked: Whether the service has a health check.
+        has_health_check: Whether the service has a health check.
     """
     if known is not None and _is_same(known.life, life):
         view = msgspec.structs.replace(known, life=life)
@@ -544,7 +552,7 @@ def with_orchestrator_report(
     else:
         view = ObservedLifecycle(life, at_ms)
     if (
-        not is_asked
+        not has_health_check
         and life.up_ms
         and not view.serving_ms
         and at_ms - view.met_ms >= MAX_OBSERVATION_LAG_MS
@@ -561,18 +569,18 @@ def with_orchestrator_report(
 
 
 def with_healthy_response(
-    known: ObservedLifecycle, asked_ms: int, at_ms: int, *, is_timed: bool = True
+    known: ObservedLifecycle, probed_ms: int, at_ms: int, *, is_timed: bool = True
 ) -> ObservedLifecycle:
     """Return the observed state of a service's process, updated after a successful health check.
 
     Args:
         known: The previous observed state.
-        asked_ms: When the health check was sent.
+        probed_ms: When the health check was sent.
         at_ms: When the response arrived.
         is_timed: Whether the service was polled often enough to measure how long its start took.
     """
     life = known.life
-    if life.state not in STARTING_STATES or known.serving_ms or asked_ms < life.since_ms:
+    if life.state not in STARTING_STATES or known.serving_ms or probed_ms < life.since_ms:
         return known
     is_watched = known.met_ms - life.since_ms <= MAX_OBSERVATION_LAG_MS
     took_ms = min(at_ms - life.since_ms, UNKNOWN_START_MS) if is_watched and is_timed else 0
@@ -584,16 +592,16 @@ def with_healthy_response(
     )
 
 
-def with_error_response(known: ObservedLifecycle, asked_ms: int, at_ms: int) -> ObservedLifecycle:
+def with_error_response(known: ObservedLifecycle, probed_ms: int, at_ms: int) -> ObservedLifecycle:
     """Return the observed state of a service's process, updated after the service returned an error.
 
-    An error response shows that a starting process is already running. ``asked_ms`` is when the
+    An error response shows that a starting process is already running. ``probed_ms`` is when the
     request was sent, and ``at_ms`` when the response arrived.
     """
     if (
         known.life.state not in STARTING_STATES
         or known.serving_ms
-        or asked_ms < known.life.since_ms
+        or probed_ms < known.life.since_ms
     ):
         return known
     return msgspec.structs.replace(known, erring_ms=known.erring_ms or at_ms)

@@ -30,7 +30,7 @@ from engine.core.types import AgentId, AuthorId, ServiceName
 
 TRACE_FILE_NAME = "trace.sqlite"
 """Name of the consensus trace file, which is stored next to a ledger."""
-CHARTERS_FILE_NAME = "charters.json"
+EPOCH_CONFIGS_FILE_NAME = "charters.json"
 RELAY_SOCKET_NAME = "relay.sock"
 STATE_HISTORY_FILE_NAME = "sightings.sqlite"
 TELEMETRY_BUFFER_FILE_NAME = "tape.sqlite"
@@ -59,10 +59,10 @@ class DataPaths:
         if is_shared(self.root):
             return self  # ``engine.server.data_dir.ownership`` has set its modes.
         self.root.chmod(0o711)
-        for folder in (self.secrets, self.bus, self.engine, self.actuator, self.agents):
-            folder.mkdir(mode=0o700, exist_ok=True)
-        for folder in (self.public_keys, self.fleet, self.fleet_logs):
-            folder.mkdir(mode=0o711, exist_ok=True)
+        for directory in (self.secrets, self.bus, self.engine, self.actuator, self.agents):
+            directory.mkdir(mode=0o700, exist_ok=True)
+        for directory in (self.public_keys, self.fleet, self.fleet_logs):
+            directory.mkdir(mode=0o711, exist_ok=True)
         return self
 
     def _make_shared(self) -> DataPaths:
@@ -78,10 +78,10 @@ class DataPaths:
                 scratch.chmod(0o1777)
         return self
 
-    def make_private(self, *folders: Path) -> None:
+    def make_private(self, *directories: Path) -> None:
         """Create directories that only this process's user can access."""
-        for folder in folders:
-            folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        for directory in directories:
+            directory.mkdir(mode=0o700, parents=True, exist_ok=True)
 
     @property
     def private(self) -> Path:
@@ -126,12 +126,12 @@ class DataPaths:
         return self.root / "genesis.json"
 
     @property
-    def charters(self) -> Path:
+    def epoch_configs(self) -> Path:
         """The public file with each cluster configuration that followed the initial one, and its proof.
 
         The file does not exist until the configuration has changed.
         """
-        return self._engine_file(self.root, CHARTERS_FILE_NAME)
+        return self._engine_file(self.root, EPOCH_CONFIGS_FILE_NAME)
 
     @property
     def manifest(self) -> Path:
@@ -152,7 +152,7 @@ class DataPaths:
         return self.root / "settings.toml"
 
     @property
-    def settings_place(self) -> Path:
+    def settings_origin(self) -> Path:
         """A one-line file with the path of the user's original settings file."""
         return self.root / "settings.path"
 
@@ -172,12 +172,12 @@ class DataPaths:
         return self.root / "runbooks.path"
 
     @property
-    def tell(self) -> Path:
+    def notify_settings(self) -> Path:
         """The demo's optional notification settings. Other instances have them in the settings file."""
         return self.root / "tell.toml"
 
     @property
-    def models(self) -> Path:
+    def llm(self) -> Path:
         """The demo's optional LLM settings. Other instances have them in the settings file."""
         return self.root / "models.toml"
 
@@ -233,7 +233,7 @@ class DataPaths:
         return self.secrets / "drill.token"
 
     @property
-    def door_token(self) -> Path:
+    def ingest_token(self) -> Path:
         """The bearer token for sending telemetry."""
         return self.secrets / "door.token"
 
@@ -243,7 +243,7 @@ class DataPaths:
         return self.secrets / "drill.json"
 
     @property
-    def fleet_door(self) -> Path:
+    def fleet_endpoint(self) -> Path:
         """The file that gives the demo fleet the engine's ingest endpoint (JSON: url, token)."""
         return self.fleet / INGEST_ENDPOINT_FILE_NAME
 
@@ -309,19 +309,19 @@ class DataPaths:
         """The actuator's socket for the container logs that only it may read."""
         return self.private / "logs.sock"
 
-    def relay_socket(self, place: int) -> Path:
-        """Return the socket on which the agent with index ``place`` receives relayed telemetry."""
+    def relay_socket(self, index: int) -> Path:
+        """Return the socket on which the agent with index ``index`` receives relayed telemetry."""
         if (exchange := own_exchange()) is not None:
             return exchange / OUTBOX / RELAY_SOCKET_NAME
-        return self._engine_file(self.root, f"relay-{place}.sock")
+        return self._engine_file(self.root, f"relay-{index}.sock")
 
     @property
-    def teller_socket(self) -> Path:
+    def notifier_socket(self) -> Path:
         """The socket over which the engine sends the current state to the notifier."""
         return self._engine_file(self.private, "teller.sock")
 
     @property
-    def scribe_socket(self) -> Path:
+    def llm_worker_socket(self) -> Path:
         """The LLM worker's request socket."""
         return self._engine_file(self.private, "scribe.sock")
 
@@ -365,20 +365,20 @@ class DataPaths:
         """Return the log that the engine writes for the agent process ``name``."""
         return (self.engine if self.is_isolated else self.agents) / f"{name}.err"
 
-    def successor(self, agent: AgentId, generation: int) -> Path:
+    def successor(self, agent: AgentId, key_version: int) -> Path:
         """Return the directory of an agent or of one of the processes that later replaced it.
 
-        ``generation`` is 0 for the original agent, 1 for its first replacement, and so on.
+        ``key_version`` is 0 for the original agent, 1 for its first replacement, and so on.
         """
-        return self.agents / f"{agent}.{generation}" if generation else self.agent(agent)
+        return self.agents / f"{agent}.{key_version}" if key_version else self.agent(agent)
 
-    def claim(self, agent: AgentId, generation: int) -> Path:
+    def claim(self, agent: AgentId, key_version: int) -> Path:
         """Return the path of the file in which a replacement agent announces its new key.
 
-        The file is public, and is written before the key is activated. ``generation`` is 1 for the
+        The file is public, and is written before the key is activated. ``key_version`` is 1 for the
         agent's first replacement.
         """
-        return self.public_keys / f"{agent}.{generation}.claim"
+        return self.public_keys / f"{agent}.{key_version}.claim"
 
     @property
     def actuator(self) -> Path:
@@ -401,37 +401,37 @@ class DataPaths:
         return self.actuator / "saved-states"
 
     @property
-    def teller(self) -> Path:
+    def notifier_dir(self) -> Path:
         """The notifier's directory: key, journal, configuration and log."""
         return self.private / "teller"
 
     @property
-    def teller_orders(self) -> Path:
+    def notifier_config(self) -> Path:
         """The notifier's configuration, which the engine derives from the settings and the policy."""
-        return self.teller / "orders.json"
+        return self.notifier_dir / "orders.json"
 
     @property
-    def teller_journal(self) -> Path:
+    def notifier_journal(self) -> Path:
         """The notifier's journal of sent and pending notifications for each channel."""
-        return self.teller / "journal.sqlite"
+        return self.notifier_dir / "journal.sqlite"
 
     @property
     def links_key(self) -> Path:
         """The key that signs the links in notifications. Deleting it invalidates all links."""
-        return self.teller / "links.key"
+        return self.notifier_dir / "links.key"
 
     @property
-    def scribe(self) -> Path:
+    def llm_worker(self) -> Path:
         """The LLM worker's directory: configuration and log."""
         return self.private / "scribe"
 
     @property
-    def scribe_orders(self) -> Path:
+    def llm_worker_config(self) -> Path:
         """The LLM worker's configuration, which the engine copies from ``[llm]`` in the settings."""
-        return self.scribe / "orders.json"
+        return self.llm_worker / "orders.json"
 
     @property
-    def hands(self) -> Path:
+    def executor_store(self) -> Path:
         """The actuator's database of local services: process instances, releases and started actions."""
         return self.actuator / "hands.sqlite"
 
@@ -459,7 +459,7 @@ class DataPaths:
         return self.engine / TRACE_FILE_NAME
 
     @property
-    def sightings(self) -> Path:
+    def state_history(self) -> Path:
         """The database of the engine's once-per-second snapshots of the services and agents.
 
         Unlike the ledger, it is not verified by signatures. Its size is limited.
@@ -467,7 +467,7 @@ class DataPaths:
         return self.engine / STATE_HISTORY_FILE_NAME
 
     @property
-    def tape(self) -> Path:
+    def telemetry_buffer(self) -> Path:
         """The database with the last hours of telemetry, from which recordings are made.
 
         Unlike the ledger, it is not verified by signatures. Its size is limited.
@@ -500,7 +500,7 @@ class DataPaths:
         return self.engine / "awaited"
 
     @property
-    def stream_outside(self) -> Path:
+    def stream_remote_address(self) -> Path:
         """The JSON file with the engine's address for remote clients and its certificate fingerprint.
 
         Its fields are ``url``, ``fingerprint`` and ``why``.
@@ -537,8 +537,8 @@ class DataPaths:
 @contextmanager
 def socket_name(path: Path) -> Generator[str]:
     """Yield an alias for the socket ``path`` that fits the 108-byte limit (unix(7)) at any directory depth."""
-    folder = os.open(path.parent, os.O_PATH | os.O_DIRECTORY)
+    directory = os.open(path.parent, os.O_PATH | os.O_DIRECTORY)
     try:
-        yield f"/proc/self/fd/{folder}/{path.name}"
+        yield f"/proc/self/fd/{directory}/{path.name}"
     finally:
-        os.close(folder)
+        os.close(directory)

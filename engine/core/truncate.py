@@ -62,58 +62,64 @@ def unwrap_upstream_error(text: str) -> str:
     return _SOURCE.sub(lambda found: found["file"], text) if "/" in text else text
 
 
-def truncate_log_line(line: str, most: int) -> str:
+def truncate_log_line(line: str, max_chars: int) -> str:
     """Truncate a log line to the given number of characters, keeping the error and its source location.
 
     The line's variable parts must already be replaced by placeholders such as ``<number>``.
     """
-    if len(line) <= most:
+    if len(line) <= max_chars:
         return line
-    said = _HEAD.sub("", line)
-    while len(said) > most and (wrapper := _WRAPPER.match(said)) is not None:
-        said = said[wrapper.end() :]
-    if len(said) <= most:
-        return said
+    message = _HEAD.sub("", line)
+    while len(message) > max_chars and (wrapper := _WRAPPER.match(message)) is not None:
+        message = message[wrapper.end() :]
+    if len(message) <= max_chars:
+        return message
     for form in (_FAILURE, _SOURCE_LOCATION):
-        beyond = next((it for it in form.finditer(said) if it.end() > most), None)
+        beyond = next((it for it in form.finditer(message) if it.end() > max_chars), None)
         if beyond is not None:
             end = (
-                said[beyond.start() :][: most // 2] if form is _FAILURE else beyond[0][: most // 2]
+                message[beyond.start() :][: max_chars // 2]
+                if form is _FAILURE
+                else beyond[0][: max_chars // 2]
             )
-            return f"{said[: most - len(end) - 3].rstrip()} {CUT} {end}"
-    return said[:most]
+            return f"{message[: max_chars - len(end) - 3].rstrip()} {CUT} {end}"
+    return message[:max_chars]
 
 
-def truncate_middle(text: str, most: int) -> str:
+def truncate_middle(text: str, max_chars: int) -> str:
     """Truncate ``text`` to the given number of characters by removing its middle.
 
     Names are usually at the start and reasons at the end.
     """
-    if len(text) <= most:
+    if len(text) <= max_chars:
         return text
-    tail = (most - 1) * 3 // 5
-    return f"{text[: most - 1 - tail]}{CUT}{text[len(text) - tail :]}" if tail > 0 else text[:most]
+    tail = (max_chars - 1) * 3 // 5
+    return (
+        f"{text[: max_chars - 1 - tail]}{CUT}{text[len(text) - tail :]}"
+        if tail > 0
+        else text[:max_chars]
+    )
 
 
-def shorten_statement(text: str, most: int) -> str:
+def shorten_statement(text: str, max_chars: int) -> str:
     """Shorten a sentence about a cause to the given number of characters, so that it stays readable.
 
     It loses its references to files, its consequence, the start of a quotation and its last words,
     in that order. A final qualifier is kept.
     """
-    if len(text) <= most:
+    if len(text) <= max_chars:
         return text
     body = _STATUS.sub("", text)
     status = text[len(body) :]
-    most -= len(status)
+    max_chars -= len(status)
     for detail in (_FILE_LINES, _CONSEQUENCE):
-        body = detail.sub("", body) if len(body) > most else body
+        body = detail.sub("", body) if len(body) > max_chars else body
     quoted = max(_QUOTATION.findall(body), key=len, default="")
-    if len(body) > most and len(quoted) > MIN_QUOTED:
-        end = quoted[-max(MIN_QUOTED, len(quoted) - (len(body) - most) - len(CUT)) :]
+    if len(body) > max_chars and len(quoted) > MIN_QUOTED:
+        end = quoted[-max(MIN_QUOTED, len(quoted) - (len(body) - max_chars) - len(CUT)) :]
         body = body.replace(quoted, CUT + end.split(" ", 1)[-1])
-    if len(body) > most:
-        body = body[: max(0, most - len(CUT))].rsplit(" ", 1)[0].rstrip(",;:.") + CUT
+    if len(body) > max_chars:
+        body = body[: max(0, max_chars - len(CUT))].rsplit(" ", 1)[0].rstrip(",;:.") + CUT
     return body + status
 
 

@@ -61,11 +61,11 @@ def read_draft(text: str) -> LlmDraft:
     begins, ends = text.find("{"), text.rfind("}")
     draft = msgspec.json.decode(text[max(0, begins) : ends + 1], type=LlmDraft)
     # Citations have their own field, but some models repeat them in the sentence.
-    said = (replace(it, text=_INLINE_CITATION.sub("", it.text)) for it in draft.sentences)
-    return replace(draft, sentences=tuple(said))
+    sentences = (replace(it, text=_INLINE_CITATION.sub("", it.text)) for it in draft.sentences)
+    return replace(draft, sentences=tuple(sentences))
 
 
-def schema_of(order: LlmRequest, ids: list[str], most_sentences: int) -> dict[str, object]:
+def schema_of(llm_request: LlmRequest, ids: list[str], max_sentences: int) -> dict[str, object]:
     """Return the JSON Schema that the LLM's answer to the given request must follow.
 
     The schema lets the answer cite only the given evidence labels.
@@ -78,26 +78,26 @@ def schema_of(order: LlmRequest, ids: list[str], most_sentences: int) -> dict[st
             "maxItems": MAX_CITATIONS,
         },
     )
-    said: dict[str, object] = {
+    properties: dict[str, object] = {
         "sentences": {
             "type": "array",
             "items": sentence,
             "minItems": 1,
-            "maxItems": most_sentences,
+            "maxItems": max_sentences,
         }
     }
-    if order.task is LlmTask.CHANGE:
+    if llm_request.task is LlmTask.CHANGE:
         # Ask for the quote first: a model that copies the line first gets its number right more
         # often.
-        return _object(quote={"type": "string"}, line={"type": "integer"}, **said)
-    if order.task is LlmTask.LINE:
-        return _object(**said)
+        return _object(quote={"type": "string"}, line={"type": "integer"}, **properties)
+    if llm_request.task is LlmTask.LINE:
+        return _object(**properties)
     kinds = ["", *(str(kind) for kind in FaultKind)]
     cause = _object(
-        service={"type": "string", "enum": ["", *order.services]},
+        service={"type": "string", "enum": ["", *llm_request.services]},
         kind={"type": "string", "enum": kinds},
     )
-    return _object(**said, cause=cause)
+    return _object(**properties, cause=cause)
 
 
 def _object(**properties: object) -> dict[str, object]:

@@ -58,18 +58,18 @@ def context_error(message: str, tokens: int) -> LlmCallError | None:
 
 
 def bedrock_error(
-    code: str, thing: str = "model", action: str = "bedrock:InvokeModel", said: str = ""
+    code: str, thing: str = "model", action: str = "bedrock:InvokeModel", detail: str = ""
 ) -> LlmCallError:
     """Build the exception for a failed Bedrock call from the AWS error code and message.
 
     It includes a suggested fix if one is known, and otherwise the message.
     """
-    words = said.lower()
+    words = detail.lower()
     known = next(
         (it for part, it in _REMEDIES_BY_MESSAGE.items() if part in words), _REMEDIES.get(code, "")
     )
     remedy = known.format(thing=thing, action=action)
-    why, message = f"Bedrock returned {code}", _BOTOCORE_PREFIX.sub("", said)
+    why, message = f"Bedrock returned {code}", _BOTOCORE_PREFIX.sub("", detail)
     return LlmCallError(
         f"{why}: {remedy}" if remedy else with_provider_message(why, message),
         may_be_billed=code in _POSSIBLY_BILLED_CODES or code.endswith("TimeoutError"),

@@ -36,7 +36,7 @@ CREATE INDEX IF NOT EXISTS by_request ON calls (asked);
 class LlmCall(msgspec.Struct, frozen=True):
     """An LLM call for which budget is to be reserved."""
 
-    asked: str
+    request_id: str = msgspec.field(name="asked")
     """The request id, shared by all calls made for one request."""
     incident: str
     task: str
@@ -60,7 +60,7 @@ class LlmCallOutcome(msgspec.Struct, frozen=True):
     usage: TokenUsage | None = None
     """The billed tokens, or None if unknown. In that case the worst-case cost remains recorded."""
     cost: int = 0
-    strong_cost: int = 0
+    fallback_cost: int = msgspec.field(name="strong_cost", default=0)
     """What the fallback model would have cost for the same tokens."""
     cause: str = ""
 
@@ -71,11 +71,11 @@ class LlmTaskUsage(msgspec.Struct, frozen=True):
     task: str
     models: str
     """The models that wrote accepted answers."""
-    asked: int
+    requests: int = msgspec.field(name="asked")
     accepted: int
     cost_usd: float
     """Total cost in dollars, including rejected answers."""
-    strong_usd: float
+    fallback_usd: float = msgspec.field(name="strong_usd")
     """What the same tokens would have cost with only the fallback model."""
     judged: int = 0
     """Number of accepted answers that a user rated as helpful or not."""
@@ -85,8 +85,8 @@ class LlmTaskUsage(msgspec.Struct, frozen=True):
 class ModelComparison(msgspec.Struct, frozen=True):
     """Statistics on the sampled requests that were also sent to the fallback model for comparison."""
 
-    asked: int = 0
-    strong_accepted: int = 0
+    requests: int = msgspec.field(name="asked", default=0)
+    fallback_accepted: int = msgspec.field(name="strong_accepted", default=0)
     same_cause: int = 0
 
 
@@ -102,14 +102,14 @@ class LlmCostStore:
         """Close the database."""
         self._db.close()
 
-    def reserve(self, call: LlmCall, most: LlmBudget, now_ms: int) -> int | str:
+    def reserve(self, call: LlmCall, budget: LlmBudget, now_ms: int) -> int | str:
         """Reserve budget for ``call``.
 
         Return the call's id, or an error text if it is over budget.
         """
         with self._db:
             self._db.execute("BEGIN IMMEDIATE")
-            if call.worst and (why := self._too_dear(call, most, now_ms)):
+            if call.worst and (why := self._too_dear(call, budget, now_ms)):
                 return why
             self._db.execute("DELETE FROM calls WHERE at_ms < ?", (now_ms - RETENTION_MS,))
             number = self._db.execute(
@@ -120,12 +120,12 @@ class LlmCostStore:
         assert number is not None, "SQLite numbers every row"
         return number
 
-    def _too_dear(self, call: LlmCall, most: LlmBudget, now_ms: int) -> str:
+    def _too_dear(self, call: LlmCall, budget: LlmBudget, now_ms: int) -> str:
         day_ms, month_ms = day_and_month_start_ms(now_ms)
         spans: tuple[tuple[str, float, str, tuple[str | int]], ...] = (
-            ("incident", most.incident, "incident = ? AND incident != ''", (call.incident,)),
-            ("day", most.day, "at_ms >= ?", (day_ms,)),
-            ("month", most.month, "at_ms >= ?", (month_ms,)),
+            ("incident", budget.incident, "incident = ? AND incident != ''", (call.incident,)),
+            ("day", budget.day, "at_ms >= ?", (day_ms,)),
+            ("month", budget.month, "at_ms >= ?", (month_ms,)),
         )
         for name, dollars, where, values in spans:
             query = f"SELECT coalesce(sum(cost), 0) FROM calls WHERE {where}"  # noqa: S608 -- words of ours
@@ -152,7 +152,7 @@ class LlmCostStore:
                     it.verdict,
                     it.why,
                     it.cause,
-                    it.strong_cost,
+                    it.fallback_cost,
                     usage is not None,
                     it.cost,
                     usage.input if usage is not None else 0,
@@ -161,26 +161,26 @@ class LlmCostStore:
                 ),
             )
 
-    def cost_of(self, asked: str) -> int:
+    def cost_of(self, request_id: str) -> int:
         """Return the cost so far of the LLM request with the given id, in billionths of a dollar.
 
         Extra calls made only to compare the quality of two models are excluded.
         """
         query = "SELECT coalesce(sum(cost), 0) FROM calls WHERE asked = ? AND NOT compares"
-        return int(self._db.execute(query, (asked,)).fetchone()[0])
+        return int(self._db.execute(query, (request_id,)).fetchone()[0])
 
-    def strong_cost_of(self, asked: str, tier: str) -> int:
+    def fallback_cost_of(self, request_id: str, tier: str) -> int:
         """Return what the fallback model would have cost for one tier's turns of an investigation."""
         query = "SELECT coalesce(max(strong_cost), 0) FROM calls WHERE asked = ? AND tier = ?"
-        return int(self._db.execute(query, (asked, tier)).fetchone()[0])
+        return int(self._db.execute(query, (request_id, tier)).fetchone()[0])
 
-    def record_verdict(self, asked: str, why_not: str) -> None:
+    def record_verdict(self, request_id: str, why_not: str) -> None:
         """Mark the last turn of an investigation as accepted, or as refused for the given reason."""
         with self._db:
             self._db.execute(
                 "UPDATE calls SET verdict = ?, why = ? WHERE verdict = 'step' "
                 "AND id = (SELECT max(id) FROM calls WHERE asked = ?)",
-                ("refused" if why_not else "accepted", why_not, asked),
+                ("refused" if why_not else "accepted", why_not, request_id),
             )
 
     def judge(self, *, helped: bool) -> str:
@@ -217,8 +217,10 @@ class LlmCostStore:
             (since_ms,),
         )
         return [
-            LlmTaskUsage(task, models, asked, accepted, cost / NANO, strong / NANO, judged, helped)
-            for task, models, asked, accepted, cost, strong, judged, helped in rows
+            LlmTaskUsage(
+                task, models, requests, accepted, cost / NANO, fallback_cost / NANO, judged, helped
+            )
+            for task, models, requests, accepted, cost, fallback_cost, judged, helped in rows
         ]
 
     def refusals(self, since_ms: int) -> list[tuple[str, int]]:
@@ -247,7 +249,7 @@ def cost_store_path(paths: DataPaths) -> Path:
     It is in the data directory. Demos, which have no settings file, share one in the user's state directory.
     """
     if paths.settings.exists():
-        return paths.scribe / "accounts.sqlite"
+        return paths.llm_worker / "accounts.sqlite"
     return platformdirs.user_state_path("incident-commander") / "models.sqlite"
 
 

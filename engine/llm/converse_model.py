@@ -26,7 +26,7 @@ class ConverseModel:
         self,
         model: str,
         make_client: MakeClient,
-        within_s: float,
+        timeout_s: float,
         guardrail: str = "",
         *,
         is_slow: bool = False,
@@ -41,7 +41,7 @@ class ConverseModel:
         """
         self._model = model
         self._client = LazyBotoClient(make_client)
-        self._within_s = within_s
+        self._timeout_s = timeout_s
         self._guardrail = guardrail
         self._extras: dict[str, Any] = {}
         """Optional request parameters. Each is dropped once the model has rejected it."""
@@ -60,12 +60,12 @@ class ConverseModel:
         Raises:
             LlmCallError: The call failed or timed out.
         """
-        asked: dict[str, Any] = {
+        request: dict[str, Any] = {
             "system": [{"text": prompt.system}],
             "messages": [{"role": "user", "content": [{"text": prompt.user}]}],
-            "inferenceConfig": {"maxTokens": prompt.most_tokens},
+            "inferenceConfig": {"maxTokens": prompt.max_tokens},
         }
-        return _reply(await self._converse(asked))
+        return _reply(await self._converse(request))
 
     async def take_turn(self, turn: Turn) -> TurnReply:
         """Send a conversation with tools to the model, and return the model's next message.
@@ -78,24 +78,24 @@ class ConverseModel:
         return TurnReply(assistant_message(answer), reply.usage, reply.why_not)
 
     async def _converse(self, fields: dict[str, Any], tokens: int = 0) -> dict[str, Any]:
-        asked = {"modelId": self._model, **fields}
+        request = {"modelId": self._model, **fields}
         if self._guardrail:
-            asked["guardrailConfig"] = guardrail_config(self._guardrail)
+            request["guardrailConfig"] = guardrail_config(self._guardrail)
         try:
-            async with asyncio.timeout(self._within_s):
-                return await run_in_daemon_thread(self._ask, asked, tokens)
+            async with asyncio.timeout(self._timeout_s):
+                return await run_in_daemon_thread(self._ask, request, tokens)
         except TimeoutError:
-            why = f"no answer within {self._within_s:.0f} s; raise timeout_s in [llm]"
+            why = f"no answer within {self._timeout_s:.0f} s; raise timeout_s in [llm]"
             raise LlmCallError(why, may_be_billed=True) from None
 
-    def _ask(self, asked: dict[str, Any], tokens: int) -> dict[str, Any]:
+    def _ask(self, request: dict[str, Any], tokens: int) -> dict[str, Any]:
         # Import boto3 only when needed, because that takes half a second.
         from engine.core.aws.clients import AWS_ERRORS, error_code
 
         while True:
             extras = dict(self._extras)
             try:
-                answer: dict[str, Any] = self._client.made().converse(**asked, **extras)
+                answer: dict[str, Any] = self._client.made().converse(**request, **extras)
             except AWS_ERRORS as error:
                 code = error_code(error)
                 unwanted = _rejected_parameter(str(error)) if code == "ValidationException" else ""
@@ -113,12 +113,12 @@ def _call_error(code: str, message: str, tokens: int) -> LlmCallError:
             return too_long
         if _NO_TOOLS.search(message):
             return LlmCallError(NO_TOOL_SUPPORT)
-    return bedrock_error(code, said=message)
+    return bedrock_error(code, detail=message)
 
 
-def _rejected_parameter(said: str) -> str:
+def _rejected_parameter(message: str) -> str:
     """Return the optional parameter that an error message refers to, or an empty string."""
-    words = said.lower()
+    words = message.lower()
     if "tier" in words:
         return "serviceTier"
     about_fields = ("thinking", "extraneous key", "additionalmodelrequestfields")

@@ -28,17 +28,17 @@ class KnowledgeBase:
         self._client = LazyBotoClient(partial(client_of, "bedrock-agent-runtime"))
         self._parameters = LazyBotoClient(partial(client_of, "ssm"))
 
-    async def passages(self, text: str, most: int) -> list[SemanticSearchHit]:
+    async def passages(self, text: str, limit: int) -> list[SemanticSearchHit]:
         """Return the passages that match ``text``, best first. Several may be from one document.
 
         Raises:
             LlmCallError: The query failed.
         """
-        answer = await run_in_daemon_thread(self._ask, text, most)
+        answer = await run_in_daemon_thread(self._ask, text, limit)
         found = (_hit(it) for it in answer.get("retrievalResults") or ())
-        return [it for it in found if it.place]
+        return [it for it in found if it.location]
 
-    def _ask(self, text: str, most: int) -> dict[str, Any]:
+    def _ask(self, text: str, limit: int) -> dict[str, Any]:
         # Import boto3 only when needed, because that takes half a second.
         from engine.core.aws.clients import AWS_ERRORS, error_code
 
@@ -46,7 +46,7 @@ class KnowledgeBase:
             answer: dict[str, Any] = self._client.made().retrieve(
                 knowledgeBaseId=self._id(),
                 retrievalQuery={"text": text},
-                retrievalConfiguration={"vectorSearchConfiguration": {"numberOfResults": most}},
+                retrievalConfiguration={"vectorSearchConfiguration": {"numberOfResults": limit}},
             )
         except AWS_ERRORS as error:
             raise bedrock_error(
@@ -64,6 +64,8 @@ def _hit(result: dict[str, Any]) -> SemanticSearchHit:
     """Convert a retrieval result to a hit with its document's address, for any source type."""
     location = result.get("location") or {}
     parts = [it for it in location.values() if isinstance(it, dict)]
-    place = next((str(it[key]) for it in parts for key in ("uri", "url", "id") if it.get(key)), "")
+    source_uri = next(
+        (str(it[key]) for it in parts for key in ("uri", "url", "id") if it.get(key)), ""
+    )
     text = str((result.get("content") or {}).get("text", ""))[:MAX_PASSAGE_CHARACTERS]
-    return SemanticSearchHit(place, text, float(result.get("score") or 0.0))
+    return SemanticSearchHit(source_uri, text, float(result.get("score") or 0.0))

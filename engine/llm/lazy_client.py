@@ -15,7 +15,7 @@ class LazyBotoClient:
         """Store ``make``, the function that creates the client."""
         self._make = make
         self._made: Any = None
-        self._turn = threading.Lock()
+        self._lock = threading.Lock()
 
     def made(self) -> Any:  # noqa: ANN401 - boto3 makes its classes at run time
         """Return the client, creating it on the first call.
@@ -23,7 +23,7 @@ class LazyBotoClient:
         Raises:
             BotoCoreError: No region or no credentials are configured.
         """
-        with self._turn:
+        with self._lock:
             if self._made is None:
                 self._made = self._make()
             return self._made

@@ -23,7 +23,7 @@ class Prompt(msgspec.Struct, frozen=True):
 
     The prompt also describes it, for models without schema support.
     """
-    most_tokens: int
+    max_tokens: int = msgspec.field(name="most_tokens")
     """Maximum number of tokens in the answer."""
 
     @property

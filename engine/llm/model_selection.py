@@ -20,42 +20,42 @@ from engine.llm.turn_router import ChatOffer
 
 
 def create_model_clients(
-    models: LlmConfig, session: aiohttp.ClientSession
+    llm: LlmConfig, session: aiohttp.ClientSession
 ) -> Mapping[ModelTier, tuple[LanguageModel, bool]]:
     """Return the client for each model tier, and whether that model is free of charge."""
     found: dict[ModelTier, tuple[LanguageModel, bool]] = {}
-    within_s = float(models.within_s)
-    if models.url:
+    timeout_s = float(llm.timeout_s)
+    if llm.url:
 
         def at_url(model: str) -> tuple[LanguageModel, bool]:
-            key = partial(read_key, models)
-            it = OpenAiModel(models.url, model, key, session, within_s, models.extra_body)
-            return it, models.is_here
+            key = partial(read_key, llm)
+            it = OpenAiModel(llm.url, model, key, session, timeout_s, llm.extra_body)
+            return it, llm.is_here
 
-        found[ModelTier.CHEAP] = found[ModelTier.SLOW] = at_url(models.model)
-        if models.strong and not models.bedrock:
-            found[ModelTier.STRONG] = at_url(models.strong)
-    if models.bedrock:
-        client = partial(_client, models, "bedrock-runtime")
+        found[ModelTier.CHEAP] = found[ModelTier.SLOW] = at_url(llm.model)
+        if llm.fallback_model and not llm.bedrock:
+            found[ModelTier.FALLBACK] = at_url(llm.fallback_model)
+    if llm.bedrock:
+        client = partial(_client, llm, "bedrock-runtime")
 
         def on_bedrock(
             model: str, *, is_slow: bool = False, thinks: bool = False
         ) -> tuple[LanguageModel, bool]:
             it = ConverseModel(
-                model, client, within_s, models.guardrail, is_slow=is_slow, thinks=thinks
+                model, client, timeout_s, llm.guardrail, is_slow=is_slow, thinks=thinks
             )
             return it, False
 
-        cheap, strong = models.on_bedrock(_region(models))
+        cheap, fallback_model = llm.on_bedrock(_region(llm))
         if cheap:
             found[ModelTier.CHEAP] = on_bedrock(cheap)
             found[ModelTier.SLOW] = on_bedrock(cheap, is_slow=True)
-        found[ModelTier.STRONG] = on_bedrock(strong, thinks=True)
+        found[ModelTier.FALLBACK] = on_bedrock(fallback_model, thinks=True)
     return found
 
 
 async def priced_models(
-    models: LlmConfig, there: Mapping[ModelTier, tuple[LanguageModel, bool]]
+    llm: LlmConfig, there: Mapping[ModelTier, tuple[LanguageModel, bool]]
 ) -> tuple[dict[ModelTier, PricedModel], str]:
     """Look up the price of each configured model, and drop models that are unreachable or unpriced.
 
@@ -69,15 +69,15 @@ async def priced_models(
         except (LlmCallError, Malformed) as error:
             why = why or str(error)
             continue
-        price = price_of(name, models.price, is_here=is_here)
+        price = price_of(name, llm.price, is_here=is_here)
         if price is None:
             why = why or (
                 f"{name} is not used because its price is unknown; set it in dollars per "
                 f'million tokens: [llm.price] "{name}" = {{ input = 1.0, output = 5.0 }}'
             )
             continue
-        if isinstance(model, ConverseModel) and models.guardrail:
-            price = price.beside(_guardrail_price(models))
+        if isinstance(model, ConverseModel) and llm.guardrail:
+            price = price.beside(_guardrail_price(llm))
         found[tier] = PricedModel(model, name, price)
     return found, why
 
@@ -100,29 +100,29 @@ class HarnessRouting:
         if not config.harness or not isinstance(offer.model, ConverseModel):
             return offer
         if offer.name not in self._models:
-            self._models[offer.name] = HarnessModel(offer.name, self._harness, config.within_s)
+            self._models[offer.name] = HarnessModel(offer.name, self._harness, config.timeout_s)
         # A harness always has a guardrail, whose price is already included if [llm] names one.
         price = offer.price if config.guardrail else offer.price.beside(_guardrail_price(config))
         return offer._replace(model=self._models[offer.name], price=price)
 
 
-def _guardrail_price(models: LlmConfig) -> Price:
-    return price_of(GUARDRAIL, models.price, is_here=False) or FREE
+def _guardrail_price(llm: LlmConfig) -> Price:
+    return price_of(GUARDRAIL, llm.price, is_here=False) or FREE
 
 
-def _region(models: LlmConfig) -> str:
+def _region(llm: LlmConfig) -> str:
     """Return the AWS region for Bedrock, or "" if it is irrelevant or unknown."""
-    if models.strong and (models.model or models.url):
+    if llm.fallback_model and (llm.model or llm.url):
         return ""
     try:
         from engine.core.aws.clients import region_of
     except ImportError:
         return ""  # The first request will report the missing package.
-    return region_of(models.profile)
+    return region_of(llm.profile)
 
 
-def _client(models: LlmConfig, service: str) -> Any:  # noqa: ANN401 - boto3 makes its classes at run time
+def _client(llm: LlmConfig, service: str) -> Any:  # noqa: ANN401 - boto3 makes its classes at run time
     from engine.core.aws.clients import client
 
     # Every attempt may be billed, so retries are left to the router.
-    return client(service, models.within_s, models.profile, attempts=1)
+    return client(service, llm.timeout_s, llm.profile, attempts=1)

@@ -138,7 +138,7 @@ class OpenAiModel:
         model: str,
         key: Callable[[], str],
         session: aiohttp.ClientSession,
-        within_s: float,
+        timeout_s: float,
         extra_body: Mapping[str, object] | None = None,
     ) -> None:
         """Use ``model`` at ``url``, or the server's first model if ``model`` is empty.
@@ -152,7 +152,7 @@ class OpenAiModel:
         self._model = model
         self._key = key
         self._session = session
-        self._within_s = within_s
+        self._timeout_s = timeout_s
         self._extra_body = dict(extra_body or {})
         self._tool_fields: dict[str, object] = {}
         """Fields that the server has demanded in requests with tools."""
@@ -175,7 +175,7 @@ class OpenAiModel:
             LlmCallError: The server is unreachable or has no model.
         """
         if not self._model:
-            async with self._asking("GET", "/models", None) as response:
+            async with self._request("GET", "/models", None) as response:
                 if response.status != 200:
                     raise LlmCallError(
                         f"the LLM server returned {response.status} for /models; set model in [llm]"
@@ -215,7 +215,7 @@ class OpenAiModel:
         """
         answer = await self._take_turn(turn)
         for _ in range(MAX_COMPATIBILITY_RETRIES):
-            if not isinstance(answer, OpenAiErrorResponse) or not self._adapts_turn(answer):
+            if not isinstance(answer, OpenAiErrorResponse) or not self._adapt_tool_request(answer):
                 break
             answer = await self._take_turn(turn)
         if not isinstance(answer, OpenAiErrorResponse):
@@ -235,7 +235,7 @@ class OpenAiModel:
             return TurnReply(answer.message, answer.billed, why)
         body = {"model": await self.name(), self._limit: turn.max_tokens, **completion_fields(turn)}
         body |= self._tool_fields | self._extra_body
-        async with self._asking("POST", "/chat/completions", body) as response:
+        async with self._request("POST", "/chat/completions", body) as response:
             if response.status != 200:
                 return await _error_response(response, self._key())
             completion = _decoded(
@@ -250,7 +250,7 @@ class OpenAiModel:
 
     async def _respond(self, fields: Mapping[str, object]) -> ModelResponse | OpenAiErrorResponse:
         body = {"model": await self.name(), **fields, **extra_fields(self._extra_body)}
-        async with self._asking("POST", "/responses", body) as response:
+        async with self._request("POST", "/responses", body) as response:
             if response.status != 200:
                 return await _error_response(response, self._key())
             data = await read_up_to(MAX_RESPONSE_BYTES, response.content)
@@ -268,7 +268,7 @@ class OpenAiModel:
             LlmCallError: The server returned no embedding.
         """
         body = {"model": await self.name(), "input": text}
-        async with self._asking("POST", "/embeddings", body) as response:
+        async with self._request("POST", "/embeddings", body) as response:
             status, answer = response.status, await read_up_to(MAX_RESPONSE_BYTES, response.content)
         if status != 200:
             error = _error_in(answer, self._key())
@@ -290,14 +290,14 @@ class OpenAiModel:
             return False
         if self._renames_limit(refused):
             return True
-        said = refused.error.message.lower()
-        unwanted = {it for it in self._extras if it in said}
-        if "schema" in said:
+        error_message = refused.error.message.lower()
+        unwanted = {it for it in self._extras if it in error_message}
+        if "schema" in error_message:
             unwanted |= self._extras & {"response_format"}
         self._extras -= unwanted
         return bool(unwanted)
 
-    def _adapts_turn(self, refused: OpenAiErrorResponse) -> bool:
+    def _adapt_tool_request(self, refused: OpenAiErrorResponse) -> bool:
         """Change the field that the server rejected beside tools, and return whether to retry.
 
         OpenAI's newer models accept tools only without reasoning. Other models reject the field or
@@ -345,7 +345,7 @@ class OpenAiModel:
                 {"role": "system", "content": prompt.system},
                 {"role": "user", "content": prompt.user},
             ],
-            self._limit: prompt.most_tokens,
+            self._limit: prompt.max_tokens,
             "stream": True,
         }
         schema = {"name": "answer", "strict": True, "schema": prompt.schema}
@@ -355,13 +355,13 @@ class OpenAiModel:
         }
         body |= {name: it for name, it in extras.items() if name in self._extras}
         body |= self._extra_body
-        async with self._asking("POST", "/chat/completions", body) as response:
+        async with self._request("POST", "/chat/completions", body) as response:
             if response.status != 200:
                 return await _error_response(response, self._key())
             return await _read(response, prompt, self._key())
 
     @asynccontextmanager
-    async def _asking(
+    async def _request(
         self, method: str, path: str, body: object
     ) -> AsyncGenerator[aiohttp.ClientResponse]:
         """Send one HTTP request and yield the response. Error messages never include the URL."""
@@ -377,13 +377,13 @@ class OpenAiModel:
                 headers=headers,
                 data=None if body is None else msgspec.json.encode(body),
                 allow_redirects=False,
-                timeout=aiohttp.ClientTimeout(total=self._within_s, sock_connect=CONNECT_S),
+                timeout=aiohttp.ClientTimeout(total=self._timeout_s, sock_connect=CONNECT_S),
             ) as response:
                 yield response
         except aiohttp.ClientConnectorError:
             raise LlmCallError("the LLM server is unreachable; check that it is running") from None
         except TimeoutError:
-            why = f"no complete answer within {self._within_s:.0f} s; raise timeout_s in [llm]"
+            why = f"no complete answer within {self._timeout_s:.0f} s; raise timeout_s in [llm]"
             raise LlmCallError(why, may_be_billed=True) from None
         except (aiohttp.ClientError, OSError) as error:
             why = f"the answer was interrupted ({type(error).__name__})"
@@ -488,8 +488,8 @@ def _context_size_in(error: _Error, prompt: Prompt) -> int:
     If the error states none, return a size that would hold half of ``prompt`` plus the answer.
     """
     found = _CONTEXT_SIZE.search(error.message)
-    said = int(next(it for it in found.groups() if it)) if found else 0
-    return error.n_ctx or said or prompt.tokens // 2 + prompt.most_tokens
+    reported_tokens = int(next(it for it in found.groups() if it)) if found else 0
+    return error.n_ctx or reported_tokens or prompt.tokens // 2 + prompt.max_tokens
 
 
 def _to_call_error(refused: OpenAiErrorResponse, prompt: Prompt) -> LlmCallError:

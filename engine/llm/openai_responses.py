@@ -109,7 +109,7 @@ def prompt_fields(prompt: Prompt, *, has_schema: bool) -> dict[str, object]:
     return {
         "instructions": prompt.system,
         "input": [{"role": "user", "content": prompt.user}],
-        "max_output_tokens": prompt.most_tokens,
+        "max_output_tokens": prompt.max_tokens,
         "text": {"format": schema if has_schema else {"type": "text"}},
     }
 

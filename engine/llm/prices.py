@@ -64,7 +64,7 @@ class Price(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def worst(self, prompt: Prompt) -> int:
         """Return the highest possible cost of answering ``prompt``, in billionths of a dollar."""
-        return self.cost(TokenUsage(prompt.tokens, prompt.most_tokens))
+        return self.cost(TokenUsage(prompt.tokens, prompt.max_tokens))
 
 
 FREE = Price(0.0, 0.0)

@@ -26,36 +26,42 @@ async def run_llm_worker(paths: DataPaths) -> None:
     Raises:
         Malformed: Another LLM worker is running, or a file is invalid.
     """
-    await init_locked_process(paths.scribe, "scribe")
-    models = read_worker_config(paths)
-    if models.key_variable:
-        AWS_SECRETS.add_from_file(paths.settings, [models.key_variable])
-        await AWS_SECRETS.prefetch(models.key_variable)
+    await init_locked_process(paths.llm_worker, "scribe")
+    llm = read_worker_config(paths)
+    if llm.key_variable:
+        AWS_SECRETS.add_from_file(paths.settings, [llm.key_variable])
+        await AWS_SECRETS.prefetch(llm.key_variable)
     with closing(LlmCostStore(cost_store_path(paths))) as accounts:
         async with http_session() as session, asyncio.TaskGroup() as tasks:
-            there = create_model_clients(models, session)
-            harness = HarnessRouting(models)
+            there = create_model_clients(llm, session)
+            harness = HarnessRouting(llm)
             clock = SystemClock()
-            writer = LlmRouter({}, models.most, accounts, clock, random.Random())
-            looker = create_semantic_searcher(models, accounts, clock, session)
+            writer = LlmRouter({}, llm.budget, accounts, clock, random.Random())
+            looker = create_semantic_searcher(llm, accounts, clock, session)
 
             async def refresh_offers() -> str:
                 # The LLM server may start, or load a model, after this process has started.
                 why = ""
                 if len(writer.offers) < len(there):
-                    writer.offers, why = await priced_models(models, there)
+                    writer.offers, why = await priced_models(llm, there)
                 return why
 
-            async def write(order: LlmRequest, tell: LlmProgressCallback) -> LlmAnswer | LlmFailure:
+            async def write(
+                llm_request: LlmRequest, on_progress: LlmProgressCallback
+            ) -> LlmAnswer | LlmFailure:
                 if why := await refresh_offers():
-                    tell(why)
-                return await writer.write(order, tell) if writer.offers else LlmFailure(why)
+                    on_progress(why)
+                return (
+                    await writer.write(llm_request, on_progress)
+                    if writer.offers
+                    else LlmFailure(why)
+                )
 
             async def offers() -> tuple[dict[ModelTier, ChatOffer], str]:
                 why = await refresh_offers()
                 return harness.applied_to(chat_offers(writer.offers)), why
 
             tasks.create_task(writer.compare())
-            turns = TurnRouter(offers, models, accounts, clock)
-            async with serve_requests(paths.scribe_socket, write, looker.look, turns):
+            turns = TurnRouter(offers, llm, accounts, clock)
+            async with serve_requests(paths.llm_worker_socket, write, looker.poll, turns):
                 await asyncio.Event().wait()

@@ -64,38 +64,43 @@ class PreparedPrompt(NamedTuple):
 
 
 def build_prompt(
-    order: LlmRequest, fence: str, most_characters: int = MAX_PROMPT_CHARACTERS, to_think: int = 0
+    llm_request: LlmRequest,
+    fence: str,
+    max_characters: int = MAX_PROMPT_CHARACTERS,
+    to_think: int = 0,
 ) -> PreparedPrompt:
     """Build the prompt for an LLM request, dropping the least important evidence if it is too long.
 
     Args:
-        order: The LLM request.
+        llm_request: The LLM request.
         fence: An unguessable word used as the delimiter around untrusted text.
-        most_characters: Maximum length of the whole prompt.
+        max_characters: Maximum length of the whole prompt.
         to_think: Extra tokens that the model may use for reasoning.
     """
-    route = ROUTES[order.task]
-    form = {LlmTask.CHANGE: _CHANGE_FORM, LlmTask.LINE: _LINE_FORM}.get(order.task, _FORM)
+    route = ROUTES[llm_request.task]
+    form = {LlmTask.CHANGE: _CHANGE_FORM, LlmTask.LINE: _LINE_FORM}.get(llm_request.task, _FORM)
     system = _SYSTEM.format(fence=fence, form=form)
-    ends = [_TASKS[order.task].format(most=route.sentences)]
-    if order.cause is not None:
-        ends.insert(0, f"The agents agree on this cause: {order.cause.in_words}")
-    if order.question:
-        ends.append(
-            _fenced("question", sanitize_text(order.question)[:MAX_QUESTION_CHARACTERS], fence)
-        )
-    if order.given:
+    ends = [_TASKS[llm_request.task].format(most=route.sentences)]
+    if llm_request.cause is not None:
+        ends.insert(0, f"The agents agree on this cause: {llm_request.cause.in_words}")
+    if llm_request.question:
         ends.append(
             _fenced(
-                "change" if order.task is LlmTask.CHANGE else "text",
-                format_supplied_text(order),
+                "question", sanitize_text(llm_request.question)[:MAX_QUESTION_CHARACTERS], fence
+            )
+        )
+    if llm_request.given:
+        ends.append(
+            _fenced(
+                "change" if llm_request.task is LlmTask.CHANGE else "text",
+                format_supplied_text(llm_request),
                 fence,
             )
         )
     end = "\n\n".join(ends)
-    room = most_characters - len(system) - len(end)
+    room = max_characters - len(system) - len(end)
     lines, ids = list[str](), dict[str, str]()
-    for number, piece in enumerate(order.pieces, 1):
+    for number, piece in enumerate(llm_request.pieces, 1):
         line = f"E{number} {one_line(piece.text)}"
         room -= len(line) + 1
         if room < 0:
@@ -103,7 +108,7 @@ def build_prompt(
         lines.append(line)
         ids[f"E{number}"] = piece.id
     quotes: list[str] = []
-    for name, quote in order.quoted.items():
+    for name, quote in llm_request.quoted.items():
         # Include a quote whole or not at all, because answers are validated against its full text.
         quotes.append(
             _fenced(f"evidence {name}, {one_line(quote.what)}", format_quote(quote), fence)
@@ -115,7 +120,7 @@ def build_prompt(
         ids[name] = quote.id
     end = "\n\n".join([*quotes, end])
     user = "\n".join(["Evidence:", *lines, "", end]) if lines else end
-    schema = schema_of(order, list(ids), route.sentences)
+    schema = schema_of(llm_request, list(ids), route.sentences)
     return PreparedPrompt(Prompt(system, user, schema, route.tokens + to_think), ids)
 
 
@@ -141,21 +146,21 @@ def one_line(text: str) -> str:
     return " ".join(sanitize_text(text).split())
 
 
-def change_lines(order: LlmRequest) -> list[str]:
+def change_lines(llm_request: LlmRequest) -> list[str]:
     """Return the lines of the diff in an LLM request as the LLM sees them: sanitized and truncated.
 
     The LLM refers to them by line number, starting at 1.
     """
     return [
         line[:MAX_LINE_CHARACTERS]
-        for line in sanitize_text(order.given).splitlines()[:MAX_DIFF_LINES]
+        for line in sanitize_text(llm_request.given).splitlines()[:MAX_DIFF_LINES]
     ]
 
 
-def format_supplied_text(order: LlmRequest) -> str:
+def format_supplied_text(llm_request: LlmRequest) -> str:
     """Format the user-supplied text for the prompt, with line numbers if it is a diff."""
-    lines = change_lines(order)
-    if order.task is not LlmTask.CHANGE:
+    lines = change_lines(llm_request)
+    if llm_request.task is not LlmTask.CHANGE:
         return "\n".join(lines)
     return "\n".join(f"{number}: {line}" for number, line in enumerate(lines, 1))
 

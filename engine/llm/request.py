@@ -84,7 +84,7 @@ class LlmRequest(msgspec.Struct, frozen=True, omit_defaults=True, tag="order"):
     """Quotes from runbooks and external tools, most relevant first."""
     commands: tuple[str, ...] = ()
     """The commands that the answer may mention."""
-    strong: bool = False
+    use_fallback: bool = msgspec.field(name="strong", default=False)
     """Whether to use the fallback model immediately instead of trying the cheap one first."""
     ours: str = ""
     """The built-in first line, which is shown above the LLM's answer. The answer must add to it."""

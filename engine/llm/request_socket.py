@@ -43,46 +43,46 @@ async def _no_search(_: SemanticSearchRequest) -> SemanticSearchResponse:
 def serve_requests(
     path: Path,
     write: LlmRequestHandler,
-    look: SemanticSearchHandler = _no_search,
+    search: SemanticSearchHandler = _no_search,
     gateway: ModelGateway | None = None,
 ) -> AbstractAsyncContextManager[None]:
     """Serve LLM worker requests on the Unix socket ``path``.
 
-    ``write`` answers requests for LLM text, ``look`` semantic searches, and ``gateway`` the turns
+    ``write`` answers requests for LLM text, ``search`` semantic searches, and ``gateway`` the turns
     of investigations.
     """
 
-    async def answer(order: _Request, writer: asyncio.StreamWriter) -> None:
-        def say(word: _Result | LlmProgress) -> None:
+    async def answer(request: _Request, writer: asyncio.StreamWriter) -> None:
+        def send(word: _Result | LlmProgress) -> None:
             writer.write(msgspec.json.encode(word) + b"\n")
 
-        if isinstance(order, SemanticSearchRequest):
-            say(await look(order))
-        elif isinstance(order, LlmRequest):
-            say(await write(order, lambda words: say(LlmProgress(words))))
+        if isinstance(request, SemanticSearchRequest):
+            send(await search(request))
+        elif isinstance(request, LlmRequest):
+            send(await write(request, lambda words: send(LlmProgress(words))))
         elif gateway is None:
-            say(LlmFailure("this LLM worker does not investigate"))
-        elif isinstance(order, ModelListRequest):
-            say(await gateway.list_models())
-        elif isinstance(order, TurnRequest):
-            say(await gateway.take_turn(order))
+            send(LlmFailure("this LLM worker does not investigate"))
+        elif isinstance(request, ModelListRequest):
+            send(await gateway.list_models())
+        elif isinstance(request, TurnRequest):
+            send(await gateway.take_turn(request))
         else:
-            await gateway.record_verdict(order)
-            say(order)
+            await gateway.record_verdict(request)
+            send(request)
         await writer.drain()
 
-    async def attend(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def handle_connection(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
-            order: _Request = msgspec.json.decode(await reader.readline(), type=_Request)
-            await run_until_disconnect(answer(order, writer), reader.read(1))
+            request: _Request = msgspec.json.decode(await reader.readline(), type=_Request)
+            await run_until_disconnect(answer(request, writer), reader.read(1))
         except (OSError, ValueError) as error:
             log.warning("order_not_understood", why=type(error).__name__)
 
-    return serve_socket(path, attend, MAX_LINE_BYTES)
+    return serve_socket(path, handle_connection, MAX_LINE_BYTES)
 
 
 async def request_llm_text(
-    path: Path, order: LlmRequest, tell: Callable[[str], None]
+    path: Path, llm_request: LlmRequest, on_progress: Callable[[str], None]
 ) -> LlmAnswer | LlmFailure:
     """Send a request for LLM text to the LLM worker's socket at ``path``, and return the result.
 
@@ -91,7 +91,7 @@ async def request_llm_text(
     Raises:
         OSError: The LLM worker is not running or exited.
     """
-    word = await _send_request(path, order, tell)
+    word = await _send_request(path, llm_request, on_progress)
     if not isinstance(word, LlmAnswer | LlmFailure):
         raise ConnectionError("the LLM worker returned search results instead of text")
     return word
@@ -140,16 +140,18 @@ class WorkerGateway:
             return None
 
 
-async def _send_request(path: Path, order: _Request, tell: Callable[[str], None]) -> _Result:
+async def _send_request(
+    path: Path, request: _Request, on_progress: Callable[[str], None]
+) -> _Result:
     reader, writer = await call_socket(path, MAX_LINE_BYTES)
     try:
-        writer.write(msgspec.json.encode(order) + b"\n")
+        writer.write(msgspec.json.encode(request) + b"\n")
         await writer.drain()
         while line := await reader.readline():
             word: _Result | LlmProgress = msgspec.json.decode(line, type=_Result | LlmProgress)
             if not isinstance(word, LlmProgress):
                 return word
-            tell(word.words)
+            on_progress(word.words)
     except (ValueError, EOFError) as error:
         raise ConnectionError(
             f"invalid response from the LLM worker ({type(error).__name__})"

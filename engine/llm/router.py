@@ -64,8 +64,8 @@ class _ModelAttempt(NamedTuple):
 class _ComparisonSample(NamedTuple):
     """A request that the cheap model answered validly, queued for comparison with the fallback model."""
 
-    order: LlmRequest
-    asked: str
+    request: LlmRequest
+    request_id: str
 
 
 class LlmRouter:
@@ -74,18 +74,18 @@ class LlmRouter:
     def __init__(
         self,
         offers: Mapping[ModelTier, PricedModel],
-        most: LlmBudget,
+        budget: LlmBudget,
         accounts: LlmCostStore,
         clock: Clock,
         rng: random.Random,
     ) -> None:
         """Store the available models to which requests are routed, and the spending limits."""
         self.offers = offers
-        self._most = most
+        self._budget = budget
         self._accounts = accounts
         self._clock = clock
         self._rng = rng
-        self._turn = asyncio.Semaphore(MAX_CONCURRENT_REQUESTS)
+        self._semaphore = asyncio.Semaphore(MAX_CONCURRENT_REQUESTS)
         self._to_compare: asyncio.Queue[_ComparisonSample] = asyncio.Queue(MAX_QUEUED_REQUESTS)
         self._waiting = 0
         self._room: dict[str, int] = {}
@@ -93,7 +93,9 @@ class LlmRouter:
         self._thinkers: set[str] = set()
         """Models that have hit the token limit and therefore get extra tokens for reasoning."""
 
-    async def write(self, order: LlmRequest, tell: LlmProgressCallback) -> LlmAnswer | LlmFailure:
+    async def write(
+        self, llm_request: LlmRequest, on_progress: LlmProgressCallback
+    ) -> LlmAnswer | LlmFailure:
         """Send an LLM request to each model in turn, and return the first valid answer or a failure.
 
         Progress messages go to the given callback.
@@ -102,26 +104,28 @@ class LlmRouter:
             return LlmFailure("too many LLM requests are queued; try again in a minute")
         self._waiting += 1
         try:
-            async with self._turn:
-                return await self._write(order, tell)
+            async with self._semaphore:
+                return await self._write(llm_request, on_progress)
         finally:
             self._waiting -= 1
 
-    async def _write(self, order: LlmRequest, tell: LlmProgressCallback) -> LlmAnswer | LlmFailure:
-        asked, why = secrets.token_hex(8), "no model is available"
-        tiers = list(tiers_of(order, self.offers))
+    async def _write(
+        self, llm_request: LlmRequest, on_progress: LlmProgressCallback
+    ) -> LlmAnswer | LlmFailure:
+        request_id, why = secrets.token_hex(8), "no model is available"
+        tiers = list(tiers_of(llm_request, self.offers))
         for tier in tiers:
             offer = self.offers[tier]
             name = short_name(offer.name)
-            tell(f"{name} is writing")
-            tried = await self._try(order, tier, asked)
-            cost = self._accounts.cost_of(asked)
-            log.info("asked", task=order.task, model=offer.name, nano_usd=cost, why=tried.why)
+            on_progress(f"{name} is writing")
+            tried = await self._try(llm_request, tier, request_id)
+            cost = self._accounts.cost_of(request_id)
+            log.info("asked", task=llm_request.task, model=offer.name, nano_usd=cost, why=tried.why)
             if tried.draft is not None and tried.briefing is not None and not tried.why:
-                self._choose(_ComparisonSample(order, asked), offer)
-                return _to_answer(tried.draft, order, tried.briefing, offer.name, cost)
+                self._choose(_ComparisonSample(llm_request, request_id), offer)
+                return _to_answer(tried.draft, llm_request, tried.briefing, offer.name, cost)
             why = f"{name}: {tried.why}"
-            tell(why)
+            on_progress(why)
             if (
                 tried.is_too_dear
                 and ModelTier.CHEAP in self.offers
@@ -133,8 +137,8 @@ class LlmRouter:
     # --- quality comparison with the fallback model -----------------------------------------------
 
     def _choose(self, good: _ComparisonSample, offer: PricedModel) -> None:
-        strong = self.offers.get(ModelTier.STRONG)
-        if strong is None or strong.name == offer.name or self._to_compare.full():
+        fallback_model = self.offers.get(ModelTier.FALLBACK)
+        if fallback_model is None or fallback_model.name == offer.name or self._to_compare.full():
             return
         if self._rng.random() < COMPARISON_SAMPLE_RATE:
             self._to_compare.put_nowait(good)
@@ -150,25 +154,33 @@ class LlmRouter:
     async def compare_next(self) -> None:
         """Wait for the next request sampled for a quality comparison, and send it to the fallback model."""
         good = await self._to_compare.get()
-        await self._try(good.order, ModelTier.STRONG, good.asked, compares=True)
+        await self._try(good.request, ModelTier.FALLBACK, good.request_id, compares=True)
 
     # --- calling one model ------------------------------------------------------------------------
 
     async def _try(
-        self, order: LlmRequest, tier: ModelTier, asked: str, *, compares: bool = False
+        self, llm_request: LlmRequest, tier: ModelTier, request_id: str, *, compares: bool = False
     ) -> _ModelAttempt:
         offer, why = self.offers[tier], ""
         for _ in range(MAX_ATTEMPTS):
-            thinks = tier is ModelTier.STRONG or offer.name in self._thinkers
+            thinks = tier is ModelTier.FALLBACK or offer.name in self._thinkers
             briefing = build_prompt(
-                order,
+                llm_request,
                 secrets.token_hex(6),
                 self._room.get(offer.name, MAX_PROMPT_CHARACTERS),
                 REASONING_TOKENS if thinks else 0,
             )
             worst = offer.price.worst(briefing.prompt)
-            call = LlmCall(asked, order.incident, order.task, tier, offer.name, worst, compares)
-            number = self._accounts.reserve(call, self._most, self._clock.unix_ms())
+            call = LlmCall(
+                request_id,
+                llm_request.incident,
+                llm_request.task,
+                tier,
+                offer.name,
+                worst,
+                compares,
+            )
+            number = self._accounts.reserve(call, self._budget, self._clock.unix_ms())
             if isinstance(number, str):
                 return _ModelAttempt(None, None, number, is_too_dear=True)
             try:
@@ -183,7 +195,7 @@ class LlmRouter:
                 await asyncio.sleep(error.again_s)
                 continue
             draft, why = (
-                parse_and_validate(reply.text, order, briefing)
+                parse_and_validate(reply.text, llm_request, briefing)
                 if reply.is_whole
                 else (None, reply.why_not)
             )
@@ -199,7 +211,7 @@ class LlmRouter:
         """Record a model's context limit, and return whether a shorter prompt is worth trying."""
         prompt = briefing.prompt
         # Assume three characters per token, as the prompt's estimate does, less a 10 % margin.
-        room = int(2.7 * (context_tokens - prompt.most_tokens))
+        room = int(2.7 * (context_tokens - prompt.max_tokens))
         if room < MIN_PROMPT_CHARACTERS or room >= len(prompt.system) + len(prompt.user):
             return False
         self._room[offer.name] = room
@@ -208,7 +220,7 @@ class LlmRouter:
     def _settled(
         self, offer: PricedModel, reply: LlmReply, draft: LlmDraft | None, why: str
     ) -> LlmCallOutcome:
-        strong = self.offers.get(ModelTier.STRONG, offer)
+        fallback_model = self.offers.get(ModelTier.FALLBACK, offer)
         usage, cause = reply.usage, ""
         if draft is not None and not why and draft.suspect is not None:
             cause = draft.suspect.in_words
@@ -217,7 +229,7 @@ class LlmRouter:
             why=why,
             usage=usage,
             cost=offer.price.cost(usage) if usage is not None else 0,
-            strong_cost=strong.price.cost(usage) if usage is not None else 0,
+            fallback_cost=fallback_model.price.cost(usage) if usage is not None else 0,
             cause=cause,
         )
 
@@ -229,55 +241,56 @@ def failed_outcome(error: LlmCallError) -> LlmCallOutcome:
 
 
 def _to_answer(
-    draft: LlmDraft, order: LlmRequest, briefing: PreparedPrompt, model: str, cost: int
+    draft: LlmDraft, llm_request: LlmRequest, briefing: PreparedPrompt, model: str, cost: int
 ) -> LlmAnswer:
     sentences = tuple(
         CitedSentence(
-            one_line(said.text), tuple(dict.fromkeys(briefing.ids[it] for it in said.evidence))
+            one_line(sentence.text),
+            tuple(dict.fromkeys(briefing.ids[it] for it in sentence.evidence)),
         )
-        for said in draft.sentences
+        for sentence in draft.sentences
     )
     return LlmAnswer(
         sentences=sentences,
         model=model,
         cost_usd=cost / NANO,
-        marks=tuple(warnings_for(draft, order)),
-        line=draft.line if order.task is LlmTask.CHANGE else 0,
-        quote=sanitize_text(draft.quote) if order.task is LlmTask.CHANGE else "",
+        marks=tuple(warnings_for(draft, llm_request)),
+        line=draft.line if llm_request.task is LlmTask.CHANGE else 0,
+        quote=sanitize_text(draft.quote) if llm_request.task is LlmTask.CHANGE else "",
     )
 
 
-def warnings_for(draft: LlmDraft, order: LlmRequest) -> list[str]:
+def warnings_for(draft: LlmDraft, llm_request: LlmRequest) -> list[str]:
     """Return warnings if the LLM's answer disagrees with the agents or relies on external text."""
     found, suspect = [], draft.suspect
-    if suspect is not None and suspect != order.cause:
+    if suspect is not None and suspect != llm_request.cause:
         found.append(
-            f"the model suspects {suspect.in_words}; the agents agreed on {order.cause.in_words}"
-            if order.cause is not None
+            f"the model suspects {suspect.in_words}; the agents agreed on {llm_request.cause.in_words}"
+            if llm_request.cause is not None
             else f"the model suspects {suspect.in_words}; the agents have agreed on no cause"
         )
-    if order.given:
+    if llm_request.given:
         what = {LlmTask.CHANGE: "the change", LlmTask.LINE: "the log line"}.get(
-            order.task, "a text"
+            llm_request.task, "a text"
         )
         found.append(f"this answer relies on {what}, which is unverified external text")
-    if whose := list(_external_sources(draft, order)):
+    if whose := list(_external_sources(draft, llm_request)):
         found.append(f"this answer relies on unverified external text: {' and '.join(whose)}")
     return found
 
 
-def _external_sources(draft: LlmDraft, order: LlmRequest) -> Iterator[str]:
+def _external_sources(draft: LlmDraft, llm_request: LlmRequest) -> Iterator[str]:
     """Yield the external sources, such as runbooks, that the LLM's answer cites or copies.
 
     A copied phrase does not count if it also occurs in the evidence from the ledger.
     """
-    cited = {name for said in draft.sentences for name in said.evidence}
-    ours = {run for it in order.pieces for run in _word_ngrams(it.text)}
-    said = {run for it in draft.sentences for run in _word_ngrams(it.text)} - ours
-    for name, quote in order.quoted.items():
-        if name in cited or said & _word_ngrams(sanitize_text(quote.text)):
+    cited = {name for sentence in draft.sentences for name in sentence.evidence}
+    ours = {run for it in llm_request.pieces for run in _word_ngrams(it.text)}
+    sentence = {run for it in draft.sentences for run in _word_ngrams(it.text)} - ours
+    for name, quote in llm_request.quoted.items():
+        if name in cited or sentence & _word_ngrams(sanitize_text(quote.text)):
             yield one_line(quote.what)
-    if said & _word_ngrams(sanitize_text(order.question)):
+    if sentence & _word_ngrams(sanitize_text(llm_request.question)):
         yield "the question"
 
 

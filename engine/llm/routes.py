@@ -18,7 +18,7 @@ class ModelTier(StrEnum):
     CHEAP = "cheap"
     SLOW = "slow"
     """As cheap as ``CHEAP``, for background work that nobody waits for."""
-    STRONG = "strong"
+    FALLBACK = "strong"
 
 
 class LlmRoute(NamedTuple):
@@ -32,23 +32,23 @@ class LlmRoute(NamedTuple):
 
 
 ROUTES = {
-    LlmTask.EXPLAIN: LlmRoute((ModelTier.CHEAP, ModelTier.STRONG), 6, 900),
-    LlmTask.ANSWER: LlmRoute((ModelTier.CHEAP, ModelTier.STRONG), 6, 900),
-    LlmTask.POSTMORTEM: LlmRoute((ModelTier.SLOW, ModelTier.STRONG), 16, 2_400),
-    LlmTask.CHANGE: LlmRoute((ModelTier.CHEAP, ModelTier.STRONG), 3, 600),
-    LlmTask.LINE: LlmRoute((ModelTier.CHEAP, ModelTier.STRONG), 3, 500),
+    LlmTask.EXPLAIN: LlmRoute((ModelTier.CHEAP, ModelTier.FALLBACK), 6, 900),
+    LlmTask.ANSWER: LlmRoute((ModelTier.CHEAP, ModelTier.FALLBACK), 6, 900),
+    LlmTask.POSTMORTEM: LlmRoute((ModelTier.SLOW, ModelTier.FALLBACK), 16, 2_400),
+    LlmTask.CHANGE: LlmRoute((ModelTier.CHEAP, ModelTier.FALLBACK), 3, 600),
+    LlmTask.LINE: LlmRoute((ModelTier.CHEAP, ModelTier.FALLBACK), 3, 500),
 }
 INVESTIGATION_TASK = "investigate"
 """The task under which the costs of investigations are recorded."""
-INVESTIGATION_TIERS = (ModelTier.CHEAP, ModelTier.STRONG)
+INVESTIGATION_TIERS = (ModelTier.CHEAP, ModelTier.FALLBACK)
 
 
-def tiers_of(order: LlmRequest, there: Collection[ModelTier]) -> tuple[ModelTier, ...]:
+def tiers_of(llm_request: LlmRequest, there: Collection[ModelTier]) -> tuple[ModelTier, ...]:
     """Return the model tiers, such as cheap or fallback, to try for an LLM request, first choice first.
 
     Only tiers that are available are included.
     """
-    wanted = ROUTES[order.task].tiers
-    if order.strong and ModelTier.STRONG in there:
-        wanted = (ModelTier.STRONG,)
+    wanted = ROUTES[llm_request.task].tiers
+    if llm_request.use_fallback and ModelTier.FALLBACK in there:
+        wanted = (ModelTier.FALLBACK,)
     return tuple(tier for tier in wanted if tier in there)

@@ -64,7 +64,7 @@ class RoutingEstimate(msgspec.Struct, frozen=True):
 
 
 def estimate_routing(
-    cheap: ModelBenchmarkResult, strong: ModelBenchmarkResult, caught: float
+    cheap: ModelBenchmarkResult, fallback: ModelBenchmarkResult, caught: float
 ) -> RoutingEstimate:
     """Estimate the cost savings and quality of trying a cheap model before a strong one.
 
@@ -72,9 +72,9 @@ def estimate_routing(
     validation catches.
     """
     again = caught * (1 - cheap.share) + FALSE_REJECTION_RATE * cheap.share
-    right = (1 - FALSE_REJECTION_RATE) * cheap.share + again * strong.share
-    cost = cheap.each + again * strong.each
-    return RoutingEstimate(1 - cost / strong.each, min(1.0, right / strong.share))
+    right = (1 - FALSE_REJECTION_RATE) * cheap.share + again * fallback.share
+    cost = cheap.each + again * fallback.each
+    return RoutingEstimate(1 - cost / fallback.each, min(1.0, right / fallback.share))
 
 
 def report(study: Study) -> Iterator[tuple[str, ...]]:
@@ -83,13 +83,13 @@ def report(study: Study) -> Iterator[tuple[str, ...]]:
     Each row assumes that one model of ``study`` is tried first, with the most accurate model as the fallback.
     """
     name = strongest(study.model)
-    strong = study.model[name]
+    fallback = study.model[name]
     catches = (f"{100 * it:.0f} % caught" for it in CATCH_RATES)
     yield ("first", "right", "dollars each", *catches)
     for other, result in study.model.items():
         if other == name:
             continue
-        outcomes = (estimate_routing(result, strong, it) for it in CATCH_RATES)
+        outcomes = (estimate_routing(result, fallback, it) for it in CATCH_RATES)
         yield (
             other,
             f"{100 * result.share:.0f} %",

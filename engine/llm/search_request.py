@@ -6,7 +6,7 @@ import msgspec
 class RunbookCandidate(msgspec.Struct, frozen=True, array_like=True):
     """A runbook found by keyword search, to be re-ranked."""
 
-    place: str
+    location: str = msgspec.field(name="place")
     text: str
     score: float
     """The keyword search score. Higher is better."""
@@ -17,14 +17,14 @@ class SemanticSearchRequest(msgspec.Struct, frozen=True, omit_defaults=True, tag
 
     text: str
     """The query as the user typed it (untrusted text)."""
-    most: int
+    limit: int = msgspec.field(name="most")
     candidates: tuple[RunbookCandidate, ...] = ()
 
 
 class SemanticSearchHit(msgspec.Struct, frozen=True, array_like=True):
     """A runbook that matches a semantic search."""
 
-    place: str
+    location: str = msgspec.field(name="place")
     """The runbook's address in the knowledge base, or the key of the matching candidate."""
     text: str
     """The matching passage from the knowledge base. Empty for a re-ranked candidate."""

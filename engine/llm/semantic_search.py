@@ -75,7 +75,7 @@ class SemanticSearcher:
 
     def __init__(
         self,
-        models: LlmConfig,
+        llm: LlmConfig,
         accounts: LlmCostStore,
         clock: Clock,
         base: KnowledgeBase | None = None,
@@ -85,7 +85,7 @@ class SemanticSearcher:
 
         The Bedrock knowledge base is tried first. If it is absent or fails, the embedding provider is used.
         """
-        self._models = models
+        self._llm_config = llm
         self._accounts = accounts
         self._clock = clock
         self._base = base
@@ -94,19 +94,19 @@ class SemanticSearcher:
         """The end of the cooldown and the last error of each failed provider, by name."""
         self._vectors: OrderedDict[bytes, tuple[float, ...]] = OrderedDict()
 
-    async def look(self, lookup: SemanticSearchRequest) -> SemanticSearchResponse:
+    async def poll(self, lookup: SemanticSearchRequest) -> SemanticSearchResponse:
         """Return the runbooks that match a semantic search request, or the reason why the search failed."""
         text = sanitize_text(lookup.text)[:MAX_QUERY_CHARACTERS].strip()
         why = ""
         if self._base is not None and text:
-            found = await self._asked(
-                self._base.name, partial(self._in_base, self._base, text, lookup.most)
+            found = await self._run_search(
+                self._base.name, partial(self._in_base, self._base, text, lookup.limit)
             )
             if found.hits:
                 return found
             why = found.why
         if self._titan is not None and text and lookup.candidates:
-            found = await self._asked(
+            found = await self._run_search(
                 self._titan.name, partial(self._by_vectors, self._titan, text, lookup)
             )
             return (
@@ -116,7 +116,7 @@ class SemanticSearcher:
             )
         return SemanticSearchResponse(by=self._base.name if self._base is not None else "", why=why)
 
-    async def _asked(
+    async def _run_search(
         self, name: str, work: Callable[[], Awaitable[Sequence[SemanticSearchHit]]]
     ) -> SemanticSearchResponse:
         """Run one provider's search with a timeout.
@@ -138,20 +138,20 @@ class SemanticSearcher:
     # --- knowledge base ---------------------------------------------------------------------------
 
     async def _in_base(
-        self, base: KnowledgeBase, text: str, most: int
+        self, base: KnowledgeBase, text: str, limit: int
     ) -> Sequence[SemanticSearchHit]:
         # The knowledge base reports no usage, so the reserved cost remains. It is small because
         # queries are short.
         hits = await self._paid(
             KNOWLEDGE_BASE,
             [text],
-            lambda: base.passages(text, most * PASSAGES_PER_DOCUMENT),
+            lambda: base.passages(text, limit * PASSAGES_PER_DOCUMENT),
             lambda _: None,
         )
         best: dict[str, SemanticSearchHit] = {}
         for hit in hits:
-            best.setdefault(hit.place, hit)
-        return list(best.values())[:most]
+            best.setdefault(hit.location, hit)
+        return list(best.values())[:limit]
 
     # --- embeddings -------------------------------------------------------------------------------
 
@@ -161,10 +161,10 @@ class SemanticSearcher:
         candidates = lookup.candidates[:MAX_CANDIDATES]
         texts = [text, *(sanitize_text(it.text)[:MAX_RUNBOOK_CHARACTERS] for it in candidates)]
         question, *vectors = await self._vectors_of(titan, texts)
-        order = rerank_candidates([it.score for it in candidates], question, vectors)
+        ranking = rerank_candidates([it.score for it in candidates], question, vectors)
         return [
-            SemanticSearchHit(candidates[place].place, "", score)
-            for place, score in order[: lookup.most]
+            SemanticSearchHit(candidates[index].location, "", score)
+            for index, score in ranking[: lookup.limit]
         ]
 
     async def _vectors_of(
@@ -175,17 +175,17 @@ class SemanticSearcher:
         new = {key: it for key, it in zip(keys, texts, strict=True) if key not in known}
 
         async def embed_all() -> list[EmbeddingResult]:
-            turn = asyncio.Semaphore(MAX_CONCURRENT_EMBEDDINGS)
+            semaphore = asyncio.Semaphore(MAX_CONCURRENT_EMBEDDINGS)
 
             async def embed(it: str) -> EmbeddingResult:
-                async with turn:
+                async with semaphore:
                     return await titan.embed(it)
 
-            asked = [asyncio.ensure_future(embed(it)) for it in new.values()]
+            tasks = [asyncio.ensure_future(embed(it)) for it in new.values()]
             try:
-                return await asyncio.gather(*asked)
+                return await asyncio.gather(*tasks)
             finally:
-                for it in asked:
+                for it in tasks:
                     it.cancel()
 
         if new:
@@ -214,7 +214,7 @@ class SemanticSearcher:
 
         The call's worst-case cost is reserved first, and its actual cost is recorded afterwards.
         """
-        price = price_of(name, self._models.price, is_here=self._models.embeds_here)
+        price = price_of(name, self._llm_config.price, is_here=self._llm_config.embeds_here)
         if price is None:
             raise LlmCallError(
                 f'the model\'s price is unknown; set it: [llm.price] "{name}" = {{ input '
@@ -222,7 +222,7 @@ class SemanticSearcher:
             )
         worst = price.cost(TokenUsage(sum(64 + len(it.encode()) // 3 for it in texts)))
         call = LlmCall(secrets.token_hex(8), "", TASK, TASK, name, worst)
-        number = self._accounts.reserve(call, self._models.most, self._clock.unix_ms())
+        number = self._accounts.reserve(call, self._llm_config.budget, self._clock.unix_ms())
         if isinstance(number, str):
             raise LlmCallError(number)
         try:
@@ -237,12 +237,14 @@ class SemanticSearcher:
             raise
         usage = used(done)
         cost = price.cost(usage) if usage is not None else worst
-        self._accounts.settle(number, LlmCallOutcome("accepted", "", usage, cost, strong_cost=cost))
+        self._accounts.settle(
+            number, LlmCallOutcome("accepted", "", usage, cost, fallback_cost=cost)
+        )
         return done
 
 
 def create_semantic_searcher(
-    models: LlmConfig,
+    llm: LlmConfig,
     accounts: LlmCostStore,
     clock: Clock,
     session: aiohttp.ClientSession | None = None,
@@ -255,16 +257,16 @@ def create_semantic_searcher(
     def client(service: str) -> Any:  # noqa: ANN401 - boto3 makes its classes at run time
         from engine.core.aws.clients import client
 
-        return client(service, int(SEARCH_TIMEOUT_S), models.profile, attempts=1)
+        return client(service, int(SEARCH_TIMEOUT_S), llm.profile, attempts=1)
 
     base: KnowledgeBase | None = None
     titan: EmbeddingProvider | None = None
-    if models.knowledge_base:
-        base = KnowledgeBase(models.knowledge_base, client)
-    if models.embedding and not models.bedrock and session is not None:
-        key = partial(read_key, models)
-        server = OpenAiModel(models.url, models.embedding, key, session, SEARCH_TIMEOUT_S)
-        titan = OpenAiEmbeddingProvider(models.embedding, server)
-    elif models.embedding and models.bedrock:
-        titan = TitanEmbeddingProvider(models.embedding, partial(client, "bedrock-runtime"))
-    return SemanticSearcher(models, accounts, clock, base, titan)
+    if llm.knowledge_base:
+        base = KnowledgeBase(llm.knowledge_base, client)
+    if llm.embedding and not llm.bedrock and session is not None:
+        key = partial(read_key, llm)
+        server = OpenAiModel(llm.url, llm.embedding, key, session, SEARCH_TIMEOUT_S)
+        titan = OpenAiEmbeddingProvider(llm.embedding, server)
+    elif llm.embedding and llm.bedrock:
+        titan = TitanEmbeddingProvider(llm.embedding, partial(client, "bedrock-runtime"))
+    return SemanticSearcher(llm, accounts, clock, base, titan)

@@ -19,7 +19,7 @@ from engine.migrations.settings import read_aliased_toml
 
 LOOPBACK = frozenset({"127.0.0.1", "::1", "localhost"})
 CHEAP_ON_BEDROCK = "us.anthropic.claude-haiku-5-5"
-STRONG_ON_BEDROCK = "us.anthropic.claude-opus-5-5"
+FALLBACK_ON_BEDROCK = "us.anthropic.claude-opus-5-5"
 _GEOGRAPHIES = {
     "us-gov-": "us-gov",
     "us-": "us",
@@ -87,7 +87,7 @@ class LlmConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
     model: str = ""
     """The model to try first. Defaults to the server's first model, or a cheap model on Bedrock."""
-    strong: str = ""
+    fallback_model: str = msgspec.field(name="strong", default="")
     """The fallback model for answers that fail validation.
 
     Defaults to none, or a strong model on Bedrock.
@@ -104,9 +104,11 @@ class LlmConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A Bedrock knowledge base for semantic runbook search, given by its id or the path of an SSM parameter that holds the id."""
     embedding: str = ""
     """The embedding model that re-ranks keyword search results: a Titan model with ``bedrock``, otherwise a model on the server."""
-    within_s: Annotated[int, msgspec.Meta(ge=5, le=900)] = 120
+    timeout_s: Annotated[int, msgspec.Meta(ge=5, le=900)] = msgspec.field(
+        name="within_s", default=120
+    )
     """Timeout in seconds for one LLM answer."""
-    most: LlmBudget = LlmBudget()
+    budget: LlmBudget = msgspec.field(name="most", default=LlmBudget())
     """The spending limits, in US dollars."""
     price: dict[str, Price] = {}
     """Prices by model name, for models that are missing or outdated in the bundled table."""
@@ -190,10 +192,10 @@ class LlmConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
         The defaults depend on the region because an inference profile works only in its own geography.
         """
-        cheap, strong = self.cheap_on_bedrock, self.strong_on_bedrock
+        cheap, fallback_model = self.cheap_on_bedrock, self.fallback_on_bedrock
         return (
             cheap if self.model else _profile_for_region(region, cheap),
-            strong if self.strong else _profile_for_region(region, strong),
+            fallback_model if self.fallback_model else _profile_for_region(region, fallback_model),
         )
 
     @property
@@ -205,9 +207,9 @@ class LlmConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return "" if self.url or not self.bedrock else self.model or CHEAP_ON_BEDROCK
 
     @property
-    def strong_on_bedrock(self) -> str:
+    def fallback_on_bedrock(self) -> str:
         """The fallback Bedrock model, by default a US inference profile. Empty if Bedrock is not used."""
-        return (self.strong or STRONG_ON_BEDROCK) if self.bedrock else ""
+        return (self.fallback_model or FALLBACK_ON_BEDROCK) if self.bedrock else ""
 
 
 def _profile_for_region(region: str, profile: str) -> str:
@@ -221,15 +223,15 @@ def _profile_for_region(region: str, profile: str) -> str:
     return f"{geography or 'global'}.{profile.partition('.')[2]}"
 
 
-def with_deployment_defaults(models: LlmConfig, environment: Mapping[str, str]) -> LlmConfig:
+def with_deployment_defaults(llm: LlmConfig, environment: Mapping[str, str]) -> LlmConfig:
     """Fill in the Bedrock guardrail, knowledge base and harness from environment variables, if unset."""
-    if not models.bedrock:
-        return models
+    if not llm.bedrock:
+        return llm
     return msgspec.structs.replace(
-        models,
-        guardrail=models.guardrail or environment.get(GUARDRAIL, ""),
-        knowledge_base=models.knowledge_base or environment.get(KNOWLEDGE_BASE, ""),
-        harness=models.harness or environment.get(HARNESS, ""),
+        llm,
+        guardrail=llm.guardrail or environment.get(GUARDRAIL, ""),
+        knowledge_base=llm.knowledge_base or environment.get(KNOWLEDGE_BASE, ""),
+        harness=llm.harness or environment.get(HARNESS, ""),
     )
 
 
@@ -253,9 +255,9 @@ def read_llm_config(path: Path) -> LlmConfig | None:
         raise Malformed(f"{path}: {why}; see docs/how-to/llm.md for the format") from None
 
 
-def write_worker_config(paths: DataPaths, models: LlmConfig) -> None:
+def write_worker_config(paths: DataPaths, llm: LlmConfig) -> None:
     """Save the LLM settings in the data directory for the LLM worker's next start."""
-    write_child_config(paths.scribe_orders, models)
+    write_child_config(paths.llm_worker_config, llm)
 
 
 def read_worker_config(paths: DataPaths) -> LlmConfig:
@@ -264,4 +266,4 @@ def read_worker_config(paths: DataPaths) -> LlmConfig:
     Raises:
         Malformed: The file is missing or invalid.
     """
-    return read_child_config(paths.scribe_orders, LlmConfig)
+    return read_child_config(paths.llm_worker_config, LlmConfig)

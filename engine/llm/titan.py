@@ -48,7 +48,7 @@ class TitanEmbeddingProvider:
             )
             found: dict[str, Any] = json.loads(answer["body"].read(MAX_RESPONSE_BYTES))
         except AWS_ERRORS as error:
-            raise bedrock_error(error_code(error), said=str(error)) from None
+            raise bedrock_error(error_code(error), detail=str(error)) from None
         except ValueError, RecursionError:
             raise LlmCallError(
                 f"{self.name} returned an invalid response", may_be_billed=True

@@ -47,16 +47,19 @@ class TruncationDetector:
         if usage is None or not usage.input:
             return ""
         before, prompt = self._counted.pop(turn.conversation, None), turn.as_prompt()
-        least = output = 0
+        min_input_tokens = output = 0
         if before is not None and turn.messages[: len(before.messages)] == before.messages:
             added = turn.messages[len(before.messages) :]
-            least, output = before.input_tokens + sum(map(_min_tokens, added)), before.output_tokens
+            min_input_tokens, output = (
+                before.input_tokens + sum(map(_min_tokens, added)),
+                before.output_tokens,
+            )
             if any(isinstance(it, UserMessage) for it in added):
                 # Chat templates leave out the reasoning that precedes the last user message.
-                least, output = least - output, 0
+                min_input_tokens, output = min_input_tokens - output, 0
         elif _lacks_tools(turn, usage):
             return TOOLS_DROPPED
-        if usage.input < least or is_truncated(usage, prompt):
+        if usage.input < min_input_tokens or is_truncated(usage, prompt):
             return truncation_error(usage, prompt, 2 * MIN_ADVISED_CONTEXT)
         self._counted[turn.conversation] = _Counted(
             turn.messages, usage.input, output + usage.output
@@ -72,9 +75,11 @@ def is_truncated(usage: TokenUsage, prompt: Prompt) -> bool:
     return 0 < usage.input < size // MAX_BYTES_PER_TOKEN
 
 
-def truncation_error(usage: TokenUsage, prompt: Prompt, least: int = MIN_ADVISED_CONTEXT) -> str:
-    """Return the error for a truncated prompt. It advises a context of at least ``least`` tokens."""
-    context = max(least, 1 << max(prompt.tokens, usage.input).bit_length())
+def truncation_error(
+    usage: TokenUsage, prompt: Prompt, min_context: int = MIN_ADVISED_CONTEXT
+) -> str:
+    """Return the error for a truncated prompt. It advises a context of at least ``min_context`` tokens."""
+    context = max(min_context, 1 << max(prompt.tokens, usage.input).bit_length())
     return (
         f"the LLM server read only {usage.input} tokens of the prompt; increase its "
         f"context size, for Ollama: OLLAMA_CONTEXT_LENGTH={context}"

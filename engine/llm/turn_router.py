@@ -89,7 +89,7 @@ class TurnRouter:
         self._waiting += 1
         try:
             async with self._slots:
-                return await self._send(request, offer, offers.get(ModelTier.STRONG, offer).price)
+                return await self._send(request, offer, offers.get(ModelTier.FALLBACK, offer).price)
         finally:
             self._waiting -= 1
 
@@ -97,7 +97,9 @@ class TurnRouter:
         """Record whether the model of the last turn gave a valid report."""
         self._costs.record_verdict(verdict.investigation, verdict.why_not)
 
-    async def _send(self, request: TurnRequest, offer: ChatOffer, strong: Price) -> TurnResponse:
+    async def _send(
+        self, request: TurnRequest, offer: ChatOffer, fallback_price: Price
+    ) -> TurnResponse:
         why = ""
         for _ in range(MAX_ATTEMPTS):
             number = self._reserve(request, offer)
@@ -115,7 +117,7 @@ class TurnRouter:
                     return self._failure(request, why, is_too_long=error.context_tokens > 0)
                 await asyncio.sleep(error.again_s)
                 continue
-            self._costs.settle(number, self._outcome(request, reply, offer.price, strong))
+            self._costs.settle(number, self._outcome(request, reply, offer.price, fallback_price))
             return TurnResponse(reply, self._costs.cost_of(request.investigation))
         return self._failure(request, why)
 
@@ -132,17 +134,21 @@ class TurnRouter:
             *(request.investigation, request.incident, INVESTIGATION_TASK),
             *(request.tier, offer.name, worst),
         )
-        return self._costs.reserve(call, self._config.most, self._clock.unix_ms())
+        return self._costs.reserve(call, self._config.budget, self._clock.unix_ms())
 
     def _outcome(
-        self, request: TurnRequest, reply: TurnReply, price: Price, strong: Price
+        self, request: TurnRequest, reply: TurnReply, price: Price, fallback_price: Price
     ) -> LlmCallOutcome:
         if reply.usage is None:
             return LlmCallOutcome("step")
         # The usage report takes a request's highest figure, so each turn includes the earlier ones.
-        earlier = self._costs.strong_cost_of(request.investigation, request.tier)
+        earlier = self._costs.fallback_cost_of(request.investigation, request.tier)
         return LlmCallOutcome(
-            "step", "", reply.usage, price.cost(reply.usage), earlier + strong.cost(reply.usage)
+            "step",
+            "",
+            reply.usage,
+            price.cost(reply.usage),
+            earlier + fallback_price.cost(reply.usage),
         )
 
     def _failure(

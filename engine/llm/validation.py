@@ -87,7 +87,7 @@ _NO_NAMES = frozenset(_COMMON.split())
 
 
 def parse_and_validate(
-    text: str, order: LlmRequest, briefing: PreparedPrompt
+    text: str, llm_request: LlmRequest, briefing: PreparedPrompt
 ) -> tuple[LlmDraft | None, str]:
     """Parse and validate the LLM's answer ``text``.
 
@@ -99,80 +99,82 @@ def parse_and_validate(
         _ = draft.suspect
     except msgspec.DecodeError, ValueError:
         return None, "the answer is not in the requested format"
-    return draft, next(validation_errors(draft, order, briefing), "")
+    return draft, next(validation_errors(draft, llm_request, briefing), "")
 
 
 def validation_errors(
-    draft: LlmDraft, order: LlmRequest, briefing: PreparedPrompt
+    draft: LlmDraft, llm_request: LlmRequest, briefing: PreparedPrompt
 ) -> Iterator[str]:
     """Yield every reason to reject the LLM's parsed answer."""
-    if not 0 < len(draft.sentences) <= ROUTES[order.task].sentences:
+    if not 0 < len(draft.sentences) <= ROUTES[llm_request.task].sentences:
         yield f"the answer has {len(draft.sentences)} sentences"
-    if draft.cause.service and draft.cause.service not in order.services:
+    if draft.cause.service and draft.cause.service not in llm_request.services:
         yield f"the answer suspects {draft.cause.service!r}, which is not a service of the fleet"
     quoted = ""
-    if order.task is LlmTask.CHANGE:
-        quoted = _quoted_diff_line(draft, order)
+    if llm_request.task is LlmTask.CHANGE:
+        quoted = _quoted_diff_line(draft, llm_request)
         if not quoted:
             yield "the quoted line is not a changed line of the diff"
-    texts = {f"E{number}": it.text for number, it in enumerate(order.pieces, 1)}
-    texts |= {name: sanitize_text(it.text) for name, it in order.quoted.items()}
-    yield from _check_adds_information(draft, order)
-    for said in draft.sentences:
-        yield from _check_sentence(said, draft, order, briefing, texts, quoted)
+    texts = {f"E{number}": it.text for number, it in enumerate(llm_request.pieces, 1)}
+    texts |= {name: sanitize_text(it.text) for name, it in llm_request.quoted.items()}
+    yield from _check_adds_information(draft, llm_request)
+    for sentence in draft.sentences:
+        yield from _check_sentence(sentence, draft, llm_request, briefing, texts, quoted)
 
 
 def _check_sentence(
-    said: DraftSentence,
+    sentence: DraftSentence,
     draft: LlmDraft,
-    order: LlmRequest,
+    llm_request: LlmRequest,
     briefing: PreparedPrompt,
     texts: dict[str, str],
     quoted: str,
 ) -> Iterator[str]:
-    if not said.text.strip() or len(said.text) > MAX_SENTENCE_CHARACTERS:
-        yield f"a sentence has {len(said.text)} characters"
-    if unknown := [name for name in said.evidence if name not in briefing.ids]:
+    if not sentence.text.strip() or len(sentence.text) > MAX_SENTENCE_CHARACTERS:
+        yield f"a sentence has {len(sentence.text)} characters"
+    if unknown := [name for name in sentence.evidence if name not in briefing.ids]:
         yield f"there is no evidence {unknown[0][:20]!r}"
         return
-    needs_evidence = order.task is not LlmTask.LINE and not quoted
-    if (needs_evidence and not said.evidence) or len(said.evidence) > MAX_CITATIONS:
+    needs_evidence = llm_request.task is not LlmTask.LINE and not quoted
+    if (needs_evidence and not sentence.evidence) or len(sentence.evidence) > MAX_CITATIONS:
         yield "a sentence cites no evidence, or too much"
-    cited = " \n".join([*(texts[name] for name in said.evidence), quoted])
-    if order.task is LlmTask.LINE:
-        cited = f"{cited}\n{one_line(order.given)}"
-    if order.question and _YES_OR_NO.match(said.text):
-        yield from _check_yes_or_no(order, cited)
-    yield from _check_service_names(said.text, order, cited)
-    yield from _check_numbers(said.text, cited, order.services)
-    yield from _check_links_and_commands(said.text, order)
-    for deed, pattern in _ACTION_REGEXES.items():
-        if pattern.search(said.text) and not pattern.search(
-            _trusted_evidence_text(said, order, texts)
+    cited = " \n".join([*(texts[name] for name in sentence.evidence), quoted])
+    if llm_request.task is LlmTask.LINE:
+        cited = f"{cited}\n{one_line(llm_request.given)}"
+    if llm_request.question and _YES_OR_NO.match(sentence.text):
+        yield from _check_yes_or_no(llm_request, cited)
+    yield from _check_service_names(sentence.text, llm_request, cited)
+    yield from _check_numbers(sentence.text, cited, llm_request.services)
+    yield from _check_links_and_commands(sentence.text, llm_request)
+    for action, pattern in _ACTION_REGEXES.items():
+        if pattern.search(sentence.text) and not pattern.search(
+            _trusted_evidence_text(sentence, llm_request, texts)
         ):
-            yield f"the answer mentions an action ({deed}) that is not in the evidence"
-    if order.task is not LlmTask.LINE and _BLAMES.search(said.text):
-        yield from _check_blamed_service(said.text, draft, order)
+            yield f"the answer mentions an action ({action}) that is not in the evidence"
+    if llm_request.task is not LlmTask.LINE and _BLAMES.search(sentence.text):
+        yield from _check_blamed_service(sentence.text, draft, llm_request)
 
 
-def _trusted_evidence_text(said: DraftSentence, order: LlmRequest, texts: dict[str, str]) -> str:
+def _trusted_evidence_text(
+    sentence: DraftSentence, llm_request: LlmRequest, texts: dict[str, str]
+) -> str:
     """Return the trusted part of the evidence that one sentence of the LLM's answer cites.
 
     Text built from the ledger and the user's runbooks are trusted, but external tool results are
     not. The sentence may mention a fix only if the trusted text does.
     """
-    quoted = order.quoted
+    quoted = llm_request.quoted
     return " \n".join(
-        texts[name] for name in said.evidence if name not in quoted or quoted[name].advises
+        texts[name] for name in sentence.evidence if name not in quoted or quoted[name].advises
     )
 
 
 # --- individual checks ----------------------------------------------------------------------------
 
 
-def _quoted_diff_line(draft: LlmDraft, order: LlmRequest) -> str:
+def _quoted_diff_line(draft: LlmDraft, llm_request: LlmRequest) -> str:
     """Return the added or removed diff line that the LLM's answer quotes, or "" if none matches."""
-    lines = change_lines(order)
+    lines = change_lines(llm_request)
     if not 1 <= draft.line <= len(lines):
         return ""
     line = lines[draft.line - 1]
@@ -183,14 +185,14 @@ def _quoted_diff_line(draft: LlmDraft, order: LlmRequest) -> str:
     return line if is_changed(line) and is_quoted else ""
 
 
-def _check_adds_information(draft: LlmDraft, order: LlmRequest) -> Iterator[str]:
+def _check_adds_information(draft: LlmDraft, llm_request: LlmRequest) -> Iterator[str]:
     """Yield an error if the LLM's answer repeats itself or adds no information.
 
     It must say more than the one-line answer that was produced without an LLM.
     """
     seen: list[set[str]] = []
-    for said in draft.sentences:
-        words = [it.lower() for it in _WORD.findall(said.text)]
+    for sentence in draft.sentences:
+        words = [it.lower() for it in _WORD.findall(sentence.text)]
         runs = [
             tuple(words[at : at + REPEATED_PHRASE_WORDS])
             for at in range(len(words) - REPEATED_PHRASE_WORDS + 1)
@@ -198,11 +200,13 @@ def _check_adds_information(draft: LlmDraft, order: LlmRequest) -> Iterator[str]
         if len(set(runs)) < len(runs) or any(_are_same(set(words), it) for it in seen):
             yield "the answer repeats itself"
         seen.append(set(words))
-    ours, told = (
-        _content_stems(order.ours),
+    ours, answer_stems = (
+        _content_stems(llm_request.ours),
         _content_stems(" ".join(it.text for it in draft.sentences)),
     )
-    if ours and (len(told) < min(len(ours), SUFFICIENT_CONTENT_WORDS) or told <= ours):
+    if ours and (
+        len(answer_stems) < min(len(ours), SUFFICIENT_CONTENT_WORDS) or answer_stems <= ours
+    ):
         yield "the answer adds nothing to the built-in first line"
 
 
@@ -219,22 +223,22 @@ def _content_stems(text: str) -> set[str]:
     }
 
 
-def _check_yes_or_no(order: LlmRequest, cited: str) -> Iterator[str]:
+def _check_yes_or_no(llm_request: LlmRequest, cited: str) -> Iterator[str]:
     """Yield an error if the LLM answers yes or no but cites evidence unrelated to the question.
 
     The cited evidence must contain at least half of the question's content words.
     """
-    asked = _content_stems(order.question)
-    if 2 * len(asked & _content_stems(cited)) < len(asked) or not asked:
+    question_stems = _content_stems(llm_request.question)
+    if 2 * len(question_stems & _content_stems(cited)) < len(question_stems) or not question_stems:
         yield "the cited evidence does not support the answer's yes or no"
 
 
-def _check_service_names(text: str, order: LlmRequest, cited: str) -> Iterator[str]:
-    known = set(order.services)
+def _check_service_names(text: str, llm_request: LlmRequest, cited: str) -> Iterator[str]:
+    known = set(llm_request.services)
     # Every service that a sentence mentions must appear in the evidence it cites.
-    strangers = [it for it in known if _has_word(text, it) and not _has_word(cited, it)]
-    if strangers:
-        yield f"the answer mentions {min(strangers)}, which is not in the cited evidence"
+    uncited_names = [it for it in known if _has_word(text, it) and not _has_word(cited, it)]
+    if uncited_names:
+        yield f"the answer mentions {min(uncited_names)}, which is not in the cited evidence"
     names = {one or other for one, other in _NAMED.findall(text)} - _NO_NAMES
     for name in (*_NAMELIKE.findall(text), *names):
         if name not in known and name not in cited:
@@ -260,25 +264,27 @@ def _measures(text: str) -> Iterator[tuple[float, str]]:
         yield float(number.replace(",", "")), _UNITS.get(unit.lower(), "")
 
 
-def _check_links_and_commands(text: str, order: LlmRequest) -> Iterator[str]:
+def _check_links_and_commands(text: str, llm_request: LlmRequest) -> Iterator[str]:
     """Yield an error for each link or command in the LLM's ``text`` that this program did not supply.
 
     A link or command that occurs only in a runbook or an external tool result is rejected too.
     """
-    allowed: Sequence[str] = [*order.commands, *(piece.text for piece in order.pieces)]
+    allowed: Sequence[str] = [*llm_request.commands, *(piece.text for piece in llm_request.pieces)]
     links = (it[0] for it in _LINK.finditer(text))
     for what, found in (("link", links), ("command", commands_in(text))):
         for it in found:
             words = it.strip("` .,;:)")
-            if words in order.services:
+            if words in llm_request.services:
                 continue
             if not words or not any(words in piece for piece in allowed):
                 yield f"the answer has a {what} that was not in the prompt"
 
 
-def _check_blamed_service(text: str, draft: LlmDraft, order: LlmRequest) -> Iterator[str]:
+def _check_blamed_service(text: str, draft: LlmDraft, llm_request: LlmRequest) -> Iterator[str]:
     """Yield an error if a sentence of the LLM blames a service other than the answer's root cause."""
-    cause = draft.cause.service or (order.cause.service if order.cause is not None else "")
-    named = [it for it in order.services if _has_word(text, it)]
+    cause = draft.cause.service or (
+        llm_request.cause.service if llm_request.cause is not None else ""
+    )
+    named = [it for it in llm_request.services if _has_word(text, it)]
     if named and cause not in named:
         yield f"a sentence blames {named[0]}, but the answer's root cause is {cause or 'empty'}"

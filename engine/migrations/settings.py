@@ -56,10 +56,10 @@ class AliasedToml:
         self._old: dict[str, str] = {}
         self._new: dict[str, str] = {}
         self.tables: dict[str, Any] = self._mapped(written, (), "")
-        for field, place in self._old.items():
+        for field, key_path in self._old.items():
             if field in self._new:
                 raise Malformed(
-                    f"{place} and {self._new[field]} are two spellings of one setting. "
+                    f"{key_path} and {self._new[field]} are two spellings of one setting. "
                     f"Use only {self._names[field]} in this file"
                 )
 
@@ -86,11 +86,13 @@ class AliasedToml:
 
         return _MESSAGE_PART.sub(respelled, str(error))
 
-    def _mapped(self, value: Any, table: Key, place: str) -> Any:  # noqa: ANN401 -- whatever TOML can hold
+    def _mapped(self, value: Any, table: Key, key_path: str) -> Any:  # noqa: ANN401 -- whatever TOML can hold
         if table not in self._tables:
             return value
         if isinstance(value, list):
-            return [self._mapped(it, table, place) if isinstance(it, dict) else it for it in value]
+            return [
+                self._mapped(it, table, key_path) if isinstance(it, dict) else it for it in value
+            ]
         if not isinstance(value, Mapping):
             return value
         renamed = self._renamed.get(table, {})
@@ -99,9 +101,9 @@ class AliasedToml:
         for key, item in value.items():
             field: str = fields.get(key) or key
             if field in renamed:
-                (self._old if key == field else self._new).setdefault(field, f"{place}{key}")
+                (self._old if key == field else self._new).setdefault(field, f"{key_path}{key}")
             inner = (*table, "*") if (*table, "*") in self._tables else (*table, field)
-            mapped[field] = self._mapped(item, inner, f"{place}{key}.")
+            mapped[field] = self._mapped(item, inner, f"{key_path}{key}.")
         return mapped
 
 

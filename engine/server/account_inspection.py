@@ -29,9 +29,9 @@ NOTHING_FOUND = Limitation(
 
 def service_names(survey: Survey, taken: Collection[str] = ()) -> dict[Key, str]:
     """Give each resource a distinct name. What runs code keeps its plain name."""
-    used, names, order = set(map(name_key, taken)), dict[Key, str](), list(Kind)
+    used, names, kind_order = set(map(name_key, taken)), dict[Key, str](), list(Kind)
     keys = {*survey.account.resources, *(key for key, it in survey.unread.items() if it)}
-    for key in sorted(keys, key=lambda it: (order.index(it.kind), it.name)):
+    for key in sorted(keys, key=lambda it: (kind_order.index(it.kind), it.name)):
         label = without_generated_ids(survey.inventory.listed[key].label)
         numbered = (f"{label[:40]}-{key.kind}-{it}" for it in range(2, len(used) + 3))
         own = key.name.replace("/", "-") if key.kind is Kind.ECS else f"{label[:40]}-{key.kind}"

@@ -179,7 +179,7 @@ class Engine:
     def __init__(
         self,
         paths: DataPaths,
-        constitution: tuple[Genesis, Rules, Manifest],
+        epoch_config: tuple[Genesis, Rules, Manifest],
         bus: NatsBus,
         supervisor: Supervisor,
         clock: Clock,
@@ -188,24 +188,24 @@ class Engine:
         drills: DrillController | None = None,
         knock: FreezeSender | None = None,
         *,
-        has_teller: bool = False,
+        has_notifier: bool = False,
         named_operators: Mapping[AuthorId, bytes] | None = None,
     ) -> None:
         """Open the engine's copy of the ledger and apply its entries.
 
         ``knock`` sends a freeze command to the actuator if that runs on another machine.
-        ``has_teller`` says whether a notifier is running.
+        ``has_notifier`` says whether a notifier is running.
         """
-        genesis, rules, manifest = constitution
+        genesis, rules, manifest = epoch_config
         verifier = Ed25519Verifier()
         self._paths = paths
         self._bus = bus
         self._clock = clock
         self._supervisor = supervisor
-        self._council = IncidentStateMachine(
+        self._state_machine = IncidentStateMachine(
             genesis, rules, manifest, verifier, make_evidence_checker(verifier)
         )
-        self._replay = Replay(self._council)
+        self._replay = Replay(self._state_machine)
         self._settings = settings_of(paths)
         self._window = self._new_window(manifest)
         if self._settings is not None:
@@ -213,56 +213,58 @@ class Engine:
         self._another_fleet = asyncio.Event()
         self._fleet_notices = FleetNotices()
         self._trace = MessageTrace(paths.trace)
-        self._sightings = StateHistory(paths.sightings)
-        self._tape = TelemetryBuffer(paths.tape, is_rehearsal=self._settings is None)
+        self._state_history = StateHistory(paths.state_history)
+        self._telemetry_buffer = TelemetryBuffer(
+            paths.telemetry_buffer, is_rehearsal=self._settings is None
+        )
         own = self._settings or demo_settings_of(paths) or EngineSettings()
         resources = BindingsWithActions(own.resources, own.action)
         self._register = SourceRegister()
-        self._projection = Projection(self._council, self._window, resources, self._register)
+        self._projection = Projection(self._state_machine, self._window, resources, self._register)
         self._projection.questions.pages = self._settings.health if self._settings else {}
         self._store = SqliteLedger(paths.engine_ledger, genesis)
         self._writes = RetriedWrites()
         self._back_channel = OperatorCommandRouter(
             paths, self._replay, verifier, bus, clock, deployer, drills, knock
         )
-        self._places = ReportIntake(
-            lambda: (self._council.genesis, self._council.manifest),
+        self._report_intake = ReportIntake(
+            lambda: (self._state_machine.genesis, self._state_machine.manifest),
             *(verifier, clock, self._see_elsewhere, self._window.remember, self._register),
         )
-        self._nodes = NodeMonitor(paths, self._council, manifest, verifier, clock)
-        self._places.on_report = self._nodes.take_report
+        self._nodes = NodeMonitor(paths, self._state_machine, manifest, verifier, clock)
+        self._report_intake.on_report = self._nodes.take_report
         self._measured: dict[str, MeasuredTraffic] = {}
         """The agents' counts of user requests, by closed incident."""
         self._changes = ChangeIntake(
-            paths.change_log, self._council, lambda: self._window.changes, clock
+            paths.change_log, self._state_machine, lambda: self._window.changes, clock
         )
         self._changes.configure(self._settings or demo_settings_of(paths))
-        self._snapshots = SnapshotKeeper(self._replay, self._store, self._projection.story)
+        self._snapshots = SnapshotKeeper(self._replay, self._store, self._projection.timelines)
         following = self._snapshots.start()
-        self._window.follow(self._council.manifest)
+        self._window.follow(self._state_machine.manifest)
         for entry, received_ms in self._store.read_stamped(following):
-            self._fold(entry, received_ms)
+            self._apply_entry(entry, received_ms)
         self._snapshots.settle()
-        if self._council.manifest.watch:
+        if self._state_machine.manifest.watch:
             self._another_fleet.set()  # Reload the settings with the discovered workloads.
         self._replacements = AgentReplacementManager(
             paths, self._replay, verifier, supervisor, clock, self._back_channel.bring_in
         )
         self._replacements.writes = self._writes
         self._change_views = ChangeViews(
-            paths.engine_ledger, self._changes, self._council, lambda: self._window.changes
+            paths.engine_ledger, self._changes, self._state_machine, lambda: self._window.changes
         )
         self._replacements.answer_change = self._change_views.answer
         self._replacements.answer_incident = lambda request, now_ms: control_status(
             request,
-            self._council,
+            self._state_machine,
             self._window,
             self._projection.resources,
             now_ms,
             socket.gethostname(),
         )
         self._proposals = ProposalIntake(
-            *(paths.engine_ledger, self._council, self._window, verifier, clock),
+            *(paths.engine_ledger, self._state_machine, self._window, verifier, clock),
             relay=self._back_channel.bring_in,
             outcome_of=self._replacements.outcome_of,
         )
@@ -272,10 +274,10 @@ class Engine:
         self._back_channel.read = RemoteReadRunner(paths, self._replay, verifier, clock).answer
         self._back_channel.join = Enrolment(paths, self._replay, verifier, clock).answer
         self._first_operator = FirstOperator(
-            paths, self._council, named_operators or {}, clock, self._back_channel.bring_in
+            paths, self._state_machine, named_operators or {}, clock, self._back_channel.bring_in
         )
         self._back_channel.enrol_first = self._first_operator.answer
-        self._own_eyes = EngineHostReporter(paths, lambda: self._council.genesis, clock)
+        self._own_eyes = EngineHostReporter(paths, lambda: self._state_machine.genesis, clock)
         self._follower = LedgerFollower(bus, genesis, verifier, self._store, clock, self._taken)
         self._shown = ScreenState()
         self._showing, self._notifying = asyncio.Event(), asyncio.Event()
@@ -288,44 +290,55 @@ class Engine:
         self._drills = drills
         self._catalogues: dict[AgentId, tuple[Digest, ...]] = {}
         """The newest ledger format that each agent's release supports."""
-        self._told: list[LaneEvent] = []
+        self._pending_trace_events: list[LaneEvent] = []
         """The trace events to send with the next UI state."""
         self._informer = NotifierClient(
-            paths, self._replay, verifier, clock, self._back_channel.bring_in, has_teller=has_teller
+            paths,
+            self._replay,
+            verifier,
+            clock,
+            self._back_channel.bring_in,
+            has_notifier=has_notifier,
         )
-        self._folder = Housekeeping(paths.private)
-        self._runbooks = RunbookLookup(paths, self._council)
+        self._directory = Housekeeping(paths.private)
+        self._runbooks = RunbookLookup(paths, self._state_machine)
         self._llm_costs = LlmCostView(paths)
-        self._incident_logs = IncidentLogs(paths.engine_ledger, self._council, clock)
-        self._findings = FindingTexts(paths.engine_ledger, self._council)
+        self._incident_logs = IncidentLogs(paths.engine_ledger, self._state_machine, clock)
+        self._findings = FindingTexts(paths.engine_ledger, self._state_machine)
         self._projection.check_reports = self._findings.reports
-        self._evidence = EvidenceIntake(paths.engine_ledger, self._council)
+        self._evidence = EvidenceIntake(paths.engine_ledger, self._state_machine)
         self._commits = CommitLookup(repository_of(self._settings, paths))
         # With a private directory, the engine runs on another machine than the actuator.
         host = socket.gethostname() if paths.apart is None else "the actuator's host"
         self._screen = ScreenData(
-            *(self._council, self._projection, self._window, self._sightings),
+            *(self._state_machine, self._projection, self._window, self._state_history),
             *(self._findings.reports, lambda: self._settings, host, clock.unix_ms()),
         )
         self._investigations = InvestigationQueue(paths, clock)
         self._screen.has_checks = lambda it: has_machine_checks(it, paths)
         self._screen.add_opinions = self._investigations.in_state
-        self._screen.restore_trends(paths.sightings, clock.unix_ms())
+        self._screen.restore_trends(paths.state_history, clock.unix_ms())
         diagnostics = LiveDiagnostics(
             paths, lambda: self._settings, self._findings.reports, self._incident_logs.recent, clock
         )
         fleet = FleetQueries(
-            *(self._council, self._findings.reports, lambda: self._screen.published),
+            *(self._state_machine, self._findings.reports, lambda: self._screen.published),
             *(diagnostics.answer, clock),
         )
         self._back_channel.answer_node = fleet.answer_node
         self._comparer = InstanceComparer(
-            self._council, lambda: self._shown.services, fleet.diagnose, clock
+            self._state_machine, lambda: self._shown.services, fleet.diagnose, clock
         )
         self._change_views.comparisons = self._comparer.texts
         self._change_api = ChangeApi(paths, self._change_views, clock, fleet.diagnose)
         self._queries = EngineQueries(
-            *(paths.engine_ledger, self._council, self._projection, self._window, self._screen),
+            *(
+                paths.engine_ledger,
+                self._state_machine,
+                self._projection,
+                self._window,
+                self._screen,
+            ),
             *(clock, fleet.diagnose, fleet.log),
         )
         self._warnings: list[str] = []
@@ -335,8 +348,8 @@ class Engine:
         """Follow the ledger, collect telemetry, serve UI clients and feed the notifier, until cancelled."""
         await self._bus.subscribe("status.*", self._vitals)
         await self._bus.subscribe("trace.*", self._traced)
-        await self._bus.subscribe("ordered.*", self._replacements.heard)
-        self._replacements.ready = self._is_well
+        await self._bus.subscribe("ordered.*", self._replacements.on_message)
+        self._replacements.ready = self._is_healthy
         self._replacements.fault_budget = self._fault_budget
         self._replacements.older = self._older
         # Random rather than time-based, so that two starts within a second get different IDs.
@@ -352,7 +365,7 @@ class Engine:
                     on_command=self._back_channel.take,
                     listen=self._listen,
                     metrics=self._metrics,
-                    constitution=lambda: self._council.genesis,
+                    epoch_config=lambda: self._state_machine.genesis,
                     awaited=lambda it: (
                         awaited_key(self._paths, it, self._clock.unix_ms())
                         or self._first_operator.key_of(it)
@@ -367,21 +380,21 @@ class Engine:
                 if self._settings is not None:
                     wal = Path(f"{self._paths.engine_ledger}-wal")
                     tasks.create_task(keep_space_reserved({wal: WAL_RESERVE_BYTES}))
-                actuator_key = self._council.genesis.actuator
+                actuator_key = self._state_machine.genesis.actuator
                 tasks.create_task(mirror_sockets(self._paths, self._bus, "engine", actuator_key))
                 tasks.create_task(self._watch_fleet())
                 if self._settings is None:  # Only the demo has an SLO probe.
                     tasks.create_task(self._watch_probe())
                 tasks.create_task(self._show(hub))
-                tasks.create_task(watch_wall_clock(self._clock, self._watch_anew))
+                tasks.create_task(watch_wall_clock(self._clock, self._restart_telemetry))
                 tasks.create_task(
                     watch_settings(
                         *(self._paths, lambda: self._settings, self._another_fleet),
-                        lambda: self._council.manifest,
+                        lambda: self._state_machine.manifest,
                     )
                 )
-                tasks.create_task(self._tell_people())
-                tasks.create_task(self._folder.run())
+                tasks.create_task(self._update_notifier())
+                tasks.create_task(self._directory.run())
                 tasks.create_task(self._runbooks.run())
                 tasks.create_task(self._commits.run())
                 tasks.create_task(self._investigations.run())
@@ -391,15 +404,15 @@ class Engine:
                 tasks.create_task(self._heed_answers())
                 if self._deployer is not None:
                     tasks.create_task(self._deployer.run())
-                self._tell_aws(tasks)
+                self._start_aws_exports(tasks)
                 if self._paths.apart is None:
-                    await self._places.listen(self._bus)
+                    await self._report_intake.listen(self._bus)
                     tasks.create_task(self._nodes.run(self._bus, self._refresh_resources))
                     tasks.create_task(self._own_eyes.run(self._bus))
                     tasks.create_task(
                         sync_bus_access(
-                            *(self._paths, lambda: self._council.genesis, self._supervisor),
-                            *(self._bus, self._has_trouble),
+                            *(self._paths, lambda: self._state_machine.genesis, self._supervisor),
+                            *(self._bus, self._has_impact_or_maintenance),
                         )
                     )
         finally:
@@ -407,20 +420,20 @@ class Engine:
             if self._drills is not None:
                 await self._drills.close()
             self._trace.close()
-            self._sightings.close()
+            self._state_history.close()
             self._incident_logs.close()
             self._findings.close()
             self._changes.close()
-            self._tape.close()
+            self._telemetry_buffer.close()
             self._store.close()
 
     # --- Log --------------------------------------------------------------------------------------
 
     def _taken(self, entry: LedgerEntry, _received_ns: int) -> None:
         """Apply a new, verified ledger entry to the engine's state. It may not be on disk yet."""
-        fleet = self._council.manifest
-        self._replacements.followed(self._fold(entry, self._follower.received_ms))
-        if (now := self._council.manifest) is not fleet:
+        fleet = self._state_machine.manifest
+        self._replacements.followed(self._apply_entry(entry, self._follower.received_ms))
+        if (now := self._state_machine.manifest) is not fleet:
             # These stores have room for a limited number of services.
             for name in {it.name for it in fleet.service} - {it.name for it in now.service}:
                 self._screen.logs.forget(name)
@@ -431,7 +444,7 @@ class Engine:
         self._notifying.set()
         current_scheduler().keep_active(BUSY_AFTER_ENTRY_MS / 1_000)
 
-    async def _pause(self, entry: asyncio.Event, busy_s: float, client_hz: int = 0) -> None:
+    async def _wait_for_tick(self, entry: asyncio.Event, busy_s: float, client_hz: int = 0) -> None:
         """Wait ``busy_s`` after a ledger entry, and otherwise for ``entry`` or a slower tick.
 
         ``client_hz`` is the rate of the fastest UI client. States between its updates would be lost.
@@ -443,41 +456,41 @@ class Engine:
             interval_s = 1 / client_hz if client_hz else UNWATCHED_STATE_EVERY_S
             await current_scheduler().wait(entry, interval_s, IDLE_STATE_EVERY_S)
 
-    def _fold(self, entry: LedgerEntry, received_ms: int) -> Sequence[StateEvent]:
-        fleet = self._council.manifest
-        happenings = self._replay.apply(entry)
-        if self._council.manifest != fleet:
-            self._fleet_notices.follow(fleet, self._council, received_ms)
-            self._window.follow(self._council.manifest)
-            if self._council.manifest.watched != fleet.watched:
+    def _apply_entry(self, entry: LedgerEntry, received_ms: int) -> Sequence[StateEvent]:
+        fleet = self._state_machine.manifest
+        events = self._replay.apply(entry)
+        if self._state_machine.manifest != fleet:
+            self._fleet_notices.follow(fleet, self._state_machine, received_ms)
+            self._window.follow(self._state_machine.manifest)
+            if self._state_machine.manifest.watched != fleet.watched:
                 self._another_fleet.set()
-        for happening in happenings:
-            if isinstance(happening.operation, ImpactMeasured) and happening.kind != "ignored":
-                self._count_impact(happening.author, happening.operation)
+        for event in events:
+            if isinstance(event.operation, ImpactMeasured) and event.kind != "ignored":
+                self._count_impact(event.author, event.operation)
             # Also when ignored: the node did act, even if the service has moved since.
-            if isinstance(happening.operation, ActedWhilePartitioned):
-                self._places.absences.acted(happening.author, happening.operation)
+            if isinstance(event.operation, ActedWhilePartitioned):
+                self._report_intake.absences.acted(event.author, event.operation)
             if (
-                isinstance(happening.operation, AutomationFrozen | AutomationUnfrozen)
-                and happening.kind != "ignored"
+                isinstance(event.operation, AutomationFrozen | AutomationUnfrozen)
+                and event.kind != "ignored"
             ):
-                owners = amendments_of(self._council.genesis).device_owners
+                owners = amendments_of(self._state_machine.genesis).device_owners
                 self._writes.write(
                     "freeze",
-                    partial(store_freeze_command, self._paths, entry, happening.author, owners),
+                    partial(store_freeze_command, self._paths, entry, event.author, owners),
                 )
-        self._changes.follow(happenings, received_ms)
-        self._projection.ordered(entry, happenings, received_ms)
-        self._snapshots.folded(entry.sequence_number)
+        self._changes.follow(events, received_ms)
+        self._projection.ordered(entry, events, received_ms)
+        self._snapshots.on_applied(entry.sequence_number)
         for culprit, proof in self._replay.proofs.items():
             path = self._paths.evidence / f"{culprit}.json"
             if not path.exists():
                 self._writes.write(path.name, partial(_write_evidence, proof, path))
-        return happenings
+        return events
 
     def _count_impact(self, agent: AuthorId, measured: ImpactMeasured) -> None:
         self._measured.setdefault(measured.incident, MeasuredTraffic()).add(agent, measured)
-        for key in self._measured.keys() - self._council.incidents.keys():
+        for key in self._measured.keys() - self._state_machine.incidents.keys():
             del self._measured[key]
 
     def _answer_command(self, raw: bytes) -> str:
@@ -485,7 +498,7 @@ class Engine:
         current_scheduler().keep_active(BUSY_AFTER_ENTRY_MS / 1_000)
         return self._replacements.answer(raw)
 
-    def _is_well(self, agent: AgentId) -> bool:
+    def _is_healthy(self, agent: AgentId) -> bool:
         """Check whether the UI currently shows ``agent`` as healthy."""
         return agent in self._shown.agents and self._shown.agents[agent].health is Health.OK
 
@@ -499,9 +512,9 @@ class Engine:
         """Collect telemetry for the UI, and restart the collection whenever the fleet changes."""
         while True:
             await run_until_event(self._another_fleet, self._collect())
-            self._register.begin_anew()
-            self._places.forget_all()
-            self._settings = settings_of(self._paths, self._council.manifest)
+            self._register.reset()
+            self._report_intake.forget_all()
+            self._settings = settings_of(self._paths, self._state_machine.manifest)
             self._changes.configure(self._settings)
             self._refresh_resources()
             self._projection.questions.pages = self._settings.health if self._settings else {}
@@ -518,39 +531,41 @@ class Engine:
             self._projection.questions.others = read_ignored_services(self._paths)
             await next_tick(IGNORED_NAMES_POLL_S, IDLE_STATE_EVERY_S)
 
-    def _watch_anew(self) -> None:
+    def _restart_telemetry(self) -> None:
         """After a wall-clock jump, discard the recent telemetry and restart all telemetry sources."""
-        self._window.begin_anew(self._new_window(self._council.manifest))
+        self._window.reset(self._new_window(self._state_machine.manifest))
         self._another_fleet.set()
 
     def _in_question(self) -> frozenset[str]:
-        named = incident_probe_targets(self._council.open_incidents, self._council.manifest)
+        named = incident_probe_targets(
+            self._state_machine.open_incidents, self._state_machine.manifest
+        )
         return named | starting_services(self._window, self._clock.unix_ms())
 
     async def _collect(self) -> None:
-        self._places.await_all()
+        self._report_intake.await_all()
         if self._settings is not None:
             await self._sources_for(self._settings).run()
             return
-        async with serve_span_intake(self._paths, self._tape.take, self._clock):
+        async with serve_span_intake(self._paths, self._telemetry_buffer.take, self._clock):
             await collect_demo(self._paths, self._sources_for, self._window, self._clock)
 
     def _sources_for(self, settings: EngineSettings) -> LiveTelemetrySources:
-        place = self._council.genesis.n
+        agent_count = self._state_machine.genesis.n
         return LiveTelemetrySources(
             settings,
             self._paths,
-            place,
+            agent_count,
             "engine",
             self._see,
             self._clock,
-            self._tape.take,
-            self._council.manifest,
+            self._telemetry_buffer.take,
+            self._state_machine.manifest,
             self._remember,
-            relays_to=place,
+            relays_to=agent_count,
             register=self._register,
             in_question=self._in_question,
-            agents=place,
+            agents=agent_count,
             answered=self._paths.engine_ledger.with_name("answered"),
             on_line=self._read_line,
             api=self._change_api.answer,
@@ -567,7 +582,7 @@ class Engine:
 
     def _see(self, seen: Observation) -> None:
         self._nodes.see(seen)
-        seen = without_moved(seen, self._council.manifest, "")
+        seen = without_moved(seen, self._state_machine.manifest, "")
         self._see_elsewhere(seen)
         self._own_eyes.see(seen)
 
@@ -576,7 +591,7 @@ class Engine:
         self._attention.see(seen, now_ms := self._clock.monotonic_ns() // 1_000_000)
         if self._attention.is_busy(now_ms):
             current_scheduler().keep_active(IDLE_STATE_EVERY_S)
-        self._tape.see(seen)
+        self._telemetry_buffer.see(seen)
         self._changes.see(seen)
         if isinstance(seen, ChecksObservation):
             self._findings.see(seen.report)
@@ -599,9 +614,9 @@ class Engine:
                 await asyncio.sleep(0.5)
 
     def _vitals(self, subject: str, payload: bytes) -> None:
-        if payload[:1] == _PAIR and self._heard_release(subject, payload):
+        if payload[:1] == _PAIR and self._record_release(subject, payload):
             return
-        if payload[:1] == _FIVE and self._heard_user(subject, payload):
+        if payload[:1] == _FIVE and self._record_probe_result(subject, payload):
             return
         try:
             vitals = decode(payload, Vitals)
@@ -610,9 +625,9 @@ class Engine:
             return
         # The bus lets each agent publish only on its own subject, which prevents impersonation.
         if subject == f"status.{vitals.agent}":
-            self._projection.heard(vitals, self._clock.unix_ms())
+            self._projection.record_vitals(vitals, self._clock.unix_ms())
 
-    def _heard_release(self, subject: str, payload: bytes) -> bool:
+    def _record_release(self, subject: str, payload: bytes) -> bool:
         """Record the catalogues that an agent supports, from its status message ``payload``.
 
         Return False if ``payload`` is a different kind of message.
@@ -625,7 +640,7 @@ class Engine:
             self._catalogues[knows.agent] = knows.catalogues
         return True
 
-    def _heard_user(self, subject: str, payload: bytes) -> bool:
+    def _record_probe_result(self, subject: str, payload: bytes) -> bool:
         """Record an agent's synthetic probe result, from its status message ``payload``.
 
         Return False if ``payload`` is a different kind of message.
@@ -640,7 +655,7 @@ class Engine:
 
     def _older(self) -> list[AgentId]:
         """Return the agents that have not reported support for the newest catalogue."""
-        agents = self._council.genesis.agent_keys()
+        agents = self._state_machine.genesis.agent_keys()
         return [it for it in agents if NEWEST.digest not in self._catalogues.get(it, ())]
 
     def _traced(self, subject: str, payload: bytes) -> None:
@@ -650,13 +665,13 @@ class Engine:
             log.warning("trace_malformed", subject=subject, why=str(error))
             return
         kept = self._trace.add([event for event in events if subject == f"trace.{event.receiver}"])
-        self._told += [LaneEvent(Lane.TRACE, trace=event) for event in kept]
-        del self._told[:-MAX_PENDING_TRACE_EVENTS]
+        self._pending_trace_events += [LaneEvent(Lane.TRACE, trace=event) for event in kept]
+        del self._pending_trace_events[:-MAX_PENDING_TRACE_EVENTS]
 
     async def _show(self, hub: Hub) -> None:
         scheduler = current_scheduler()
         while True:
-            if hub.connections or self._council.open_incidents:
+            if hub.connections or self._state_machine.open_incidents:
                 scheduler.keep_active(IDLE_STATE_EVERY_S)
             self._shown = self._projection.state(
                 self._clock.unix_ms(),
@@ -665,12 +680,12 @@ class Engine:
                 bus_dropped=self._bus.dropped,
                 ledger_fault=self._ledger_fault(),
                 notices=(
-                    *self._folder.notices,
+                    *self._directory.notices,
                     *self._ledger_notices(),
                     *self._runbooks.notices,
                     *self._warnings,
                     *self._edited(),
-                    *self._places.absences.notices(self._clock.unix_ms()),
+                    *self._report_intake.absences.notices(self._clock.unix_ms()),
                     *self._informer.notices,
                     *(it.text for it in self._fleet_notices.recent(self._clock.unix_ms())[-1:]),
                 ),
@@ -682,13 +697,15 @@ class Engine:
                 self._shown = replace(self._shown, drill=self._drills.row)
             if self._deployer is not None:
                 self._shown = replace(self._shown, deploys=dict(self._deployer.rows))
-            hub.tell([*self._projection.news(), *self._told])
-            self._told.clear()
+            hub.publish_events([*self._projection.news(), *self._pending_trace_events])
+            self._pending_trace_events.clear()
             quoting = self._evidence.in_state(self._incident_logs.in_state(self._shown))
             hub.publish(self._screen.with_briefs(quoting, self._change_views.recent))
-            self._sightings.see(self._shown, self._clock.monotonic_ns(), is_idle=scheduler.is_idle)
+            self._state_history.see(
+                self._shown, self._clock.monotonic_ns(), is_idle=scheduler.is_idle
+            )
             client_hz = max((it.pace.wanted for it in hub.screens), default=0)
-            await self._pause(self._showing, SHOW_EVERY_S, client_hz)
+            await self._wait_for_tick(self._showing, SHOW_EVERY_S, client_hz)
 
     def _ledger_fault(self) -> LedgerFault | None:
         return self._follower.fault or self._pending_upgrade()
@@ -696,7 +713,7 @@ class Engine:
     def _pending_upgrade(self) -> LedgerFault | None:
         if self._follower.is_catching_up:
             return None  # The entries that are still missing may contain the upgrade.
-        return pending_upgrade(self._paths, self._council.law.catalogue)
+        return pending_upgrade(self._paths, self._state_machine.effective_policy.catalogue)
 
     def _ledger_notices(self) -> list[str]:
         fault = self._ledger_fault()
@@ -704,7 +721,7 @@ class Engine:
 
     def _edited(self) -> list[str]:
         """Return a UI notice if the settings for controlling a service were edited but not yet applied."""
-        names = services_with_unapplied_bindings(self._council.manifest, self._settings)
+        names = services_with_unapplied_bindings(self._state_machine.manifest, self._settings)
         if not names:
             return []
         why = "the commands in the settings differ from the applied ones, so no fixes run there"
@@ -725,20 +742,22 @@ class Engine:
                 "trace_dropped_total", swarm.trace_dropped, "Trace events dropped.", "counter"
             )
         yield EngineMetric(
-            "incidents_open", len(list(self._council.open_incidents)), "Number of open incidents."
+            "incidents_open",
+            len(list(self._state_machine.open_incidents)),
+            "Number of open incidents.",
         )
 
     # --- AWS --------------------------------------------------------------------------------------
 
-    def _tell_aws(self, tasks: asyncio.TaskGroup) -> None:
+    def _start_aws_exports(self, tasks: asyncio.TaskGroup) -> None:
         """Start the tasks that export to AWS.
 
         These are the ledger's DynamoDB copy and the event publisher, if configured, and the metrics
         publisher if the engine runs on AWS.
         """
         settings = self._settings
-        told = settings is not None and (settings.mirror or settings.events)
-        if settings is None or not (told or "IC_ENVIRONMENT" in os.environ):
+        export_config = settings is not None and (settings.mirror or settings.events)
+        if settings is None or not (export_config or "IC_ENVIRONMENT" in os.environ):
             return
         # boto3 takes half a second to import.
         from engine.consensus.ledger.dynamodb import DynamoDbMirror
@@ -760,16 +779,16 @@ class Engine:
         if settings.events is not None:
             stream, bus = settings.events.stream, settings.events.bus
             cursor = self._paths.engine / "events.cursor"
-            telling = LedgerEventPublisher(
+            event_publisher = LedgerEventPublisher(
                 stream, bus, client, self._store, cursor, self._clock, rng
             )
-            tasks.create_task(telling.run())
+            tasks.create_task(event_publisher.run())
 
-    def _has_trouble(self) -> bool:
+    def _has_impact_or_maintenance(self) -> bool:
         """Check whether an open incident is affecting users, or a maintenance window is active."""
         shown = (self._shown.incident, *self._shown.beside.values())
         hurts = any(it is not None and it.hurts_users and not it.closed_ms for it in shown)
-        return hurts or bool(self._council.planned)
+        return hurts or bool(self._state_machine.planned)
 
     def _has_quorum(self) -> bool | None:
         return None if self._shown.swarm is None else self._shown.swarm.ready
@@ -777,7 +796,7 @@ class Engine:
     def _deployed_settings(self) -> tuple[EngineSettings, Manifest, Rules] | None:
         try:
             return read_settings(
-                Path(self._paths.settings_place.read_text(encoding="utf-8").strip())
+                Path(self._paths.settings_origin.read_text(encoding="utf-8").strip())
             )
         except (OSError, Malformed) as error:
             log.warning("settings_unreadable", why=str(error))
@@ -793,7 +812,7 @@ class Engine:
             lambda it: self._window.knows_status(it, self._clock.unix_ms()),
             self._findings.reports.values(),
             self._informer.reply,
-            pending_changes(deployed, self._council.manifest, self._council.rules),
+            pending_changes(deployed, self._state_machine.manifest, self._state_machine.rules),
             has_quorum=bool(self._has_quorum()),
         )
         return {**self._known_by(), REPORT: msgspec.json.encode(report).decode()}
@@ -813,7 +832,7 @@ class Engine:
         except (OSError, Malformed) as error:
             log.warning("certificate_not_told", why=str(error))
             return {}
-        return {CLUSTER: self._council.genesis.cluster.hex(), CERTIFICATE: certificate}
+        return {CLUSTER: self._state_machine.genesis.cluster.hex(), CERTIFICATE: certificate}
 
     async def _mirror(self, mirror: DynamoDbMirror) -> None:
         try:
@@ -825,52 +844,54 @@ class Engine:
 
     # --- Notifications ----------------------------------------------------------------------------
 
-    async def _tell_people(self) -> None:
+    async def _update_notifier(self) -> None:
         """Keep sending the open incidents and the swarm's health to the notifier, which decides whom to page."""
-        kept = read_incident_details(self._paths.sightings)
-        feelings = ImpactTracker({key: it.felt for key, it in kept.items() if it.felt is not None})
+        kept = read_incident_details(self._paths.state_history)
+        feelings = ImpactTracker(
+            {key: it.user_impact for key, it in kept.items() if it.user_impact is not None}
+        )
         crashes = RepeatedCrashes()
         upgrade_due_ns = self._clock.monotonic_ns() + PAGE_AFTER_MS * 1_000_000
         while True:
-            if self._projection.story.awaits_times(self._clock.unix_ms()):
+            if self._projection.timelines.awaits_times(self._clock.unix_ms()):
                 await asyncio.sleep(SHOW_EVERY_S)
                 continue
-            feelings.see(self._shown, [it.key for it in self._council.open_incidents])
+            feelings.see(self._shown, [it.key for it in self._state_machine.open_incidents])
             self._findings.update(self._clock.unix_ms())
             feelings.findings, feelings.measured = self._findings.notified, self._measured
             feelings.proposal_texts = self._proposals.texts
             feelings.evidence = self._evidence.blocked_workers
             self._projection.findings = self._findings.worst
             warnings = active_warnings(
-                self._council, self._window, self._findings.newest, self._clock.unix_ms()
+                self._state_machine, self._window, self._findings.newest, self._clock.unix_ms()
             )
             feelings.change_history = self._change_views.history(self._clock.unix_ms())
             warnings += self._change_views.warnings(feelings.change_history, self._clock.unix_ms())
             warnings += workload_warnings(
-                self._council, self._window, self._projection.resources, self._clock.unix_ms()
+                self._state_machine, self._window, self._projection.resources, self._clock.unix_ms()
             )
             warnings += crashes.warnings(
-                self._council, self._window, self._projection.resources, self._clock.unix_ms()
+                self._state_machine, self._window, self._projection.resources, self._clock.unix_ms()
             )
             mutes = self._screen.update_mutes(
                 warnings, self._findings.newest, self._clock.unix_ms()
             )
-            cleared = cleared_ids(self._council, self._window, self._clock.unix_ms())
+            cleared = cleared_ids(self._state_machine, self._window, self._clock.unix_ms())
             self._projection.warnings = warning_rows(warnings, cleared)
             situation = situation_of(
                 self._replay,
                 self._window,
-                self._projection.story.opened_ms,
+                self._projection.timelines.opened_ms,
                 self._projection.resources,
                 self._clock.unix_ms(),
-                self._projection.story,
+                self._projection.timelines,
                 feelings,
             )
-            self._change_views.summaries = feelings.told
+            self._change_views.summaries = feelings.last_summaries
             self._screen.take_summaries(feelings)
-            feelings.commits = self._commits.of(feelings.told.values())
-            self._sightings.keep_beside(feelings.beside)
-            swarm, folder = self._shown.swarm, self._folder
+            feelings.commits = self._commits.of(feelings.last_summaries.values())
+            self._state_history.keep_beside(feelings.beside)
+            swarm, directory = self._shown.swarm, self._directory
             ready = swarm is not None and swarm.ready
             now_ms, settings = self._clock.unix_ms(), self._settings
             local = on_this_machine(settings.resources) if settings else {}
@@ -881,24 +902,26 @@ class Engine:
                 or moved_ledger_fault(self._paths.engine_ledger, now_ms / 1_000)
                 or ("", "")
             )
-            await self._informer.tell(
+            await self._informer.send_status(
                 replace(
                     self._nodes.notified(
                         self._incident_logs.in_situation(mutes.in_situation(situation))
                     ),
                     ready=ready,
-                    disk=folder.trouble,
-                    make_room=folder.remedy,
+                    disk=directory.problem,
+                    make_room=directory.remedy,
                     ledger=ledger,
                     ledger_remedy=ledger_remedy,
                     entries_missing=not self._follower.is_complete,
                     awaits_upgrade=upgrade is not None,
                     is_catching_up=self._follower.is_catching_up,
-                    away=unexplained(self._places.silent(), self._council, self._clock.unix_ms()),
+                    away=unexplained(
+                        self._report_intake.silent(), self._state_machine, self._clock.unix_ms()
+                    ),
                     warnings=mutes.in_warnings(warnings),
                     failing_checks=self._window.checks.failing_checks(),
                     fleet_notices=self._fleet_notices.recent(self._clock.unix_ms()),
                     services=watched_services(self._shown, self._window, local, now_ms),
                 )
             )
-            await self._pause(self._notifying, POLL_INTERVAL_S)
+            await self._wait_for_tick(self._notifying, POLL_INTERVAL_S)

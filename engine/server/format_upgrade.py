@@ -44,7 +44,7 @@ def stored_catalogue(paths: DataPaths) -> Catalogue:
         Malformed: The genesis or the file of epochs is missing or invalid.
     """
     genesis = genesis_file.read(paths.genesis)
-    return catalogue_of(read_epoch_configs(paths.charters, genesis, Ed25519Verifier())[-1])
+    return catalogue_of(read_epoch_configs(paths.epoch_configs, genesis, Ed25519Verifier())[-1])
 
 
 def backup_path(paths: DataPaths, catalogue: Catalogue) -> Path:

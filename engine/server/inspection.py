@@ -391,9 +391,9 @@ def _failed_services(
                 f"and has been restarted {state.restarts} times."
             )
             is_critical = not service.job
-        elif state.complaints:
-            summary = f"{service.name}: {state.complaints[0].in_words}."
-            is_critical = not state.complaints[0].serves
+        elif state.findings:
+            summary = f"{service.name}: {state.findings[0].in_words}."
+            is_critical = not state.findings[0].serves
         else:
             continue
         yield CheckFinding(
@@ -425,11 +425,11 @@ def _discovery_statuses(
             yield CollectorStatus(
                 name=f"services of {it.tool}",
                 checks=(SERVICE_DOWN.id,),
-                error=it.said,
+                error=it.summary,
                 permission="root",
             )
         elif not (it.answered or it.is_absent):
-            reason = redact_example(it.said)
+            reason = redact_example(it.summary)
             yield CollectorStatus(
                 name=f"services of {it.tool}",
                 checks=(SERVICE_DOWN.id,),

@@ -103,8 +103,8 @@ def replay_inspection(recording: InspectionRecording, target: str = "") -> Repla
         Malformed: The recording's settings are invalid, or the target is not on its machine.
     """
     try:
-        asked = recording.request | ({"target": target} if target else {})
-        request = msgspec.convert(asked, InspectionRequest)
+        request_fields = recording.request | ({"target": target} if target else {})
+        request = msgspec.convert(request_fields, InspectionRequest)
     except msgspec.ValidationError as error:
         raise Malformed(f"The recording's settings cannot be used: {error}") from None
     host = ReplayingHost(recording.host)

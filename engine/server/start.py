@@ -17,7 +17,7 @@ from engine.config.loader import settings_of
 from engine.consensus.bus import server
 from engine.consensus.bus.nats import connect_to_bus, create_and_publish_bus_key
 from engine.consensus.cluster import bootstrap
-from engine.consensus.cluster.agent_generations import active_generation
+from engine.consensus.cluster.agent_generations import active_key_version
 from engine.consensus.cluster.genesis import ACTUATOR, Genesis
 from engine.consensus.ledger.integrity import move_aside_if_damaged
 from engine.consensus.ledger.sqlite import open_ledger
@@ -107,7 +107,9 @@ def swarm_children(
     # A node may have been assigned an agent that it never started.
     hosted = hosted_anywhere(paths) if now is not None else ()
     away = [
-        it for it, which in hosted if now is not None and active_generation(paths, it, now) == which
+        it
+        for it, which in hosted
+        if now is not None and active_key_version(paths, it, now) == which
     ]
     return agent_children(paths, agents, now, {*elsewhere, *away})
 
@@ -124,12 +126,12 @@ def notifier_child(paths: DataPaths, environment: Mapping[str, str] | None) -> C
     if paths.apart is not None:
         argv += ["--private-dir", str(paths.apart)]
     # The notifier outlives the engine, so that it can report that the engine was killed.
-    return Child("teller", argv, paths.teller / "teller.err", environment, outlives=True)
+    return Child("teller", argv, paths.notifier_dir / "teller.err", environment, outlives=True)
 
 
 def _configure_notifier(paths: DataPaths, orders: NotifierProcessConfig | None) -> None:
     if orders is None:
-        paths.teller_orders.unlink(missing_ok=True)  # The standby notifier follows this file.
+        paths.notifier_config.unlink(missing_ok=True)  # The standby notifier follows this file.
     else:
         write_notifier_config(paths, orders)
 
@@ -143,7 +145,7 @@ def llm_worker_child(paths: DataPaths, key: Mapping[str, str]) -> Child:
     if paths.apart is not None:
         argv += ["--private-dir", str(paths.apart)]
     environment = {**os.environ, **key} if key else None
-    return Child("scribe", argv, paths.scribe / "scribe.err", environment)
+    return Child("scribe", argv, paths.llm_worker / "scribe.err", environment)
 
 
 def llm_settings_of(paths: DataPaths) -> LlmConfig | None:
@@ -153,7 +155,7 @@ def llm_settings_of(paths: DataPaths) -> LlmConfig | None:
         Malformed: The settings are invalid.
     """
     settings = settings_of(paths)
-    return settings.models if settings is not None else read_llm_config(paths.models)
+    return settings.llm if settings is not None else read_llm_config(paths.llm)
 
 
 def _last_epoch_config(paths: DataPaths) -> Genesis | None:
@@ -165,7 +167,7 @@ def _last_epoch_config(paths: DataPaths) -> Genesis | None:
     # follower fills it.
     store = open_ledger(paths.engine_ledger, detach_after_gap=True)
     try:
-        return store.epochs.constitution
+        return store.epochs.epoch_config
     finally:
         store.close()
 
@@ -182,7 +184,7 @@ def _record_crash(paths: DataPaths, child: Child, code: int) -> None:
         last_line = file.read().strip().rpartition(b"\n")[2]
     if code > 0 and last_line.startswith(COMMAND.encode()):
         error = last_line.decode(errors="replace").partition(": ")[2]
-    record_exit(paths.teller, child.name, error)
+    record_exit(paths.notifier_dir, child.name, error)
 
 
 def _shared_modules(paths: DataPaths) -> Iterator[str]:
@@ -194,7 +196,7 @@ def _shared_modules(paths: DataPaths) -> Iterator[str]:
     )
     if (settings := settings_of(paths)) is not None:
         yield "engine.server.telemetry.live_telemetry"
-        if settings.doors is not None:
+        if settings.ingest is not None:
             yield from (
                 "engine.observe.telemetry.adapters.listener",
                 "engine.observe.telemetry.relay",
@@ -274,13 +276,13 @@ async def run_engine(
     supervisor.shares_stderr = "IC_ENVIRONMENT" in os.environ  # On AWS, nobody can open a log file.
     supervisor.on_crash = partial(_record_crash, paths)
     operators = abroad.operators if abroad is not None else operators
-    orders, models = notify_settings_of(paths), llm_settings_of(paths)
+    orders, llm = notify_settings_of(paths), llm_settings_of(paths)
     hidden = ExitStack()
     if abroad is not None:
         await acquire_instance_lock(paths.engine, "engine", bootstrap.wait_s(paths))
         create_and_publish_bus_key(paths, ENGINE)
     try:
-        models_key = hidden.enter_context(withhold_api_key(models))
+        models_key = hidden.enter_context(withhold_api_key(llm))
         environment = hidden.enter_context(withhold_notifier_secrets())
         # The notifier comes first, so that it can report a failure of any later step.
         _configure_notifier(paths, orders)
@@ -293,9 +295,9 @@ async def run_engine(
         for child in swarm_children(paths, size, elsewhere):
             supervisor.add(child)
         # A socket left by a killed LLM worker would make clients wait for it.
-        paths.scribe_socket.unlink(missing_ok=True)
-        if models is not None:
-            write_worker_config(paths, with_deployment_defaults(models, os.environ))
+        paths.llm_worker_socket.unlink(missing_ok=True)
+        if llm is not None:
+            write_worker_config(paths, with_deployment_defaults(llm, os.environ))
             supervisor.add(llm_worker_child(paths, models_key))
         if not paths.genesis.exists():
             manifest = read_manifest(paths.manifest)
@@ -309,10 +311,10 @@ async def run_engine(
                 with_probe=not paths.settings.exists(),
                 is_starting=supervisor.is_on_first_run,
             )
-        constitution = await bootstrap.wait_for_genesis(paths)
+        epoch_config = await bootstrap.wait_for_genesis(paths)
         knock = None
         if abroad is not None:
-            key, verifier = constitution[0].actuator, Ed25519Verifier()
+            key, verifier = epoch_config[0].actuator, Ed25519Verifier()
             knock = partial(
                 send_remote_freeze_command, abroad.actuator, public_key=key, verifier=verifier
             )
@@ -320,12 +322,12 @@ async def run_engine(
         listen = listen or ListenConfig()
         try:
             async with (
-                _serve_web(paths, orders.tell if orders else None, supervisor, isolated),
+                _serve_web(paths, orders.notify if orders else None, supervisor, isolated),
                 upgrading(paths, is_actuator=False),
             ):
                 await Engine(
                     paths,
-                    constitution,
+                    epoch_config,
                     bus,
                     supervisor,
                     clock,
@@ -333,7 +335,7 @@ async def run_engine(
                     deployer,
                     drills,
                     knock,
-                    has_teller=orders is not None,
+                    has_notifier=orders is not None,
                     named_operators=operators,
                 ).run()
         finally:

@@ -53,12 +53,12 @@ class Admission:
         counters: StreamCounters,
         metrics: Callable[[], Iterable[EngineMetric]],
         revoked: Path | None = None,
-        constitution: Callable[[], Genesis] | None = None,
+        epoch_config: Callable[[], Genesis] | None = None,
         awaited: Callable[[str], bytes] = no_pending_key,
     ) -> None:
         self._token = token
         self._awaited = awaited
-        self._constitution = constitution
+        self._epoch_config = epoch_config
         self._verifier = Ed25519Verifier()
         self.listen = listen
         """The listen configuration, which may change while the engine runs."""
@@ -69,7 +69,7 @@ class Admission:
         self._dismissals = Revocations(revoked)
         self._limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1] - SPARE_DESCRIPTORS
         self._open: set[Peer] = set()
-        self._strangers: set[Peer] = set()
+        self._unadmitted_peers: set[Peer] = set()
         """The open connections from other machines that have not been admitted yet."""
         self._left = asyncio.Event()
         self.published_s = time.monotonic()
@@ -84,21 +84,21 @@ class Admission:
         """Register a new connection, and abort it if a connection limit is exceeded."""
         self._open.add(peer)
         if peer.tls is not None:
-            self._strangers.add(peer)
+            self._unadmitted_peers.add(peer)
         # Unauthenticated remote clients get only half of the limit, to leave room for local ones.
-        if len(self._open) > self._limit or len(self._strangers) > self._limit // 2:
+        if len(self._open) > self._limit or len(self._unadmitted_peers) > self._limit // 2:
             self._counters.refused += 1
             peer.transport.abort()
 
     def entered(self, peer: Peer) -> None:
         """Mark a connection as admitted."""
-        self._strangers.discard(peer)
+        self._unadmitted_peers.discard(peer)
         current_scheduler().keep_active(CLIENT_ACTIVE_FOR_S)
 
     def closed(self, peer: Peer) -> None:
         """Unregister a closed connection."""
         self._open.discard(peer)
-        self._strangers.discard(peer)
+        self._unadmitted_peers.discard(peer)
         self._left.set()
 
     async def dismiss_revoked(self) -> None:
@@ -114,9 +114,9 @@ class Admission:
 
     def _is_dismissed(self, grant: Grant) -> bool:
         """Check whether a client authenticated with a key that has since been revoked or replaced."""
-        if not isinstance(grant, KeyGrant) or self._constitution is None:
+        if not isinstance(grant, KeyGrant) or self._epoch_config is None:
             return False
-        known, _ = key_of(grant.name, self._constitution(), self._awaited)
+        known, _ = key_of(grant.name, self._epoch_config(), self._awaited)
         return known != grant.public_key
 
     def close_all(self, code: int, reason: str) -> None:
@@ -178,8 +178,8 @@ class Admission:
         if shown is None:
             return None
         now_ms = int(time.time() * 1000)
-        if is_signed(shown) and self._constitution is not None:
-            now = self._constitution()
+        if is_signed(shown) and self._epoch_config is not None:
+            now = self._epoch_config()
             return verify_signed_token(shown, now, self._verifier, now_ms, self._awaited)
         grant = check(self._token, shown, now_ms)
         self._revocations.refresh()
@@ -194,9 +194,9 @@ class Admission:
 
     def _health(self, protocol: ServerProtocol) -> Response:
         age_s = time.monotonic() - self.published_s
-        well = age_s < STALE_S
-        said = f"{'ok' if well else 'stale'}: published {age_s:.1f} s ago\n"
-        return protocol.reject(200 if well else 503, said)
+        is_healthy = age_s < STALE_S
+        body = f"{'ok' if is_healthy else 'stale'}: published {age_s:.1f} s ago\n"
+        return protocol.reject(200 if is_healthy else 503, body)
 
     def _exposed(self, protocol: ServerProtocol) -> Response:
         response = protocol.reject(200, exposition(self._metrics()))

@@ -116,8 +116,8 @@ def encode_changes(old: ScreenState, new: ScreenState) -> bytes:
         if dropped or appended:
             body[section] = (dropped, [base_column_values(row) for row in appended])
             later += [
-                (section, place, *it)
-                for place, row in enumerate(appended)
+                (section, index, *it)
+                for index, row in enumerate(appended)
                 for it in changed_extension_columns(None, row)
             ]
     if old.notices != new.notices:
@@ -138,12 +138,12 @@ def _patch(before: StreamRow | None, after: StreamRow) -> list[object]:
     """
     mask = 0
     patch: list[object] = [0]
-    for place, name in enumerate(base_column_names(type(after))):
+    for bit, name in enumerate(base_column_names(type(after))):
         value = getattr(after, name)
         known = None if before is None else getattr(before, name)
         if before is not None and (known is value or known == value):
             continue
-        mask |= 1 << place
+        mask |= 1 << bit
         patch.append(list_delta(known or (), value) if isinstance(value, tuple) else value)
     patch[0] = mask
     return patch
@@ -160,12 +160,12 @@ def _table(
         return [], [], []
     gone: list[int] = []
     changed: list[list[object]] = []
-    for place, key in enumerate(_sorted_keys(old)):
+    for index, key in enumerate(_sorted_keys(old)):
         row = new.get(key)
         if row is None:
-            gone.append(place)
+            gone.append(index)
         elif row is not old[key] and row != old[key]:
-            changed.append([place, *_patch(old[key], row)])
+            changed.append([index, *_patch(old[key], row)])
     fresh: list[list[object]] = [
         [key, *base_column_values(row)] for key, row in new.items() if key not in old
     ]
@@ -239,13 +239,13 @@ def _add_later(found: dict[str, Any], raw: msgspec.Raw) -> None:
 
     Columns for unknown sections of the state are ignored.
     """
-    said: dict[tuple[int, str | int], list[tuple[str, Any]]] = {}
+    columns_by_row: dict[tuple[int, str | int], list[tuple[str, Any]]] = {}
     for section, key, *column in msgspec.msgpack.decode(
         raw, type=list[tuple[int, str | int, str, Any]]
     ):
-        said.setdefault((section, key), []).append((column[0], column[1]))
+        columns_by_row.setdefault((section, key), []).append((column[0], column[1]))
     grown: dict[str, list[Any]] = {}
-    for (section, key), columns in said.items():
+    for (section, key), columns in columns_by_row.items():
         if section not in set(Section):
             continue
         name = Section(section).name.lower()
@@ -269,7 +269,7 @@ def _marked_columns(kind: type[StreamRow], mask: int) -> tuple[str, ...] | None:
     names = base_column_names(kind)
     if not 0 <= mask < 1 << len(names):
         return None
-    return tuple(name for place, name in enumerate(names) if mask >> place & 1)
+    return tuple(name for bit, name in enumerate(names) if mask >> bit & 1)
 
 
 def _patched[T: StreamRow](before: T | None, patch: list[Any], kind: type[T]) -> T:
@@ -305,17 +305,17 @@ def _rows[T: StreamRow](
     gone, changed, fresh = msgspec.msgpack.decode(
         raw, type=tuple[list[_RowIndex], list[list[Any]], list[list[Any]]]
     )
-    places = _sorted_keys(old)
-    if max(len(gone), len(changed)) > len(places):
-        raise ValueError(f"more rows changed than the {len(places)} in the table")
+    sorted_keys = _sorted_keys(old)
+    if max(len(gone), len(changed)) > len(sorted_keys):
+        raise ValueError(f"more rows changed than the {len(sorted_keys)} in the table")
     rows = {}
-    for place, *patch in changed:
-        if type(place) is not int or place < 0:
-            raise ValueError(f"{place!r} is not a valid row index")
-        rows[places[place]] = _patched(old[places[place]], patch, kind)
+    for index, *patch in changed:
+        if type(index) is not int or index < 0:
+            raise ValueError(f"{index!r} is not a valid row index")
+        rows[sorted_keys[index]] = _patched(old[sorted_keys[index]], patch, kind)
     for key, *values in fresh:
         rows[msgspec.convert(key, str)] = row_of(values, kind)
-    return tuple(places[place] for place in gone), rows
+    return tuple(sorted_keys[index] for index in gone), rows
 
 
 def _appended[T: StreamRow](raw: msgspec.Raw, kind: type[T]) -> tuple[int, tuple[T, ...]]:

@@ -101,14 +101,14 @@ class Operator:
             Malformed: The genesis cannot be read.
         """
         signer = Ed25519Signer.load(key)
-        constitution = read_genesis(genesis)
-        name = _name_of(signer, constitution, key)
-        charters = genesis.with_name(EPOCHS_FILE_NAME)
+        epoch_config = read_genesis(genesis)
+        name = _name_of(signer, epoch_config, key)
+        epoch_configs_path = genesis.with_name(EPOCHS_FILE_NAME)
 
         def newest() -> int:
-            return read_epoch_configs(charters, constitution, Ed25519Verifier())[-1].epoch
+            return read_epoch_configs(epoch_configs_path, epoch_config, Ed25519Verifier())[-1].epoch
 
-        return cls(name, signer, constitution.cluster, newest)
+        return cls(name, signer, epoch_config.cluster, newest)
 
     @property
     def epoch(self) -> int:
@@ -198,7 +198,7 @@ class Operator:
             raise ValueError(
                 f"a title must have 1 to {MAX_TEXT} characters, but this one has {len(title)}"
             )
-        return self.order(lambda it: IncidentDeclared(it, subject, severity, title), now_ms)
+        return self.sign_command(lambda it: IncidentDeclared(it, subject, severity, title), now_ms)
 
     def set_severity(self, incident: IncidentKey, severity: int, now_ms: int) -> SignedCommand:
         """Sign a command that overrides the incident's severity.
@@ -207,13 +207,13 @@ class Operator:
             ValueError: The severity is not 1 to 4.
         """
         _require_severity(severity)
-        return self.order(lambda it: SeveritySet(it, incident, severity), now_ms)
+        return self.sign_command(lambda it: SeveritySet(it, incident, severity), now_ms)
 
     def close(
         self, shown: DisplayedPlan, how: ManualResolution, now_ms: int, text: str = ""
     ) -> SignedCommand:
         """Sign a command that closes the displayed incident as resolved, a false alarm or a duplicate."""
-        return self.order(
+        return self.sign_command(
             lambda it: IncidentClosedManually(it, shown.incident, shown.version, how, text), now_ms
         )
 
@@ -226,14 +226,16 @@ class Operator:
             Malformed: ``plan`` is not an encoded ``RemediationPlan``.
         """
         decoded = decode(plan, RemediationPlan)
-        return self.order(lambda it: PlanRequested(it, IncidentKey(incident), decoded), now_ms)
+        return self.sign_command(
+            lambda it: PlanRequested(it, IncidentKey(incident), decoded), now_ms
+        )
 
     def freeze(self, now_ms: int) -> SignedCommand:
         """Sign a command that freezes all automation."""
         command = self._next(now_ms)
         return self._signed(command, AutomationFrozen(command))
 
-    def thaw(self, now_ms: int) -> SignedCommand:
+    def unfreeze(self, now_ms: int) -> SignedCommand:
         """Sign a command that unfreezes automation."""
         command = self._next(now_ms)
         return self._signed(command, AutomationUnfrozen(command))
@@ -247,7 +249,7 @@ class Operator:
         environment name that the operator typed as a confirmation, if any.
         """
         command = self._next(now_ms)
-        order = encode(
+        command_bytes = encode(
             DeployCommand(
                 self._cluster,
                 self.name,
@@ -259,17 +261,17 @@ class Operator:
                 now_ms + COMMAND_TTL_MS,
             )
         )
-        payload = encode(Signed(order, self._signer.sign(Domain.DEPLOYMENT, order)))
+        payload = encode(Signed(command_bytes, self._signer.sign(Domain.DEPLOYMENT, command_bytes)))
         return SignedCommand(command, payload, key=command, seen=plan, about=deploy_commands.ABOUT)
 
     def drill(self, experiment: str, seed: int, now_ms: int) -> SignedCommand:
         """Sign a command that runs a drill experiment on the fleet."""
         command = self._next(now_ms)
         until_ms = now_ms + COMMAND_TTL_MS
-        order = encode(
+        command_bytes = encode(
             DrillCommand(self._cluster, self.name, self._counter, experiment, seed, until_ms)
         )
-        payload = encode(Signed(order, self._signer.sign(Domain.DRILL, order)))
+        payload = encode(Signed(command_bytes, self._signer.sign(Domain.DRILL, command_bytes)))
         return SignedCommand(command, payload, key=command, about=drill_commands.ABOUT)
 
     def replace(
@@ -291,7 +293,7 @@ class Operator:
         command = self._next(now_ms)
         return self._signed(command, PolicyChanged(command, rules))
 
-    def order(self, make: Callable[[CommandId], Operation], now_ms: int) -> SignedCommand:
+    def sign_command(self, make: Callable[[CommandId], Operation], now_ms: int) -> SignedCommand:
         """Sign an arbitrary operator command, which the given function builds from a new command ID."""
         command = self._next(now_ms)
         return self._signed(command, make(command))

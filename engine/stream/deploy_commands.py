@@ -59,7 +59,7 @@ class Deployer(Protocol):
         """Keep the environments' status in ``rows`` up to date until the task is cancelled."""
         ...
 
-    async def order(self, order: DeployCommand) -> str:
+    async def submit(self, deploy_command: DeployCommand) -> str:
         """Start the requested action. Return the reason if it is rejected, or else an empty string.
 
         A started action continues even if the engine exits.

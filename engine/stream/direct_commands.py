@@ -24,9 +24,9 @@ class DirectCommandVerifier:
         self._verifier = verifier
         self._last: dict[AuthorId, int] = {}
 
-    def follow(self, constitution: Genesis) -> None:
+    def follow(self, epoch_config: Genesis) -> None:
         """From now on, accept only the operator keys in the given cluster configuration."""
-        self._genesis = constitution
+        self._genesis = epoch_config
 
     def take(self, payload: bytes, seen: str, now_ms: int) -> DeployCommand:
         """Verify and return the deployment command in ``payload``.
@@ -40,11 +40,13 @@ class DirectCommandVerifier:
             Malformed: The command is invalid, not signed by an operator, for another cluster,
                 expired, replayed, or for a plan other than the displayed one.
         """
-        order = self._checked(payload, DeployCommand, Domain.DEPLOYMENT, now_ms)
-        if order.verb is DeployVerb.APPROVE and (not order.plan or order.plan != seen):
+        deploy_command = self._checked(payload, DeployCommand, Domain.DEPLOYMENT, now_ms)
+        if deploy_command.verb is DeployVerb.APPROVE and (
+            not deploy_command.plan or deploy_command.plan != seen
+        ):
             raise Malformed("the command is for a different plan than the one shown")
-        self._last[order.author] = order.counter
-        return order
+        self._last[deploy_command.author] = deploy_command.counter
+        return deploy_command
 
     def take_drill(self, payload: bytes, now_ms: int) -> DrillCommand:
         """Verify the signed, encoded drill command in ``payload``, and return the decoded command.
@@ -53,25 +55,25 @@ class DirectCommandVerifier:
             Malformed: The command is invalid, not signed by an operator, for another cluster,
                 expired at the Unix time ``now_ms``, or replayed.
         """
-        order = self._checked(payload, DrillCommand, Domain.DRILL, now_ms)
-        self._last[order.author] = order.counter
-        return order
+        drill_command = self._checked(payload, DrillCommand, Domain.DRILL, now_ms)
+        self._last[drill_command.author] = drill_command.counter
+        return drill_command
 
     def _checked[DirectCommandT: (DeployCommand, DrillCommand)](
         self, payload: bytes, kind: type[DirectCommandT], domain: Domain, now_ms: int
     ) -> DirectCommandT:
         signed = decode(payload, Signed)
-        order = decode(signed.payload, kind)
-        key = self._genesis.operators.get(order.author)
+        command = decode(signed.payload, kind)
+        key = self._genesis.operators.get(command.author)
         if key is None or not self._verifier.verify(key, domain, signed.payload, signed.signature):
             raise Malformed(Rejection.UNSIGNED.value)
-        if order.cluster != self._genesis.cluster:
+        if command.cluster != self._genesis.cluster:
             raise Malformed("signed for another cluster")
-        if not now_ms <= order.not_after_ms <= now_ms + 2 * COMMAND_TTL_MS:
+        if not now_ms <= command.not_after_ms <= now_ms + 2 * COMMAND_TTL_MS:
             raise Malformed(
                 "the command has expired, or the client's and the engine's clocks differ by "
                 "a minute"
             )
-        if order.counter <= self._last.get(order.author, 0):
+        if command.counter <= self._last.get(command.author, 0):
             raise Malformed("the command was already received")
-        return order
+        return command

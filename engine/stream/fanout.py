@@ -60,7 +60,7 @@ class FanOut:
         self._counters = counters
         self._classes: dict[int, dict[ConnectedClient, None]] = {hz: {} for hz in RATE_CLASSES}
         self._due_s: dict[int, float] = dict.fromkeys(RATE_CLASSES, 0.0)
-        self._looked_s: dict[int, float] = dict.fromkeys(RATE_CLASSES, 0.0)
+        self._checked_s: dict[int, float] = dict.fromkeys(RATE_CLASSES, 0.0)
         self._wake = asyncio.Event()
         self._lags: deque[float] = deque(maxlen=512)
         self.pass_us = 0.0
@@ -143,7 +143,7 @@ class FanOut:
                 # This process or machine was suspended, so the clients' acknowledgements are still
                 # unread.
                 for client in self.clients:
-                    client.pace.begin_anew(now)
+                    client.pace.reset(now)
             before = now
             self._publication.commit(now, time.monotonic_ns())
             late = False
@@ -167,15 +167,15 @@ class FanOut:
         Returns whether any of them is still behind.
         """
         members = list(self._classes[hz])
-        look = now - self._looked_s[hz] > PACE_CHECK_S
-        if look:
-            self._looked_s[hz] = now
+        is_check_due = now - self._checked_s[hz] > PACE_CHECK_S
+        if is_check_due:
+            self._checked_s[hz] = now
         left: list[ConnectedClient] = []
         late: list[ConnectedClient] = []
 
         def write_shared(part: list[ConnectedClient]) -> None:
             left.extend(self._write_shared(part))
-            if look:
+            if is_check_due:
                 self._judge(part, now)
 
         def serve(part: list[ConnectedClient]) -> None:
@@ -186,10 +186,10 @@ class FanOut:
         busy_s += await _run_in_batches(left, serve)
         self.pass_us = busy_s / len(members) * 1e6 if members else 0.0
         period = 1 / hz
-        pause = max(period, 2 * busy_s)
-        self._counters.coalesced += int(pause / period) - 1
+        delay_s = max(period, 2 * busy_s)
+        self._counters.coalesced += int(delay_s / period) - 1
         # Schedule from the due time instead of from now, to keep the requested rate.
-        self._due_s[hz] = max(self._due_s[hz] + pause, now + pause / 2)
+        self._due_s[hz] = max(self._due_s[hz] + delay_s, now + delay_s / 2)
         return bool(late)
 
     def _write_shared(self, members: list[ConnectedClient]) -> list[ConnectedClient]:
@@ -322,13 +322,13 @@ async def _run_in_batches(
     Other tasks of the event loop may run between calls. Only the CPU time of ``serve`` counts, so
     that other load on the machine or the event loop does not lower the update rate.
     """
-    busy_s = turn_s = 0.0
+    busy_s = since_yield_s = 0.0
     for start in range(0, len(clients), SEND_BATCH):
-        if turn_s > YIELD_AFTER_S:
-            turn_s = 0.0
+        if since_yield_s > YIELD_AFTER_S:
+            since_yield_s = 0.0
             await asyncio.sleep(0)
         began_s = time.thread_time()
         serve(clients[start : start + SEND_BATCH])
         took_s = time.thread_time() - began_s
-        busy_s, turn_s = busy_s + took_s, turn_s + took_s
+        busy_s, since_yield_s = busy_s + took_s, since_yield_s + took_s
     return busy_s

@@ -96,14 +96,14 @@ class Hub:
         listen: ListenConfig | None = None,
         metrics: Callable[[], Iterable[EngineMetric]] = tuple,
         revoked: Path | None = None,
-        constitution: Callable[[], Genesis] | None = None,
+        epoch_config: Callable[[], Genesis] | None = None,
         awaited: Callable[[str], bytes] = no_pending_key,
         queries: QuerySource | None = None,
     ) -> None:
         self._queries = None if queries is None else QueryServer(queries)
         self._replies = Replies(on_command)
         self._listen = listen or ListenConfig()
-        self._constitution = constitution
+        self._epoch_config = epoch_config
         self._redactor = FieldRedactor()
         self._publication = Publication(epoch)
         self.counters = StreamCounters()
@@ -114,7 +114,7 @@ class Hub:
             self.counters,
             lambda: [*self._own_metrics(), *metrics()],
             revoked,
-            constitution,
+            epoch_config,
             awaited,
         )
         self._obeying: set[asyncio.Task[None]] = set()
@@ -151,7 +151,7 @@ class Hub:
         self._publication.offer(self._redactor.redact(state))
         self._fan_out.wake()
 
-    def tell(self, events: Iterable[LaneEvent]) -> None:
+    def publish_events(self, events: Iterable[LaneEvent]) -> None:
         """Publish timeline, ledger or trace events to the clients that subscribed to their kind."""
         self._publication.happened(map(redact_fields, events))
         self._fan_out.wake()
@@ -260,21 +260,21 @@ class Hub:
             scope=peer.grant.scope.name.lower(),
             limits=_LIMITS,
             columns=COLUMNS if peer.form == BINARY else {},
-            cluster_epoch=self._constitution().epoch if self._constitution is not None else 0,
+            cluster_epoch=self._epoch_config().epoch if self._epoch_config is not None else 0,
             queries=QUERY_KINDS,
         )
-        peer.say(encode_message(hello), text=True)
+        peer.send(encode_message(hello), text=True)
         peer.end_after(START_TIMEOUT_S, _POLICY, f"no start within {START_TIMEOUT_S:.0f} s")
 
-    def may_say(self, peer: Peer) -> bool:
+    def may_send(self, peer: Peer) -> bool:
         """Check the client's message rate limit, and close the connection if it is exceeded."""
         if _client_of(peer).messages.take(time.monotonic()):
             return True
         self.counters.flooded += 1
-        self._turn_away(peer, "too many messages")
+        self._reject(peer, "too many messages")
         return False
 
-    def heard(self, peer: Peer, data: bytes) -> None:
+    def on_message(self, peer: Peer, data: bytes) -> None:
         """Decode and handle one message from a client."""
         client = _client_of(peer)
         try:
@@ -289,11 +289,11 @@ class Hub:
                     else "the first message must be start"
                 )
         except Malformed as error:
-            self._turn_away(peer, str(error))
+            self._reject(peer, str(error))
             return
         match message:
             case StartStream() if peer.grant.scope is AccessScope.GUEST:
-                self._turn_away(peer, "a one-time key can only be used to register your own key")
+                self._reject(peer, "a one-time key can only be used to register your own key")
             case StartStream():
                 self._begin(client, message)
             case Ack():
@@ -307,7 +307,7 @@ class Hub:
                 self._queries.submit(client, message)
             case QueryRequest():
                 answer = QueryAnswer(message.id, error="this server has no data for queries")
-                peer.say(encode_message(answer), text=True)
+                peer.send(encode_message(answer), text=True)
 
     def drained(self, peer: Peer) -> None:
         """Send any missed update to a client whose write buffer has just become empty.
@@ -343,7 +343,7 @@ class Hub:
         client.cursor = self._publication.cursor(start.resume)
         self._fan_out.join(client)
 
-    def _turn_away(self, peer: Peer, why: str) -> None:
+    def _reject(self, peer: Peer, why: str) -> None:
         self.counters.malformed += 1
         peer.close(_POLICY, why)
 
@@ -362,7 +362,7 @@ class Hub:
         else:
             client.orders = (*client.orders, command)
             if len(client.orders) == 1:
-                client.obeying = task = asyncio.create_task(self._obey(client))
+                client.obeying = task = asyncio.create_task(self._execute_commands(client))
                 self._obeying.add(task)
                 task.add_done_callback(self._obeying.discard)
 
@@ -377,7 +377,7 @@ class Hub:
         else:
             peer.end_after(REPLY_TIMEOUT_S, _POLICY, f"no start within {REPLY_TIMEOUT_S:.0f} s")
 
-    async def _obey(self, client: ConnectedClient) -> None:
+    async def _execute_commands(self, client: ConnectedClient) -> None:
         """Execute one client's queued commands in order, and send the replies."""
         while client.orders:
             self._reply(client, await self._replies.to(client.orders[0]))
@@ -387,7 +387,7 @@ class Hub:
         message = reply_message(
             client.form, self._publication.current.epoch, reply, time.monotonic_ns()
         )
-        client.peer.say(message, text=client.form != BINARY)
+        client.peer.send(message, text=client.form != BINARY)
 
 
 @asynccontextmanager
@@ -398,7 +398,7 @@ async def open_hub(
     on_command: CommandHandler,
     listen: ListenConfig | None = None,
     metrics: Callable[[], Iterable[EngineMetric]] = tuple,
-    constitution: Callable[[], Genesis] | None = None,
+    epoch_config: Callable[[], Genesis] | None = None,
     awaited: Callable[[str], bytes] = no_pending_key,
     queries: QuerySource | None = None,
 ) -> AsyncGenerator[Hub]:
@@ -414,7 +414,7 @@ async def open_hub(
         listen=listen,
         metrics=metrics,
         revoked=paths.revoked_tokens,
-        constitution=constitution,
+        epoch_config=epoch_config,
         awaited=awaited,
         queries=queries,
     )

@@ -92,7 +92,7 @@ def incident_trend(
     first = max(0, (incident.started_ms - margin_ms - start_ms) // step_ms)
     last = min(count, -((start_ms - end_ms - margin_ms) // step_ms))
     measured = zip(trend.requests_per_minute, trend.errors_permille, strict=False)
-    oldest = next((place for place, it in enumerate(measured) if it != (NO_DATA, NO_DATA)), 0)
+    oldest = next((index for index, it in enumerate(measured) if it != (NO_DATA, NO_DATA)), 0)
     first = max(first, min(oldest, (incident.started_ms - start_ms) // step_ms))
     if brief is not None and brief.previous_ended_ms:
         after_previous = -((start_ms - brief.previous_ended_ms) // step_ms)

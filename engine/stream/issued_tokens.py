@@ -35,9 +35,9 @@ class IssuedTokens:
         revoked: The revocation list, with a token ID and its expiry time on each line.
     """
 
-    def __init__(self, root: Path, folder: Path, revoked: Path) -> None:
+    def __init__(self, root: Path, directory: Path, revoked: Path) -> None:
         self._root = root
-        self._folder = folder
+        self._directory = directory
         self._revoked = revoked
 
     def issue(self, grant: Grant, to: Path | None = None) -> Path:
@@ -50,13 +50,13 @@ class IssuedTokens:
         """
         _check_name(grant.name)
         root = read_token(self._root)
-        make_private_directory(self._folder)
+        make_private_directory(self._directory)
         marked = Grant(grant.scope, grant.name, grant.expires_ms, secrets.token_hex(ID_BYTES))
         record = self._record(grant.name)
         _write_new(
             record, msgspec.json.encode(marked), f"a token named {grant.name} already exists"
         )
-        file = to or self._folder / f"{grant.name}.token"
+        file = to or self._directory / f"{grant.name}.token"
         try:
             _write_new(file, (sign(root, marked) + "\n").encode(), f"{file} already exists")
         except Malformed, OSError:
@@ -72,7 +72,7 @@ class IssuedTokens:
         Raises:
             Malformed: A record is corrupt.
         """
-        return [self._read(record) for record in sorted(self._folder.glob("*.json"))]
+        return [self._read(record) for record in sorted(self._directory.glob("*.json"))]
 
     def revoke(self, name: str, now_ms: int) -> Grant:
         """Revoke the token ``name``. A running engine closes its connections within a second.
@@ -96,11 +96,11 @@ class IssuedTokens:
         lines.append(f"{grant.id} {grant.expires_ms}\n")
         replace_file(self._revoked, "".join(lines), mode=PRIVATE)
         remove_file(record)
-        remove_file(self._folder / f"{name}.token")
+        remove_file(self._directory / f"{name}.token")
         return grant
 
     def _record(self, name: str) -> Path:
-        return self._folder / f"{name}.json"
+        return self._directory / f"{name}.json"
 
     def _read(self, record: Path) -> Grant:
         try:
@@ -154,10 +154,10 @@ def _check_name(name: str) -> None:
         )
 
 
-def _write_new(path: Path, data: bytes, complaint: str) -> None:
+def _write_new(path: Path, data: bytes, error_message: str) -> None:
     try:
         descriptor = open_descriptor(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     except FileExistsError:
-        raise Malformed(f"{complaint}; revoke it first, or choose another name") from None
+        raise Malformed(f"{error_message}; revoke it first, or choose another name") from None
     with os.fdopen(descriptor, "wb") as file:
         file.write(data)

@@ -66,7 +66,7 @@ def is_signed(shown: str) -> bool:
 
 def verify_signed_token(
     shown: str,
-    constitution: Genesis,
+    epoch_config: Genesis,
     verifier: Verifier,
     now_ms: int,
     awaited: Callable[[str], bytes] = no_pending_key,
@@ -75,7 +75,7 @@ def verify_signed_token(
 
     Args:
         shown: The token that the client presented.
-        constitution: The current cluster configuration, which lists the valid keys.
+        epoch_config: The current cluster configuration, which lists the valid keys.
         verifier: Verifies the signature.
         now_ms: The current time in Unix milliseconds.
         awaited: Looks up the one-time keys of machines that are expected to join.
@@ -94,10 +94,10 @@ def verify_signed_token(
         raise Malformed("invalid signed token") from None
     signed = decode(raw, Signed)
     caller = decode(signed.payload, SignedTokenClaims)
-    key, scope = key_of(caller.name, constitution, awaited)
+    key, scope = key_of(caller.name, epoch_config, awaited)
     if not key or not verifier.verify(key, Domain.STREAM, signed.payload, signed.signature):
         raise KeyNotAccepted(KEY_NOT_ACCEPTED)
-    if caller.cluster != constitution.cluster:
+    if caller.cluster != epoch_config.cluster:
         raise Malformed(WRONG_CLUSTER)
     if abs(now_ms - caller.at_ms) > MAX_TOKEN_AGE_MS:
         apart_s = abs(now_ms - caller.at_ms) // 1_000
@@ -106,16 +106,16 @@ def verify_signed_token(
 
 
 def key_of(
-    name: str, constitution: Genesis, awaited: Callable[[str], bytes] = no_pending_key
+    name: str, epoch_config: Genesis, awaited: Callable[[str], bytes] = no_pending_key
 ) -> tuple[bytes, AccessScope]:
     """Return the public key and access level of the user or node ``name``.
 
     The key is empty if the name is unknown.
     """
     author = AuthorId(name)
-    if author in constitution.operators:
-        return constitution.operators[author], AccessScope.OPERATOR
-    amendments = amendments_of(constitution)
+    if author in epoch_config.operators:
+        return epoch_config.operators[author], AccessScope.OPERATOR
+    amendments = amendments_of(epoch_config)
     known = (
         amendments.invitations.get(author)
         or amendments.posts.get(author)

@@ -120,11 +120,11 @@ class StreamLink:
         on_event: Callable[[LinkEvent], None],
         clock: Clock,
         rng: random.Random,
-        wish: StreamSubscription | None = None,
+        subscription: StreamSubscription | None = None,
         max_delay_s: float = MAX_DELAY_S,
     ) -> None:
         self._max_delay_s = max_delay_s
-        self._wish = wish or StreamSubscription()
+        self._subscription = subscription or StreamSubscription()
         self._find = find
         self._on_event = on_event
         self._clock = clock
@@ -187,7 +187,7 @@ class StreamLink:
 
     async def _follow_once(self) -> None:
         target = self._find()
-        async with connected(target, self._wish.form) as connection:
+        async with connected(target, self._subscription.form) as connection:
             try:
                 await self._follow(connection, target.url)
             finally:
@@ -206,8 +206,8 @@ class StreamLink:
             )
         if hello.epoch != self._epoch:
             self._known = None
-        start = StartStream(self._wish.hz, self._wish.lanes, self._resume())
-        self._epoch, self.hz = hello.epoch, self._wish.hz
+        start = StartStream(self._subscription.hz, self._subscription.lanes, self._resume())
+        self._epoch, self.hz = hello.epoch, self._subscription.hz
         await connection.send(encode_message(start), text=True)
         self._connection = connection
         self.queries.connect(connection)
@@ -358,8 +358,8 @@ def check_address(url: str) -> None:
 
 def _reason(refused: InvalidStatus) -> str:
     """Return the engine's rejection message, or an empty string if it has control characters."""
-    said = (refused.response.body or b"")[:MAX_REASON_BYTES].decode(errors="replace").strip()
-    return said if said.isprintable() else ""
+    reason = (refused.response.body or b"")[:MAX_REASON_BYTES].decode(errors="replace").strip()
+    return reason if reason.isprintable() else ""
 
 
 def is_wrong_cluster(refused: InvalidStatus) -> bool:
@@ -397,8 +397,8 @@ def describe_connection_error(error: Exception) -> str:
         case TimeoutError():
             return "the engine is not responding"
         case ConnectionClosed():
-            told = error.rcvd.reason if error.rcvd is not None else ""
-            return told or "the connection was lost"
+            reason = error.rcvd.reason if error.rcvd is not None else ""
+            return reason or "the connection was lost"
         case OSError():
             return error.strerror or "the engine is unreachable"
         case _:

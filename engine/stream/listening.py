@@ -40,12 +40,12 @@ async def listening(
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     context = server_context(listen) if listen.tls else None
     inner, at = await _serve("127.0.0.1", 0 if listen.tls else (port or listen.port), peer, None)
-    servers, outside = [inner], ""
+    servers, remote_address = [inner], ""
     try:
         if context is not None:
-            outer, outside = await _serve_remote(listen, peer, context)
+            outer, remote_address = await _serve_remote(listen, peer, context)
             servers.append(outer)
-        yield f"ws://127.0.0.1:{at}", outside
+        yield f"ws://127.0.0.1:{at}", remote_address
     finally:
         for server in servers:
             server.close()

@@ -69,46 +69,46 @@ def registry() -> Path:
     return Path(platformdirs.user_state_dir("incident-commander")) / "runs"
 
 
-def register(paths: DataPaths, pid: int, folder: Path | None = None) -> Path:
+def register(paths: DataPaths, pid: int, directory: Path | None = None) -> Path:
     """Register the instance at ``paths`` for UI clients. Delete the returned file when it stops."""
-    place = folder or registry()
-    place.mkdir(parents=True, exist_ok=True, mode=0o700)
-    file = place / f"{paths.root.name}-{pid}.json"
+    registry_dir = directory or registry()
+    registry_dir.mkdir(parents=True, exist_ok=True, mode=0o700)
+    file = registry_dir / f"{paths.root.name}-{pid}.json"
     apart = str(paths.apart.resolve()) if paths.apart is not None else ""
-    run = RegisteredInstance(str(paths.root.resolve()), pid, apart=apart)
-    replace_file(file, msgspec.json.encode(run))
+    instance = RegisteredInstance(str(paths.root.resolve()), pid, apart=apart)
+    replace_file(file, msgspec.json.encode(instance))
     return file
 
 
 def registered(paths: DataPaths) -> list[Path]:
     """Return the registry files of the instance at ``paths``, including any left by a killed engine."""
     root = str(paths.root.resolve())
-    return [file for file, run in _read_registry(registry()) if run.root == root]
+    return [file for file, instance in _read_registry(registry()) if instance.root == root]
 
 
-def _read_registry(folder: Path) -> Iterator[tuple[Path, RegisteredInstance]]:
+def _read_registry(directory: Path) -> Iterator[tuple[Path, RegisteredInstance]]:
     """Yield each registry file in the given directory, with the instance that it describes.
 
     Invalid files are skipped.
     """
-    for file in folder.glob("*.json"):
+    for file in directory.glob("*.json"):
         try:
             yield file, msgspec.json.decode(file.read_bytes(), type=RegisteredInstance)
         except OSError, msgspec.DecodeError:
             continue
 
 
-def live_instances(folder: Path | None = None) -> list[RegisteredInstance]:
+def live_instances(directory: Path | None = None) -> list[RegisteredInstance]:
     """Return the instances whose process is alive, newest first. Invalid files are skipped."""
     found: list[tuple[float, RegisteredInstance]] = []
-    for file, run in _read_registry(folder or registry()):
+    for file, instance in _read_registry(directory or registry()):
         try:
             changed = file.stat().st_mtime
         except OSError:
             continue
-        if run.alive:
-            found.append((changed, run))
-    return [run for _, run in sorted(found, key=lambda pair: -pair[0])]
+        if instance.alive:
+            found.append((changed, instance))
+    return [instance for _, instance in sorted(found, key=lambda pair: -pair[0])]
 
 
 def target_of(paths: DataPaths) -> ConnectionTarget:
@@ -187,8 +187,10 @@ class EngineLocator(msgspec.Struct, frozen=True):
             raise EngineUnavailable(str(error)) from None
 
     def link(
-        self, on_event: Callable[[LinkEvent], None], wish: StreamSubscription | None = None
+        self, on_event: Callable[[LinkEvent], None], subscription: StreamSubscription | None = None
     ) -> StreamLink:
         """Create a reconnecting client for this engine that uses the system clock and random source."""
         limit_s = MAX_DELAY_S if self.url else MAX_LOCAL_DELAY_S
-        return StreamLink(self.target, on_event, SystemClock(), random.Random(), wish, limit_s)
+        return StreamLink(
+            self.target, on_event, SystemClock(), random.Random(), subscription, limit_s
+        )

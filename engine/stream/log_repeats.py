@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from engine.stream.queries import LogEntry
 
 
-def folded(entries: Iterable[LogEntry]) -> list[tuple[int, LogEntry]]:
+def collapse_repeats(entries: Iterable[LogEntry]) -> list[tuple[int, LogEntry]]:
     """Replace each run of equal lines by its newest one, whose text begins with their number.
 
     Return the position at which each run starts, and its line.

@@ -73,7 +73,7 @@ class ClientPace:
             return PaceDecision.PROMOTED
         return PaceDecision.KEEP
 
-    def begin_anew(self, now_s: float) -> None:
+    def reset(self, now_s: float) -> None:
         """Reset the client's stall timers after the server itself was suspended.
 
         Otherwise the pause would make the client look slow.

@@ -36,7 +36,7 @@ class PastIncident(StreamRow, frozen=True):
     """Description of the action taken, or an empty string if there was none."""
     words: tuple[str, ...] = ()
     """Operators' notes, and the log lines that were evidence against the suspected service."""
-    told: str = msgspec.field(default="", name="cause_id")
+    cause_id: str = msgspec.field(default="", name="cause_id")
     """The problem according to the service's log, if that is more specific than ``kind``."""
     noted: str = ""
     """The most recent note by an operator."""
@@ -138,10 +138,10 @@ class PastIncidentFilter(msgspec.Struct, frozen=True):
             return False
         if not self.words:
             return True
-        said = "\n".join(
+        searchable_text = "\n".join(
             (it.key, it.title, it.status, it.kind, it.repair, *it.services, *it.words)
         ).casefold()
-        return all(word.casefold() in said for word in self.words)
+        return all(word.casefold() in searchable_text for word in self.words)
 
 
 class PastIncidents(Protocol):
@@ -163,7 +163,7 @@ class PastIncidents(Protocol):
         """
         ...
 
-    def story(self, key: str, width: int) -> str:
+    def postmortem_text(self, key: str, width: int) -> str:
         """Return the incident's postmortem as plain text, wrapped to ``width``.
 
         Raises:

@@ -57,13 +57,13 @@ class PeerHandler(Protocol):
     def greet(self, peer: Peer) -> None:
         """Send the greeting to a client that was just admitted."""
 
-    def heard(self, peer: Peer, data: bytes) -> None:
+    def on_message(self, peer: Peer, data: bytes) -> None:
         """Handle one complete message from the client."""
 
     def drained(self, peer: Peer) -> None:
         """Handle the connection's write buffer becoming empty."""
 
-    def may_say(self, peer: Peer) -> bool:
+    def may_send(self, peer: Peer) -> bool:
         """Check the client's rate limit for one frame, and close the connection if it is exceeded."""
         ...
 
@@ -92,9 +92,9 @@ class Peer(asyncio.BufferedProtocol):
         "_deadline",
         "_ended",
         "_host",
+        "_is_write_closed",
         "_pieces",
         "_protocol",
-        "_said_last",
         "client",
         "grant",
         "tls",
@@ -111,7 +111,7 @@ class Peer(asyncio.BufferedProtocol):
         self._deadline: asyncio.TimerHandle | None = None
         self._ended = False
         """Whether the server has started to close the connection and ignores further input."""
-        self._said_last = False
+        self._is_write_closed = False
         """Whether the server has shut down its sending side of the connection."""
         self.tls = Tls(context) if context is not None else None
         self.grant = Grant(AccessScope.VIEWER)
@@ -150,16 +150,16 @@ class Peer(asyncio.BufferedProtocol):
             try:
                 data = self.tls.opened(data)
             except ssl.SSLError:
-                self._say_of_tls(self.tls)
+                self._flush_tls(self.tls)
                 self.transport.close()
                 return
-            self._say_of_tls(self.tls)
+            self._flush_tls(self.tls)
         for start in range(0, len(data), READ_BYTES):
             self._receive(data[start : start + READ_BYTES])
 
-    def _say_of_tls(self, tls: Tls) -> None:
+    def _flush_tls(self, tls: Tls) -> None:
         """Send pending TLS handshake or alert data, unless the sending side is shut down."""
-        if not self._said_last:
+        if not self._is_write_closed:
             self.transport.write(tls.waiting())
 
     def resume_writing(self) -> None:
@@ -177,7 +177,7 @@ class Peer(asyncio.BufferedProtocol):
 
     # --- called by the handler --------------------------------------------------------------------
 
-    def say(self, payload: bytes, *, text: bool) -> None:
+    def send(self, payload: bytes, *, text: bool) -> None:
         """Send one message after any buffered data, if the connection is open."""
         if self.writable:
             self.write(websocket_frame(payload, TEXT_OPCODE if text else BINARY_OPCODE))
@@ -247,7 +247,7 @@ class Peer(asyncio.BufferedProtocol):
     def _take(self, frame: Frame) -> None:
         """Handle one WebSocket frame, and pass each complete message to the handler."""
         # Pings count towards the rate limit, because unread pongs would fill the server's memory.
-        if not self._host.may_say(self) or frame.opcode not in _DATA:
+        if not self._host.may_send(self) or frame.opcode not in _DATA:
             return
         data = bytes(frame.data)
         if self._pieces is not None:
@@ -257,7 +257,7 @@ class Peer(asyncio.BufferedProtocol):
             self._pieces = [data]
         if frame.fin:
             self._pieces = None
-            self._host.heard(self, data)
+            self._host.on_message(self, data)
 
     def _flush(self) -> None:
         """Write the protocol's pending output to the transport."""
@@ -271,7 +271,7 @@ class Peer(asyncio.BufferedProtocol):
             # our output.
             if self.tls is not None:
                 self.transport.write(self.tls.ended())
-            self._said_last = True
+            self._is_write_closed = True
             with suppress(OSError):  # The client has already disconnected.
                 self.transport.write_eof()
         if self._protocol.close_expected():

@@ -118,4 +118,4 @@ class QueryServer:
 
 
 def _send(client: ConnectedClient, answer: QueryAnswer) -> None:
-    client.peer.say(encode_message(redact_fields(answer)), text=True)
+    client.peer.send(encode_message(redact_fields(answer)), text=True)

@@ -62,7 +62,7 @@ class RemoteEngine:
         known: SavedEngine,
         signer: Signer,
         clock: Clock | None = None,
-        look: Callable[[], tuple[SavedEngine, Signer]] | None = None,
+        reload_credentials: Callable[[], tuple[SavedEngine, Signer]] | None = None,
     ) -> None:
         """Set up access to a saved remote engine, with the operator's key.
 
@@ -71,7 +71,7 @@ class RemoteEngine:
         """
         self.known = known
         self.signer = signer
-        self._look = look
+        self._reload_credentials = reload_credentials
         self._clock = clock or SystemClock()
         self.epoch: int | None = None
         """The cluster's epoch, as last reported by the engine. Commands signed for another have no effect."""
@@ -82,8 +82,8 @@ class RemoteEngine:
         Raises:
             EngineUnavailable: The operator's key for this engine is missing or unusable.
         """
-        if self._look is not None:
-            self.known, self.signer = self._look()
+        if self._reload_credentials is not None:
+            self.known, self.signer = self._reload_credentials()
         known = self.known
         token = signed_token(known.person, known.cluster, self.signer, self._clock.unix_ms())
         return ConnectionTarget(known.url, token, pinned=known.certificate)
@@ -100,7 +100,7 @@ class RemoteEngine:
         return self.epoch
 
     def link(
-        self, on_event: Callable[[LinkEvent], None], wish: StreamSubscription | None = None
+        self, on_event: Callable[[LinkEvent], None], subscription: StreamSubscription | None = None
     ) -> StreamLink:
         """Create a reconnecting client that passes this engine's events to ``on_event``."""
 
@@ -112,10 +112,10 @@ class RemoteEngine:
                 self.epoch = swarm.epoch
             on_event(event)
 
-        return StreamLink(self.target, take, self._clock, random.Random(), wish)
+        return StreamLink(self.target, take, self._clock, random.Random(), subscription)
 
-    async def say(
-        self, make: Callable[[], SignedCommand], within_s: float = REPLY_TIMEOUT_S
+    async def send_command(
+        self, make: Callable[[], SignedCommand], timeout_s: float = REPLY_TIMEOUT_S
     ) -> CommandReply:
         """Connect to the engine, send the command that the given function builds, and return the reply.
 
@@ -124,7 +124,7 @@ class RemoteEngine:
             EngineUnavailable: The engine is unreachable or did not reply.
         """
         try:
-            async with asyncio.timeout(within_s), connected(self.target(), JSON) as connection:
+            async with asyncio.timeout(timeout_s), connected(self.target(), JSON) as connection:
                 hello = decode_from_server(await connection.recv())
                 if isinstance(hello, Hello):
                     self.epoch = hello.cluster_epoch
@@ -161,15 +161,15 @@ class RemoteEngine:
 class _CurrentKeySigner:
     """Signer that always uses the operator's current key, even if it changed after the UI started."""
 
-    def __init__(self, afar: RemoteEngine) -> None:
-        self._afar = afar
+    def __init__(self, remote: RemoteEngine) -> None:
+        self._remote = remote
 
     @property
     def public_key(self) -> bytes:
-        return self._afar.signer.public_key
+        return self._remote.signer.public_key
 
     def sign(self, domain: Domain, payload: bytes) -> bytes:
-        return self._afar.signer.sign(domain, payload)
+        return self._remote.signer.sign(domain, payload)
 
 
 def find_remote_engine(
@@ -204,11 +204,11 @@ def find_remote_engine(
     except Malformed as error:
         raise EngineUnavailable(str(error)) from None
 
-    def look() -> tuple[SavedEngine, Signer]:
+    def load_credentials() -> tuple[SavedEngine, Signer]:
         try:
             known = engines.read(name)
             return msgspec.structs.replace(known, url=url or known.url), engines.signer(name)
         except (Malformed, KeyFileError) as error:
             raise EngineUnavailable(str(error)) from None
 
-    return RemoteEngine(*look(), look=look)
+    return RemoteEngine(*load_credentials(), reload_credentials=load_credentials)

@@ -37,7 +37,7 @@ class RemoteListenerStatus(msgspec.Struct, frozen=True, omit_defaults=True):
     """The listener's URL, or an empty string if the engine accepts no remote clients."""
     fingerprint: bytes = b""
     """SHA-256 of the engine's certificate."""
-    asked: str = ""
+    requested_address: str = msgspec.field(name="asked", default="")
     """The requested address. Empty if the address was given when the engine started."""
     why: str = ""
     """The reason why the engine cannot listen at the requested address."""
@@ -56,7 +56,7 @@ class RemoteListenerControl(Protocol):
 
 
 async def manage_remote_listener(
-    paths: DataPaths, listen: ListenConfig, door: RemoteListenerControl
+    paths: DataPaths, listen: ListenConfig, listener: RemoteListenerControl
 ) -> None:
     """Open, move or close the listener for remote clients whenever its configured address changes.
 
@@ -65,49 +65,51 @@ async def manage_remote_listener(
     if listen.certificate is not None:
         _write_status(
             paths,
-            RemoteListenerStatus(door.tls_address, fingerprint_of(read_pem(listen.certificate))),
+            RemoteListenerStatus(
+                listener.tls_address, fingerprint_of(read_pem(listen.certificate))
+            ),
         )
         return  # The address was fixed when the engine started.
     known: str | None = None
     now, again_s = RemoteListenerStatus(), 0.0
     while True:
-        asked = _requested_address(paths.stream_listen)
+        requested_address = _requested_address(paths.stream_listen)
         # Retry, because after a reboot the network address may come up later than the engine.
-        if asked != known or (now.why and time.monotonic() >= again_s):
-            before, now = now, await _apply_address(paths, asked, listen, door)
-            if now.why and (asked != known or now != before):
-                log.warning("lets_nobody_in", at=asked, why=now.why)
-            if asked != known or now != before:
+        if requested_address != known or (now.why and time.monotonic() >= again_s):
+            before, now = now, await _apply_address(paths, requested_address, listen, listener)
+            if now.why and (requested_address != known or now != before):
+                log.warning("lets_nobody_in", at=requested_address, why=now.why)
+            if requested_address != known or now != before:
                 _write_status(paths, now)
-            known, again_s = asked, time.monotonic() + RETRY_INTERVAL_S
+            known, again_s = requested_address, time.monotonic() + RETRY_INTERVAL_S
         await next_tick(POLL_INTERVAL_S)
 
 
 async def _apply_address(
-    paths: DataPaths, asked: str, listen: ListenConfig, door: RemoteListenerControl
+    paths: DataPaths, requested_address: str, listen: ListenConfig, listener: RemoteListenerControl
 ) -> RemoteListenerStatus:
     """Make the stream server listen for remote clients at the given address, and return the listener's status.
 
     An empty address closes the listener.
     """
-    if not asked:
-        door.shut_out()
+    if not requested_address:
+        listener.shut_out()
         return RemoteListenerStatus()
     try:
-        host, _, port = address_of(asked).rpartition(":")
+        host, _, port = address_of(requested_address).rpartition(":")
         certificate, key = own_certificate(paths.secrets)
         there = msgspec.structs.replace(
             listen, host=host.strip("[]"), port=int(port), certificate=certificate, key=key
         )
-        await door.let_in(there)
+        await listener.let_in(there)
         print_of = fingerprint_of(read_pem(certificate))
     except (OSError, ValueError) as error:
         # Use only the OS error text. asyncio's message repeats the address, which is shown anyway.
         number = error.errno if isinstance(error, OSError) else None
         why = str(error) if number is None else os.strerror(number)
-        return RemoteListenerStatus(asked=asked, why=why)
-    log.info("lets_others_in", at=door.tls_address)
-    return RemoteListenerStatus(door.tls_address, print_of, asked)
+        return RemoteListenerStatus(requested_address=requested_address, why=why)
+    log.info("lets_others_in", at=listener.tls_address)
+    return RemoteListenerStatus(listener.tls_address, print_of, requested_address)
 
 
 def request_remote_listener(paths: DataPaths, address: str) -> None:
@@ -118,7 +120,7 @@ def request_remote_listener(paths: DataPaths, address: str) -> None:
 def read_remote_listener_status(paths: DataPaths) -> RemoteListenerStatus:
     """Return the current status of the remote listener of the instance at ``paths``."""
     try:
-        data = read_bounded_bytes(paths.stream_outside, MAX_BYTES, "restart the engine")
+        data = read_bounded_bytes(paths.stream_remote_address, MAX_BYTES, "restart the engine")
         return msgspec.json.decode(data, type=RemoteListenerStatus)
     except OSError, msgspec.DecodeError, Malformed:
         return RemoteListenerStatus()
@@ -135,9 +137,11 @@ def _requested_address(path: Path) -> str:
         return ""
 
 
-def _write_status(paths: DataPaths, outside: RemoteListenerStatus) -> None:
+def _write_status(paths: DataPaths, remote_listener: RemoteListenerStatus) -> None:
     try:
-        replace_file(paths.stream_outside, msgspec.json.encode(outside), mode=PRIVATE)
+        replace_file(
+            paths.stream_remote_address, msgspec.json.encode(remote_listener), mode=PRIVATE
+        )
     except OSError as error:
         # A full disk must not lock out clients that already know the address.
         log.warning("way_in_not_told", why=str(error))

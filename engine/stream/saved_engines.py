@@ -43,18 +43,20 @@ class SavedEngine(msgspec.Struct, frozen=True):
 class SavedEngines:
     """The store of saved remote engines and their keys."""
 
-    def __init__(self, folder: Path | None = None) -> None:
+    def __init__(self, directory: Path | None = None) -> None:
         """Open the store in the given directory, by default one in the user's configuration."""
-        self.folder = folder or platformdirs.user_config_path("incident-commander") / "engines"
+        self.directory = (
+            directory or platformdirs.user_config_path("incident-commander") / "engines"
+        )
 
     def names(self) -> list[str]:
         """Return the local names of the engines, newest first. The first is the default engine."""
-        found = [file for file in self.folder.glob("*.json") if is_name(file.stem)]
+        found = [file for file in self.directory.glob("*.json") if is_name(file.stem)]
         return [file.stem for file in sorted(found, key=lambda it: -it.stat().st_mtime_ns)]
 
     def key_file(self, name: str) -> Path:
         """Return the path of the private key for the engine ``name``."""
-        return self.folder / f"{name}.key"
+        return self.directory / f"{name}.key"
 
     def signer(self, name: str) -> Ed25519Signer:
         """Load the user's private key for the engine ``name``.
@@ -70,7 +72,7 @@ class SavedEngines:
         Raises:
             Malformed: No engine has this name, or its file is corrupt.
         """
-        file = self.folder / f"{name}.json"
+        file = self.directory / f"{name}.json"
         if not is_name(name) or not file.exists():
             known = ", ".join(self.names()) or "none yet"
             raise Malformed(f"no saved engine is named {name!r}; saved engines: {known}")
@@ -106,14 +108,14 @@ class SavedEngines:
                     f"{name} is already saved for the operator {before.person}; choose a "
                     f"different name for {known.person} with --as NAME"
                 )
-        self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        own = self.folder / f"{name}.{hashlib.sha256(invitation.encode()).hexdigest()[:16]}.new"
+        self.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+        own = self.directory / f"{name}.{hashlib.sha256(invitation.encode()).hexdigest()[:16]}.new"
         for other in self._new_keys(name) - {own}:
             other.unlink(missing_ok=True)
         return Ed25519Signer.load_or_create(own)
 
     def _new_keys(self, name: str) -> set[Path]:
-        return set(self.folder.glob(f"{name}.*.new"))
+        return set(self.directory.glob(f"{name}.*.new"))
 
     def give_up(self, name: str) -> None:
         """Delete the provisional keys that were created for the engine ``name`` but never saved."""
@@ -132,10 +134,10 @@ class SavedEngines:
 
     def describe(self, name: str, known: SavedEngine) -> None:
         """Write the connection details of the engine ``name``, whose key is already saved."""
-        replace_file(self.folder / f"{name}.json", msgspec.json.encode(known), mode=PRIVATE)
+        replace_file(self.directory / f"{name}.json", msgspec.json.encode(known), mode=PRIVATE)
 
     def forget(self, name: str) -> None:
         """Delete the saved engine ``name`` and its keys."""
-        (self.folder / f"{name}.json").unlink(missing_ok=True)
+        (self.directory / f"{name}.json").unlink(missing_ok=True)
         self.key_file(name).unlink(missing_ok=True)
         self.give_up(name)

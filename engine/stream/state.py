@@ -56,11 +56,11 @@ class ServiceRow(StreamRow, frozen=True):
 
     Empty if there are none, and null if the engine does not report this.
     """
-    mended_by: str | None = None
+    managed_by: str | None = msgspec.field(name="mended_by", default=None)
     """The orchestrator that can restart the service (``supervisord``). Empty if it is only monitored."""
     worked_on: str = ""
     """A manual action in progress, such as ``restarted by somebody, is starting``. Empty if none."""
-    place: str = ""
+    node_name: str = msgspec.field(name="place", default="")
     """The node on which the service runs. Empty for the engine's own node."""
     counts_requests: bool = False
     """Whether requests are counted now. If not, a ``rate`` of 0 means that there is no data."""
@@ -72,7 +72,7 @@ class ServiceRow(StreamRow, frozen=True):
     @property
     def node(self) -> str:
         """The key of the service's host in ``ScreenState.nodes``."""
-        return self.place or NodeRole.ENGINE.value
+        return self.node_name or NodeRole.ENGINE.value
 
     @property
     def label(self) -> str:
@@ -118,9 +118,9 @@ class AgentRow(StreamRow, frozen=True):
     """Seconds since the last message from the agent."""
     key: str = ""
     """The agent's Ed25519 public key in the current epoch, in hexadecimal."""
-    convicted: bool | None = None
+    quarantined: bool | None = msgspec.field(name="convicted", default=None)
     """Whether the agent is quarantined for proven Byzantine behaviour. Null if not reported."""
-    place: str = ""
+    node_name: str = msgspec.field(name="place", default="")
     """The node on which the agent runs. Empty for the engine's own node."""
 
 
@@ -376,7 +376,7 @@ class DeployRow(StreamRow, frozen=True):
     """Whether the approver must type the environment's name."""
     reason: str
     """The reason why the run did not go as intended, and what can be done about it."""
-    said: str
+    output: str = msgspec.field(name="said")
     """The last output of the deployment process that this engine started. Empty once a run reports more."""
     checked_ms: int
     """Time of the last health checks, or 0 if they never ran."""
@@ -431,7 +431,7 @@ class QuestionRow(StreamRow, frozen=True):
     """The prompt's text, for example ``3,464 spans of bookings-api: is that api?``."""
     service: str
     """The most likely service, or an empty string if there is no suggestion."""
-    order: str
+    command: str = msgspec.field(name="order")
     """A ready-to-paste command that sets the alias. Without a suggestion, it has a ``SERVICE`` placeholder."""
     why: str
     """Evidence for the suggested service other than its name. Empty if there is none."""

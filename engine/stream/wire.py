@@ -387,7 +387,7 @@ def _with_managers[Part: (ScreenState, StateChanges)](part: Part, data: bytes | 
     managers = (message.state or message.changes or _ServiceManagers()).services
     services = dict(part.services)
     for name in services.keys() & managers.keys():
-        services[name] = replace(services[name], mended_by=managers[name].managed_by)
+        services[name] = replace(services[name], managed_by=managers[name].managed_by)
     return replace(part, services=services)
 
 

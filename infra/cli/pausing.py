@@ -54,7 +54,7 @@ STOPPED = "STOPPED"
 RUNNING = "RUNNING"
 
 
-def require_not_paused(cloud: AwsAccountClient, place: Environment) -> None:
+def require_not_paused(cloud: AwsAccountClient, environment: Environment) -> None:
     """Reject a deployment to a paused environment, where CloudFormation would start tasks out of order.
 
     Raises:
@@ -62,19 +62,19 @@ def require_not_paused(cloud: AwsAccountClient, place: Environment) -> None:
     """
     try:
         rest = pause_state_of(
-            desired_counts(describe_services(cloud, ResourceNames(place).cluster))
+            desired_counts(describe_services(cloud, ResourceNames(environment).cluster))
         )
     except (ClientError, BotoCoreError) as error:
-        raise CommandError(f"cannot check whether {place.name} is paused: {error}") from None
+        raise CommandError(f"cannot check whether {environment.name} is paused: {error}") from None
     if rest is not PauseState.NONE:
         raise CommandError(
-            f"{place.name} is {rest.value}. Run {COMMAND} deploy resume {place.name} first."
+            f"{environment.name} is {rest.value}. Run {COMMAND} deploy resume {environment.name} first."
         )
 
 
 @contextmanager
 def deployment_locks(
-    shelf: DeployRunStore, standing: CurrentDeployment
+    shelf: DeployRunStore, deployment: CurrentDeployment
 ) -> Generator[threading.Event]:
     """Hold the deployment locks on this machine and in the AWS account.
 
@@ -84,9 +84,9 @@ def deployment_locks(
         DeployLockHeld: Another deployment is in progress.
         Malformed: An earlier deployment is unfinished.
     """
-    cloud = standing.cloud
+    cloud = deployment.cloud
     now_ms = time.time_ns() // 1_000_000
-    holder = DeployLockHolder(user_at_host(), os.getpid(), standing.folder.number, now_ms)
+    holder = DeployLockHolder(user_at_host(), os.getpid(), deployment.directory.number, now_ms)
     good = KnownGoodStore(cloud, shelf)
     with local_lock(shelf.lock, holder):
         newest = shelf.newest()
@@ -106,20 +106,20 @@ class EnvironmentPauser:
 
     def __init__(
         self,
-        place: Environment,
-        standing: CurrentDeployment,
-        tell: Callable[[str], None],
+        environment: Environment,
+        deployment: CurrentDeployment,
+        on_progress: Callable[[str], None],
         lost: threading.Event,
     ) -> None:
         """Plan the steps that pause or resume the given environment.
 
         The given event is set if the deployment lock is lost. No further step starts after that.
         """
-        self._place = place
-        self._cloud: AwsAccountClient = standing.cloud
-        self._tell = tell
+        self._environment = environment
+        self._cloud: AwsAccountClient = deployment.cloud
+        self._on_progress = on_progress
         self._lost = lost
-        self._stacks = stacks_of(standing.folder.assembly)
+        self._stacks = stacks_of(deployment.directory.assembly)
         self._steps = pause_steps(
             [one for stack in self._stacks for one in workloads_of(stack.name, template_of(stack))]
         )
@@ -136,7 +136,7 @@ class EnvironmentPauser:
             CloudFailed: A step did not complete. The message names the step and the fix.
             ClientError: AWS rejected a request.
         """
-        stop_tunnels(self._cloud, ResourceNames(self._place), self._tell)
+        stop_tunnels(self._cloud, ResourceNames(self._environment), self._on_progress)
         for step in self._steps:
             self._scale(step, awake=False)
         self._change_gateways(open_=False)
@@ -158,7 +158,7 @@ class EnvironmentPauser:
         """Start or stop one group of ECS tasks, and wait until all of them have started or stopped."""
         self._go_on_only_alone()
         began, before = time.monotonic(), -1
-        self._tell(f"{step.name}: {'starting' if awake else 'stopping'}")
+        self._on_progress(f"{step.name}: {'starting' if awake else 'stopping'}")
         ecs = self._cloud.client("ecs")
         for one in step.workloads:
             count = one.count if awake else 0
@@ -166,12 +166,12 @@ class EnvironmentPauser:
         while left := self._left(step.workloads, awake=awake):
             if len(left) != before:
                 before = len(left)
-                self._tell(f"{step.name}: waiting for {', '.join(left)}")
+                self._on_progress(f"{step.name}: waiting for {', '.join(left)}")
             if time.monotonic() - began > STEP_TIMEOUT_S:
                 raise CloudFailed(self._stuck(left, awake=awake))
             time.sleep(self._cloud.poll_s)
         done = "running" if awake else "stopped"
-        self._tell(f"{step.name}: all {done} after {time.monotonic() - began:.0f} s")
+        self._on_progress(f"{step.name}: all {done} after {time.monotonic() - began:.0f} s")
 
     def _left(self, workloads: Sequence[EcsWorkload], *, awake: bool) -> list[str]:
         """Return the ECS services that have not reached the desired state yet."""
@@ -186,7 +186,7 @@ class EnvironmentPauser:
         return left
 
     def _stuck(self, left: Sequence[str], *, awake: bool) -> str:
-        log = ResourceNames(self._place).log_group("swarm")
+        log = ResourceNames(self._environment).log_group("swarm")
         does = "did not start" if awake else "did not stop"
         return (
             f"{', '.join(left)} {does} within {STEP_TIMEOUT_S:.0f} s. Look for the cause "
@@ -199,11 +199,11 @@ class EnvironmentPauser:
         """Remove or recreate the NAT gateways through CloudFormation."""
         for stack in self._stacks:
             whole = template_of(stack)
-            paused = without_gateways(whole)
-            if paused is not whole:
+            paused_template = without_gateways(whole)
+            if paused_template is not whole:
                 self._go_on_only_alone()
-                self._update(stack, whole if open_ else paused)
-                self._tell(
+                self._update(stack, whole if open_ else paused_template)
+                self._on_progress(
                     "NAT gateways: "
                     f"{'created' if open_ else 'deleted; their IP addresses are kept'}"
                 )
@@ -211,7 +211,7 @@ class EnvironmentPauser:
     def _update(self, stack: AssemblyStack, template: dict[str, object]) -> None:
         """Update a stack to ``template`` and wait until the update is complete."""
         self._cloud.settle([stack.name])
-        follower = StackEventFollower(self._cloud, [stack.name], {}, {}, self._tell_of_gateways)
+        follower = StackEventFollower(self._cloud, [stack.name], {}, {}, self._report_gateway_event)
         try:
             self._cloud.client("cloudformation").update_stack(
                 StackName=stack.name,
@@ -223,18 +223,18 @@ class EnvironmentPauser:
             if "No updates are to be performed" in str(error):
                 return
             raise
-        [fact] = self._cloud.settle([stack.name], told=lambda: follower(()))
+        [fact] = self._cloud.settle([stack.name], on_poll=lambda: follower(()))
         if fact.status != "UPDATE_COMPLETE":
             why = follower.first_failure or fact.reason or "no reason was given"
             raise CloudFailed(f"{stack.name} is in {fact.status}: {why}")
 
-    def _tell_of_gateways(self, line: DeployProgress) -> None:
+    def _report_gateway_event(self, line: DeployProgress) -> None:
         """Print a CloudFormation event if it concerns a NAT gateway or is a failure.
 
         The gateways take minutes, and are the only resources that change.
         """
         if line.kind == GATEWAY or line.status.endswith("_FAILED"):
-            self._tell(progress_line(line))
+            self._on_progress(progress_line(line))
 
     def _go_on_only_alone(self) -> None:
         if self._lost.is_set():

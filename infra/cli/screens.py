@@ -49,7 +49,7 @@ TERMINATE_TIMEOUT_S = 5.0
 
 
 def connect_to_deployment(
-    args: argparse.Namespace, place: Environment, shelf: DeployRunStore
+    args: argparse.Namespace, environment: Environment, shelf: DeployRunStore
 ) -> int:
     """Open a tunnel, run the requested client through it, and return the client's exit code.
 
@@ -59,33 +59,36 @@ def connect_to_deployment(
         CommandError: The engine is unreachable. The message gives the reason and the fix.
     """
     try:
-        return _connect(args, place, shelf, connect_to_account(place, shelf))
+        return _connect(args, environment, shelf, connect_to_account(environment, shelf))
     except (CloudFailed, KeyFileError, Malformed, WrongTarget) as error:
         raise CommandError(str(error)) from None
 
 
 def _connect(
-    args: argparse.Namespace, place: Environment, shelf: DeployRunStore, cloud: AwsAccountClient
+    args: argparse.Namespace,
+    environment: Environment,
+    shelf: DeployRunStore,
+    cloud: AwsAccountClient,
 ) -> int:
-    place = with_first_operators(place, cloud.outputs)
-    names, engines = ResourceNames(place), SavedEngines()
-    port = args.port or tunnel_port(place)
+    environment = with_first_operators(environment, cloud.outputs)
+    names, engines = ResourceNames(environment), SavedEngines()
+    port = args.port or tunnel_port(environment)
     try:
-        heard = read_engine_identity(cloud, place)
+        identity = read_engine_identity(cloud, environment)
     except EngineNotDeployed as error:
-        told = filter(None, (str(error), operator_setup_hint(place, engines)))
-        raise CommandError("; ".join(told)) from None
+        messages = filter(None, (str(error), operator_setup_hint(environment, engines)))
+        raise CommandError("; ".join(messages)) from None
     if not args.accept:
-        register_engine(place, heard, engines)
-    elif names.prefix in engines.names() and engines.read(names.prefix).cluster != heard.cluster:
+        register_engine(environment, identity, engines)
+    elif names.prefix in engines.names() and engines.read(names.prefix).cluster != identity.cluster:
         engines.forget(names.prefix)  # The cluster was destroyed and bootstrapped again.
     if args.print:
         print("\n".join(manual_steps(names, find_tunnel_network(cloud, names), port)))
         return 0
-    if not place.emulated:
+    if not environment.emulated:
         require_plugin()
     commands = (
-        _activation(place, shelf, cloud)
+        _activation(environment, shelf, cloud)
         if getattr(args, "verb", "") == "activate"
         else [_client_command(args)]
     )
@@ -94,15 +97,15 @@ def _connect(
     _exit_on_signal()
     with open_tunnel(cloud, names, port, shelf.make().path / f"tunnel-{port}.log", _print_line):
         if args.accept and (
-            code := _run_command(place, "access", "accept", args.accept, "--as", names.prefix)
+            code := _run_command(environment, "access", "accept", args.accept, "--as", names.prefix)
         ):
             return code
         there = names.prefix
-        if port != tunnel_port(place):
+        if port != tunnel_port(environment):
             there += f"@wss://127.0.0.1:{port}"
         _print_line(f"tunnel open: other commands can use it with --connect {there}")
         return next(
-            filter(None, (_run_command(place, *it, "--connect", there) for it in commands)), 0
+            filter(None, (_run_command(environment, *it, "--connect", there) for it in commands)), 0
         )
 
 
@@ -176,10 +179,10 @@ def _print_line(line: str) -> None:
     print(f"{time.strftime('%H:%M:%S')}  {line}", file=sys.stderr, flush=True)
 
 
-def manual_steps(names: ResourceNames, way: TunnelNetwork, port: int) -> Iterator[str]:
+def manual_steps(names: ResourceNames, network: TunnelNetwork, port: int) -> Iterator[str]:
     """Yield the AWS CLI commands that open the tunnel to the engine by hand. No I/O."""
     cluster = names.tunnel
-    task = run_task_request(names, way, port)
+    task = run_task_request(names, network, port)
     yield "# 1. Start the tunnel task. The response contains the TASK id."
     yield (
         f"aws ecs run-task --cluster {cluster} --task-definition {cluster} --launch-type FARGATE "

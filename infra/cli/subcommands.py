@@ -56,18 +56,18 @@ def run_subcommand(args: argparse.Namespace) -> int:
     try:
         if args.verb == "history":
             return _history(args, shelf)
-        place = _environment(args, shelf)
+        environment = _environment(args, shelf)
         if args.verb == "health":
-            return _health(args, place, shelf)
+            return _health(args, environment, shelf)
         if args.verb in ("pause", "resume"):
-            return _pause_or_resume(args, place, shelf)
+            return _pause_or_resume(args, environment, shelf)
         if args.verb in ("screens", "activate"):
             from infra.cli.screens import connect_to_deployment
 
-            return connect_to_deployment(args, place, shelf)
+            return connect_to_deployment(args, environment, shelf)
         if args.read_only:
-            return _compare(args, place, shelf)
-        return _run(args, place, shelf)
+            return _compare(args, environment, shelf)
+        return _run(args, environment, shelf)
     except (Malformed, ValueError, WrongTarget) as error:
         raise CommandError(str(error)) from None
 
@@ -114,7 +114,7 @@ def _print_line(line: str) -> None:
 # --- deployment runs ------------------------------------------------------------------------------
 
 
-def _run(args: argparse.Namespace, place: Environment, shelf: DeployRunStore) -> int:
+def _run(args: argparse.Namespace, environment: Environment, shelf: DeployRunStore) -> int:
     from engine.core.aws.clients import AWS_ERRORS
     from infra.cli.pausing import require_not_paused
     from infra.deploy.cloud import CloudFailed
@@ -124,13 +124,13 @@ def _run(args: argparse.Namespace, place: Environment, shelf: DeployRunStore) ->
     from infra.localaws import LocalAwsFailed
 
     kind = DeployKind(args.verb)
-    _validate_request(args, place, shelf, kind)
+    _validate_request(args, environment, shelf, kind)
     try:
         cloud, conductor = open_deployment_context(
-            args, place, shelf, _print_line, _approval_prompt(place)
+            args, environment, shelf, _print_line, _approval_prompt(environment)
         )
         if kind in (DeployKind.APPLY, DeployKind.ROLLBACK):
-            require_not_paused(cloud, place)
+            require_not_paused(cloud, environment)
         run = conductor.conduct(request_from_args(args, kind))
     except (DeployLockHeld, WrongTarget, LocalAwsFailed, CloudFailed, *AWS_ERRORS) as error:
         raise CommandError(str(error)) from None
@@ -139,16 +139,16 @@ def _run(args: argparse.Namespace, place: Environment, shelf: DeployRunStore) ->
         raise
     except OSError as error:
         raise CommandError(f"{error}; {_latest_run_status(shelf)}") from None
-    if place.starts_emulator and kind is DeployKind.DESTROY and run.well:
+    if environment.starts_emulator and kind is DeployKind.DESTROY and run.is_successful:
         stop_emulator(shelf)
         _print_line("stopped the emulator")
-    if kind is DeployKind.DESTROY and run.well:
+    if kind is DeployKind.DESTROY and run.is_successful:
         (shelf.path / SELECTION_FILE).unlink(missing_ok=True)
-        if not place.emulated:
+        if not environment.emulated:
             _print_line(
                 "AWS Backup keeps the file system for 35 days, and the CDK's registry and bucket keep the settings"
             )
-    return _report_outcome(args, place, run, conductor.folder)
+    return _report_outcome(args, environment, run, conductor.directory)
 
 
 def request_from_args(args: argparse.Namespace, kind: DeployKind) -> DeploymentRequest:
@@ -159,19 +159,23 @@ def request_from_args(args: argparse.Namespace, kind: DeployKind) -> DeploymentR
 
 
 def _validate_request(
-    args: argparse.Namespace, place: Environment, shelf: DeployRunStore, kind: DeployKind
+    args: argparse.Namespace, environment: Environment, shelf: DeployRunStore, kind: DeployKind
 ) -> None:
     """Reject a deploy command that is not allowed or lacks its ``--confirm``, before anything starts."""
     from infra.environments import DeployApprovalPolicy
 
-    if kind is DeployKind.DESTROY and place.protected:
-        raise CommandError(f"{place.name} is protected, so this command cannot destroy it")
-    named = place.approval is DeployApprovalPolicy.TYPED_NAME or (
-        kind is DeployKind.DESTROY and not place.starts_emulator
+    if kind is DeployKind.DESTROY and environment.protected:
+        raise CommandError(f"{environment.name} is protected, so this command cannot destroy it")
+    named = environment.approval is DeployApprovalPolicy.TYPED_NAME or (
+        kind is DeployKind.DESTROY and not environment.starts_emulator
     )
-    if kind in (DeployKind.DESTROY, DeployKind.ROLLBACK) and named and args.confirm != place.name:
-        raise CommandError(f"confirm with the environment's name: --confirm {place.name}")
-    if kind is DeployKind.DESTROY and place.starts_emulator:
+    if (
+        kind in (DeployKind.DESTROY, DeployKind.ROLLBACK)
+        and named
+        and args.confirm != environment.name
+    ):
+        raise CommandError(f"confirm with the environment's name: --confirm {environment.name}")
+    if kind is DeployKind.DESTROY and environment.starts_emulator:
         from infra.localaws import find_local_aws
 
         if find_local_aws(shelf.emulator) is None:
@@ -180,26 +184,31 @@ def _validate_request(
 
 
 def _report_outcome(
-    args: argparse.Namespace, place: Environment, run: DeployRunState, folder: DeployRunDirectory
+    args: argparse.Namespace,
+    environment: Environment,
+    run: DeployRunState,
+    directory: DeployRunDirectory,
 ) -> int:
     """Print the result of a deployment run and return the command's exit code."""
     if args.json is not None:
-        _write_json(args.json, {"run": run, "folder": str(folder.path)})
-    if folder.plan.exists() and run.phase is DeployPhase.APPROVAL:
-        plan = msgspec.json.decode(folder.plan.read_bytes(), type=DeployPlan)
+        _write_json(args.json, {"run": run, "folder": str(directory.path)})
+    if directory.plan.exists() and run.phase is DeployPhase.APPROVAL:
+        plan = msgspec.json.decode(directory.plan.read_bytes(), type=DeployPlan)
         for line in plan_lines(plan, run.plan):
             print(line)
-        confirm = f" --confirm {place.name}" if run.needs_name else ""
-        print(f"approve  {COMMAND} deploy apply {place.name} --approve {run.plan[:12]}{confirm}")
+        confirm = f" --confirm {environment.name}" if run.needs_name else ""
+        print(
+            f"approve  {COMMAND} deploy apply {environment.name} --approve {run.plan[:12]}{confirm}"
+        )
         return 0 if args.verb == "plan" else EXIT_AWAITING_APPROVAL
     if run.findings:
         print(summarise_checks(run.findings))
-    if run.well:
+    if run.is_successful:
         _print_line(f"run {run.number}: {run.phase.value}, build {run.build}")
-        if place.starts_emulator and run.phase is DeployPhase.DONE:
+        if environment.starts_emulator and run.phase is DeployPhase.DONE:
             print(f"the emulator is still running; stop it with {COMMAND} deploy destroy local")
         elif run.phase is DeployPhase.DONE:
-            print(f"open its console with {COMMAND} deploy screens {place.name}")
+            print(f"open its console with {COMMAND} deploy screens {environment.name}")
         return 0
     remedy = f"; {run.remedy}" if run.remedy else ""
     raise CommandError(f"run {run.number} {run.phase.value}: {run.reason}{remedy}")
@@ -207,11 +216,11 @@ def _report_outcome(
 
 def _latest_run_status(shelf: DeployRunStore) -> str:
     """Describe the state of the latest deployment run, to show after an interruption."""
-    folder = shelf.newest()
-    if folder is None:
+    directory = shelf.newest()
+    if directory is None:
         return "no deployment run was started"
     try:
-        run = folder.run()
+        run = directory.run()
     except Malformed as error:
         return str(error)
     if run.over:
@@ -222,7 +231,7 @@ def _latest_run_status(shelf: DeployRunStore) -> str:
     )
 
 
-def _approval_prompt(place: Environment) -> ApprovalPrompt:
+def _approval_prompt(environment: Environment) -> ApprovalPrompt:
     """Return a function that asks the user to approve a deployment plan.
 
     That function returns None if there is no terminal.
@@ -236,8 +245,8 @@ def _approval_prompt(place: Environment) -> ApprovalPrompt:
 
         for line in plan_lines(plan, digest):
             print(line)
-        named = place.approval is DeployApprovalPolicy.TYPED_NAME
-        wanted = place.name if named else "yes"
+        named = environment.approval is DeployApprovalPolicy.TYPED_NAME
+        wanted = environment.name if named else "yes"
         word = input(f"Apply this plan? Type {wanted!r} to approve, or anything else to cancel: ")
         if word != wanted:
             return DeployStopped("not approved")
@@ -249,7 +258,9 @@ def _approval_prompt(place: Environment) -> ApprovalPrompt:
 # --- pause and resume -----------------------------------------------------------------------------
 
 
-def _pause_or_resume(args: argparse.Namespace, place: Environment, shelf: DeployRunStore) -> int:
+def _pause_or_resume(
+    args: argparse.Namespace, environment: Environment, shelf: DeployRunStore
+) -> int:
     """Pause or resume the environment, then run the health checks so that UIs show the new state."""
     from botocore.exceptions import BotoCoreError, ClientError
 
@@ -260,16 +271,20 @@ def _pause_or_resume(args: argparse.Namespace, place: Environment, shelf: Deploy
     from infra.environments import DeployApprovalPolicy
 
     pauses = args.verb == "pause"
-    if pauses and place.approval is DeployApprovalPolicy.TYPED_NAME and args.confirm != place.name:
+    if (
+        pauses
+        and environment.approval is DeployApprovalPolicy.TYPED_NAME
+        and args.confirm != environment.name
+    ):
         raise CommandError(
-            f"no incident is fixed while {place.name} is paused. Confirm with --confirm "
-            f"{place.name}"
+            f"no incident is fixed while {environment.name} is paused. Confirm with --confirm "
+            f"{environment.name}"
         )
     try:
-        standing = current_deployment(place, shelf)
-        _print_line(f"{args.verb}: {standing.folder.run().target}")
-        with deployment_locks(shelf, standing) as lost:
-            pauser = EnvironmentPauser(place, standing, _print_line, lost)
+        deployment = current_deployment(environment, shelf)
+        _print_line(f"{args.verb}: {deployment.directory.run().target}")
+        with deployment_locks(shelf, deployment) as lost:
+            pauser = EnvironmentPauser(environment, deployment, _print_line, lost)
             if pauses:
                 pauser.pause()
             else:
@@ -278,31 +293,31 @@ def _pause_or_resume(args: argparse.Namespace, place: Environment, shelf: Deploy
         raise CommandError(str(error)) from None
     except KeyboardInterrupt:
         _print_line(
-            f"interrupted: run {COMMAND} deploy {args.verb} {place.name} to continue, or "
-            f"{COMMAND} deploy {'resume' if pauses else 'pause'} {place.name} to undo"
+            f"interrupted: run {COMMAND} deploy {args.verb} {environment.name} to continue, or "
+            f"{COMMAND} deploy {'resume' if pauses else 'pause'} {environment.name} to undo"
         )
         raise
     if pauses:
         _print_line(
-            f"{place.name} is paused; start it again with {COMMAND} deploy resume {place.name}"
+            f"{environment.name} is paused; start it again with {COMMAND} deploy resume {environment.name}"
         )
         for line in paused_cost_lines(pauser.bill):
             print(line)
     else:
-        _print_line(f"{place.name} has resumed; running the health checks")
-    return _health(args, place, shelf)
+        _print_line(f"{environment.name} has resumed; running the health checks")
+    return _health(args, environment, shelf)
 
 
 # --- read-only subcommands ------------------------------------------------------------------------
 
 
-def _health(args: argparse.Namespace, place: Environment, shelf: DeployRunStore) -> int:
+def _health(args: argparse.Namespace, environment: Environment, shelf: DeployRunStore) -> int:
     from infra.deploy.cloud import CloudFailed
     from infra.deploy.context import check_health_and_drift
 
     try:
         report = check_health_and_drift(
-            place, shelf, lambda finding: print(finding_line(finding), flush=True)
+            environment, shelf, lambda finding: print(finding_line(finding), flush=True)
         )
     except (WrongTarget, CloudFailed) as error:
         raise CommandError(str(error)) from None
@@ -319,7 +334,7 @@ def _health(args: argparse.Namespace, place: Environment, shelf: DeployRunStore)
     return 0
 
 
-def _compare(args: argparse.Namespace, place: Environment, shelf: DeployRunStore) -> int:
+def _compare(args: argparse.Namespace, environment: Environment, shelf: DeployRunStore) -> int:
     """Show what a deployment would change, using only read permissions."""
     from botocore.exceptions import BotoCoreError, ClientError
 
@@ -332,16 +347,20 @@ def _compare(args: argparse.Namespace, place: Environment, shelf: DeployRunStore
     from infra.operator_key import with_first_operators
 
     try:
-        cloud = connect_to_account(place, shelf)
+        cloud = connect_to_account(environment, shelf)
         with tempfile.TemporaryDirectory() as scratch:
-            if args.assembly is None and (place.user_settings or place.settings_file.exists()):
-                place = with_first_operators(place, cloud.outputs)
-                place = with_staged_settings(place, cloud, shelf.make().path / STAGED_SETTINGS)
-                place = with_account_facts(place, cloud, _print_line)
+            if args.assembly is None and (
+                environment.user_settings or environment.settings_file.exists()
+            ):
+                environment = with_first_operators(environment, cloud.outputs)
+                environment = with_staged_settings(
+                    environment, cloud, shelf.make().path / STAGED_SETTINGS
+                )
+                environment = with_account_facts(environment, cloud, _print_line)
             assembly = args.assembly or synthesise(
-                place, deployed_source(place).build, Path(scratch, "assembly")
+                environment, deployed_source(environment).build, Path(scratch, "assembly")
             )
-            plan = plan_from_templates(cloud, place, assembly)
+            plan = plan_from_templates(cloud, environment, assembly)
     except (WrongTarget, CloudFailed, SynthesisFailed, BotoCoreError, ClientError) as error:
         raise CommandError(str(error)) from None
     for line in plan_lines(
@@ -355,12 +374,12 @@ def _compare(args: argparse.Namespace, place: Environment, shelf: DeployRunStore
 
 def _history(args: argparse.Namespace, shelf: DeployRunStore) -> int:
     if args.number is not None:
-        for line in shelf.folder(args.number).lines():
+        for line in shelf.directory(args.number).lines():
             print(msgspec.json.encode(line).decode())
         return 0
     runs = list(shelf.runs())[:SHOWN_RUNS]
-    for folder, run in runs:
-        print(run_line(run, began_at(folder)))
+    for directory, run in runs:
+        print(run_line(run, began_at(directory)))
     if not runs:
         print(
             f"no deployment has run from this machine. Start one with {COMMAND} deploy apply {shelf.environment}, "
@@ -371,9 +390,9 @@ def _history(args: argparse.Namespace, shelf: DeployRunStore) -> int:
     return 0
 
 
-def began_at(folder: DeployRunDirectory) -> str:
+def began_at(directory: DeployRunDirectory) -> str:
     """Return the start time of a deployment run as a UTC string."""
-    lines = folder.lines()
+    lines = directory.lines()
     at_ms = lines[0].at_ms if lines else 0
     return datetime.fromtimestamp(at_ms / 1000, UTC).strftime("%Y-%m-%d %H:%M:%SZ")
 

@@ -75,7 +75,7 @@ class AccountLock:
                 raise
         else:
             return
-        holder, etag, age_s = self._look()
+        holder, etag, age_s = self._read_lock()
         if age_s is not None and age_s < self._stale_s and not self._is_ours_and_dead(holder):
             raise DeployLockHeld(
                 "another deployment holds the lock: "
@@ -101,7 +101,7 @@ class AccountLock:
             return False
         return not Path(f"/proc/{holder.pid}").exists()
 
-    def _look(self) -> tuple[DeployLockHolder | None, str, float | None]:
+    def _read_lock(self) -> tuple[DeployLockHolder | None, str, float | None]:
         """Return the lock's holder, ETag and age in seconds, or ``(None, "", None)`` if it is free."""
         try:
             found = self._s3.get_object(Bucket=self._bucket, Key=self._key)
@@ -140,7 +140,7 @@ class AccountLock:
         if self.lost.is_set():
             return
         try:
-            _, etag, _ = self._look()
+            _, etag, _ = self._read_lock()
             if etag == self._etag:
                 self._s3.delete_object(Bucket=self._bucket, Key=self._key)
         except ClientError, BotoCoreError:

@@ -56,23 +56,23 @@ class KnownGoodRecord(msgspec.Struct, frozen=True):
     at_ms: int
 
 
-def assembly_digest(folder: Path) -> str:
+def assembly_digest(directory: Path) -> str:
     """Return the hexadecimal SHA-256 digest of an assembly's files."""
     digest = hashlib.sha256()
-    for path in sorted(folder.rglob("*")):
-        if path.is_file() and path.relative_to(folder).parts[0] not in VOLATILE:
-            digest.update(str(path.relative_to(folder)).encode() + b"\0")
+    for path in sorted(directory.rglob("*")):
+        if path.is_file() and path.relative_to(directory).parts[0] not in VOLATILE:
+            digest.update(str(path.relative_to(directory)).encode() + b"\0")
             digest.update(hashlib.sha256(path.read_bytes()).digest())
     return digest.hexdigest()
 
 
-def stacks_of(folder: Path) -> list[AssemblyStack]:
+def stacks_of(directory: Path) -> list[AssemblyStack]:
     """Return the stacks of an assembly, dependencies first.
 
     Raises:
         Malformed: The directory is not a valid assembly. The message names the file.
     """
-    artifacts = _read_json(folder / "manifest.json").get("artifacts", {})
+    artifacts = _read_json(directory / "manifest.json").get("artifacts", {})
     stacks: dict[str, tuple[AssemblyStack, list[str]]] = {}
     try:
         for key, artifact in artifacts.items():
@@ -85,17 +85,17 @@ def stacks_of(folder: Path) -> list[AssemblyStack]:
                 if artifacts.get(name, {}).get("type") == "aws:cloudformation:stack"
             ]
             name = _stack_name(artifacts, key)
-            template = folder / properties["templateFile"]
+            template = directory / properties["templateFile"]
             protected = bool(properties.get("terminationProtection"))
             after = tuple(_stack_name(artifacts, need) for need in needs)
             stacks[key] = AssemblyStack(name, template, after, protected), needs
     except (KeyError, TypeError, AttributeError) as error:
         raise Malformed(
-            f"{folder / 'manifest.json'}: not a valid cloud assembly: {error!r}"
+            f"{directory / 'manifest.json'}: not a valid cloud assembly: {error!r}"
         ) from None
     if not stacks:
         raise Malformed(
-            f"{folder / 'manifest.json'}: the assembly contains no stack; synthesise it again"
+            f"{directory / 'manifest.json'}: the assembly contains no stack; synthesise it again"
         )
     return [
         stacks[key][0]
@@ -133,13 +133,13 @@ def template_of(stack: AssemblyStack) -> dict[str, Any]:
     return _read_json(stack.template)
 
 
-def build_of(folder: Path) -> str:
+def build_of(directory: Path) -> str:
     """Return the build identifier that an assembly's tasks or functions report, or ``""`` if none does.
 
     Raises:
         Malformed: The directory is not a valid assembly.
     """
-    for stack in stacks_of(folder):
+    for stack in stacks_of(directory):
         for resource in template_of(stack).get("Resources", {}).values():
             for container in resource.get("Properties", {}).get("ContainerDefinitions", ()):
                 for variable in container.get("Environment", ()):
@@ -169,7 +169,7 @@ def _read_json(path: Path) -> dict[str, Any]:
 
 
 def upload_known_good(
-    s3: AwsClient, bucket: str, prefix: str, folder: Path, good: KnownGoodRecord
+    s3: AwsClient, bucket: str, prefix: str, directory: Path, good: KnownGoodRecord
 ) -> None:
     """Upload an assembly to S3 and record it as the last known good one.
 
@@ -179,7 +179,7 @@ def upload_known_good(
     key = f"{prefix}/{good.assembly}.tar.gz"
     archive = io.BytesIO()
     with tarfile.open(fileobj=archive, mode="w:gz") as tar:
-        tar.add(folder, arcname=".")
+        tar.add(directory, arcname=".")
     s3.put_object(Bucket=bucket, Key=key, Body=archive.getvalue())
     s3.put_object(Bucket=bucket, Key=f"{prefix}/good.json", Body=msgspec.json.encode(good))
 
@@ -204,7 +204,7 @@ def read_known_good(s3: AwsClient, bucket: str, prefix: str) -> KnownGoodRecord 
 
 
 def download_known_good(
-    s3: AwsClient, bucket: str, prefix: str, good: KnownGoodRecord, folder: Path
+    s3: AwsClient, bucket: str, prefix: str, good: KnownGoodRecord, directory: Path
 ) -> None:
     """Download a CDK assembly from S3 into the given directory, which must not exist yet.
 
@@ -212,7 +212,7 @@ def download_known_good(
         Malformed: The archive is unreadable, too large, or does not match its recorded digest.
     """
     where = f"s3://{bucket}/{prefix}/{good.assembly}.tar.gz"
-    with atomic_directory(folder) as scratch:
+    with atomic_directory(directory) as scratch:
         try:
             body = s3.get_object(Bucket=bucket, Key=f"{prefix}/{good.assembly}.tar.gz")["Body"]
             data = body.read(MAX_ARCHIVE_BYTES + 1)
@@ -238,10 +238,10 @@ def download_known_good(
             raise Malformed(f"{where}: its digest is {found[:12]}, not {good.assembly[:12]}")
 
 
-def _unpack(tar: tarfile.TarFile, folder: Path) -> None:
+def _unpack(tar: tarfile.TarFile, directory: Path) -> None:
     """Extract an archive safely: no paths or links outside the target directory, and no device files."""
     if hasattr(tarfile, "data_filter"):
-        tar.extractall(folder, filter="data")
+        tar.extractall(directory, filter="data")
         return
     # The Python in Debian 12 predates the ``data`` filter.
     for member in tar:
@@ -250,6 +250,6 @@ def _unpack(tar: tarfile.TarFile, folder: Path) -> None:
             raise tarfile.TarError(
                 f"{member.name!r} is not a file or directory inside the assembly"
             )
-        tar.extract(member, folder, set_attrs=False)
+        tar.extract(member, directory, set_attrs=False)
         if member.isfile():
-            (folder / name).chmod(0o600 | member.mode & 0o755)
+            (directory / name).chmod(0o600 | member.mode & 0o755)

@@ -119,8 +119,8 @@ class CdkRunner:
             log.seek(max(start, self._log.stat().st_size - TAIL_BYTES))
             lines = [line.strip() for line in log.read().decode(errors="replace").splitlines()]
         lines = [line for line in lines if line][-TAIL_LINES:]
-        telling = [line for line in lines if "rror" in line or "❌" in line or "failed" in line]
-        why = (telling or lines or ["no output"])[-1]
+        error_lines = [line for line in lines if "rror" in line or "❌" in line or "failed" in line]
+        why = (error_lines or lines or ["no output"])[-1]
         return f"{why[:400]} (exit code {code}; see {self._log})"
 
 

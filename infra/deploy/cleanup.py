@@ -10,7 +10,7 @@ from infra.names import ResourceNames
 
 
 def stop_tunnels(
-    cloud: AwsAccountClient, names: ResourceNames, tell: Callable[[str], None]
+    cloud: AwsAccountClient, names: ResourceNames, on_progress: Callable[[str], None]
 ) -> None:
     """Stop all tunnel tasks to the engine, including forgotten ones, and wait until they have stopped.
 
@@ -21,7 +21,7 @@ def stop_tunnels(
     try:
         pages = ecs.get_paginator("list_tasks").paginate(cluster=names.tunnel)
         for task in [arn for page in pages for arn in page["taskArns"]]:
-            tell(f"{names.tunnel}: stopping a tunnel to the engine")
+            on_progress(f"{names.tunnel}: stopping a tunnel to the engine")
             ecs.stop_task(
                 cluster=names.tunnel, task=task, reason="the tunnel's stack is being deleted"
             )
@@ -34,7 +34,7 @@ def stop_tunnels(
 
 
 def empty_buckets(
-    cloud: AwsAccountClient, names: ResourceNames, tell: Callable[[str], None]
+    cloud: AwsAccountClient, names: ResourceNames, on_progress: Callable[[str], None]
 ) -> None:
     """Delete all object versions in the environment's buckets, unless the buckets are retained.
 
@@ -46,7 +46,7 @@ def empty_buckets(
     for bucket in (names.archive_bucket, names.access_log_bucket):
         try:
             if count := _empty_bucket(cloud, bucket):
-                tell(f"{bucket}: {count} objects deleted")
+                on_progress(f"{bucket}: {count} objects deleted")
         except ClientError as error:
             if error.response.get("Error", {}).get("Code") != "NoSuchBucket":
                 raise CloudFailed(f"{bucket}: {error}") from None

@@ -135,7 +135,7 @@ class AwsAccountClient:
         self,
         names: Sequence[str],
         change_set: str = "",
-        told: Callable[[], None] = lambda: None,
+        on_poll: Callable[[], None] = lambda: None,
         limit_s: float = SETTLE_TIMEOUT_S,
     ) -> list[StackStatus]:
         """Wait until none of the stacks has an operation in progress, and return their statuses.
@@ -151,7 +151,7 @@ class AwsAccountClient:
                 for fact in facts
                 if recovery_action(fact.status) is StackRecoveryAction.WAIT
             ]
-            told()
+            on_poll()
             if not moving:
                 return facts
             if time.monotonic() > deadline:
@@ -253,20 +253,20 @@ class AwsAccountClient:
         Raises:
             CloudFailed: A stack is still stuck. The message explains how to proceed.
         """
-        told = []
+        messages = []
         for fact in facts:
-            way = recovery_action(fact.status)
-            if way is StackRecoveryAction.NONE:
+            recovery = recovery_action(fact.status)
+            if recovery is StackRecoveryAction.NONE:
                 continue
-            told.append(f"{fact.name} is in {fact.status}: will {way.description}")
-            if way is StackRecoveryAction.WAIT:
+            messages.append(f"{fact.name} is in {fact.status}: will {recovery.description}")
+            if recovery is StackRecoveryAction.WAIT:
                 self.settle([fact.name])
-                told += self.help_out([self.fact(fact.name)], orphans)
-            elif way is StackRecoveryAction.CONTINUE:
+                messages += self.help_out([self.fact(fact.name)], orphans)
+            elif recovery is StackRecoveryAction.CONTINUE:
                 self._continue(fact.name, orphans.get(fact.name, ()))
             else:
                 self._delete(fact.name)
-        return told
+        return messages
 
     def _continue(self, name: str, skip: Sequence[str]) -> None:
         # An empty list would be sent as one resource with an empty name.
@@ -341,15 +341,15 @@ class AwsAccountClient:
         Raises:
             CloudFailed: Drift detection failed.
         """
-        asked = {}
+        detection_ids = {}
         found = []
         try:
             for name in names:
                 if self.fact(name).status:
                     answer = self._formation.detect_stack_drift(StackName=name)
-                    asked[name] = answer["StackDriftDetectionId"]
+                    detection_ids[name] = answer["StackDriftDetectionId"]
             deadline = time.monotonic() + limit_s
-            for name, detection in asked.items():
+            for name, detection in detection_ids.items():
                 while self._detecting(detection):
                     if time.monotonic() > deadline:
                         raise CloudFailed(

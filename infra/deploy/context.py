@@ -48,15 +48,15 @@ class CurrentDeployment(NamedTuple):
     """The current deployment of an environment and the AWS client for it."""
 
     cloud: AwsAccountClient
-    folder: DeployRunDirectory
+    directory: DeployRunDirectory
     """The directory of the last known good run."""
 
 
 def open_deployment_context(
     args: argparse.Namespace,
-    place: Environment,
+    environment: Environment,
     shelf: DeployRunStore,
-    tell: Callable[[str], None],
+    on_progress: Callable[[str], None],
     ask: ApprovalPrompt,
 ) -> DeploymentContext:
     """Verify the AWS account, and create the client and runner that a deployment needs.
@@ -67,34 +67,36 @@ def open_deployment_context(
         Malformed: An option refers to something that does not exist.
     """
     shelf.make()
-    variables = _target_variables(place, shelf, tell)
-    cloud = _cloud(place, variables)
-    _verify_account(place, cloud)
-    tell(f"target: {describe_target(place)}")
-    place = with_first_operators(place, cloud.outputs)
+    variables = _target_variables(environment, shelf, on_progress)
+    cloud = _cloud(environment, variables)
+    _verify_account(environment, cloud)
+    on_progress(f"target: {describe_target(environment)}")
+    environment = with_first_operators(environment, cloud.outputs)
     rehearsal = ["--unhealthy"] if args.rehearse_bad_update else []
-    if place.user_settings is not None and args.verb in ("plan", "apply"):
-        tell(f"settings: {place.user_settings}")
-        place = with_staged_settings(place, cloud, shelf.path / STAGED_SETTINGS)
-        remember_selection(shelf, place)
+    if environment.user_settings is not None and args.verb in ("plan", "apply"):
+        on_progress(f"settings: {environment.user_settings}")
+        environment = with_staged_settings(environment, cloud, shelf.path / STAGED_SETTINGS)
+        remember_selection(shelf, environment)
 
     def application(name: str, build: str) -> list[str]:
         # The user who starts the emulator becomes the operator of the swarm in it.
         commands = (
-            ["--operator", *local_operator_entry(place, SavedEngines())] if place.emulated else []
+            ["--operator", *local_operator_entry(environment, SavedEngines())]
+            if environment.emulated
+            else []
         )
         inputs = shelf.path.resolve() / "inputs.json"
-        write_durably(inputs, encode_inputs(with_account_facts(place, cloud, tell)))
+        write_durably(inputs, encode_inputs(with_account_facts(environment, cloud, on_progress)))
         return _synth_command(name, build, [*rehearsal, *commands, "--inputs", str(inputs)])
 
     script = DeploymentSpec(
         application=application,
         health=lambda cloud, assembly, build: (
             run_health_checks(
-                place,
+                environment,
                 shelf,
                 DeploymentUnderCheck(cloud, assembly, build),
-                lambda found: tell(finding_line(found)),
+                lambda found: on_progress(finding_line(found)),
                 hurried=True,
             ).findings
         ),
@@ -102,7 +104,7 @@ def open_deployment_context(
         assembly=_assembly_path(args.assembly),
         may_bootstrap=getattr(args, "bootstrap", False),
     )
-    source = deployed_source(place)
+    source = deployed_source(environment)
     if args.assembly is not None:
         # An external assembly may come from other sources, so health checks must expect its own
         # build ID.
@@ -113,14 +115,16 @@ def open_deployment_context(
     def steps(progressed: Callable[[DeployProgress], None]) -> DeployStepExecutor:
         def both(line: DeployProgress) -> None:
             progressed(line)
-            tell(progress_line(line))
+            on_progress(progress_line(line))
 
         def cdk(log: Path) -> CdkRunner:
             return CdkRunner(variables, log)
 
-        return DeployStepExecutor(place, shelf, cloud, cdk, script, source, tell, both)
+        return DeployStepExecutor(environment, shelf, cloud, cdk, script, source, on_progress, both)
 
-    return DeploymentContext(cloud, DeploymentRunner(place, shelf, cloud, source, steps, tell, ask))
+    return DeploymentContext(
+        cloud, DeploymentRunner(environment, shelf, cloud, source, steps, on_progress, ask)
+    )
 
 
 def deployed_source(environment: Environment) -> SourceRevision:
@@ -129,7 +133,7 @@ def deployed_source(environment: Environment) -> SourceRevision:
     return source._replace(build=f"{source.build}-{staged.name}") if staged else source
 
 
-def connect_to_account(place: Environment, shelf: DeployRunStore) -> AwsAccountClient:
+def connect_to_account(environment: Environment, shelf: DeployRunStore) -> AwsAccountClient:
     """Return an AWS client for the given environment.
 
     For the local environment, the client connects to the emulator, which must already be running.
@@ -138,29 +142,29 @@ def connect_to_account(place: Environment, shelf: DeployRunStore) -> AwsAccountC
         Malformed: The emulator is not running.
         WrongTarget: The credentials or endpoint do not match the environment.
     """
-    if place.starts_emulator and find_local_aws(shelf.emulator) is None:
+    if environment.starts_emulator and find_local_aws(shelf.emulator) is None:
         raise Malformed(f"the emulator is not running. Start it with {COMMAND} deploy apply local")
-    cloud = _cloud(place, _target_variables(place, shelf, lambda _: None))
-    _verify_account(place, cloud)
+    cloud = _cloud(environment, _target_variables(environment, shelf, lambda _: None))
+    _verify_account(environment, cloud)
     return cloud
 
 
-def current_deployment(place: Environment, shelf: DeployRunStore) -> CurrentDeployment:
+def current_deployment(environment: Environment, shelf: DeployRunStore) -> CurrentDeployment:
     """Return the current deployment of the given environment, without changing anything.
 
     Raises:
         Malformed: Nothing is deployed there.
         WrongTarget: The credentials or endpoint do not match the environment.
     """
-    cloud = connect_to_account(place, shelf)
-    number = KnownGoodStore(cloud, shelf.make()).find(describe_target(place), lambda _: None)
+    cloud = connect_to_account(environment, shelf)
+    number = KnownGoodStore(cloud, shelf.make()).find(describe_target(environment), lambda _: None)
     if not number:
-        raise Malformed(f"nothing is deployed. Run {COMMAND} deploy apply {place.name}")
-    return CurrentDeployment(cloud, shelf.folder(number))
+        raise Malformed(f"nothing is deployed. Run {COMMAND} deploy apply {environment.name}")
+    return CurrentDeployment(cloud, shelf.directory(number))
 
 
 def check_health_and_drift(
-    place: Environment, shelf: DeployRunStore, told: Callable[[DeployCheckResult], None]
+    environment: Environment, shelf: DeployRunStore, on_result: Callable[[DeployCheckResult], None]
 ) -> HealthReport:
     """Run the health checks and CloudFormation drift detection on the given environment.
 
@@ -169,10 +173,13 @@ def check_health_and_drift(
         WrongTarget: The credentials or endpoint do not match the environment.
         CloudFailed: AWS cannot be queried.
     """
-    cloud, folder = current_deployment(place, shelf)
-    stacks = stacks_of(folder.assembly)
+    cloud, directory = current_deployment(environment, shelf)
+    stacks = stacks_of(directory.assembly)
     report = run_health_checks(
-        place, shelf, DeploymentUnderCheck(cloud, folder.assembly, folder.run().build), told
+        environment,
+        shelf,
+        DeploymentUnderCheck(cloud, directory.assembly, directory.run().build),
+        on_result,
     )
     try:
         drifted = cloud.drifted([stack.name for stack in stacks])
@@ -192,31 +199,31 @@ def stop_emulator(shelf: DeployRunStore) -> None:
     stop_local_aws(shelf.emulator)
 
 
-def _verify_account(place: Environment, cloud: AwsAccountClient) -> None:
+def _verify_account(environment: Environment, cloud: AwsAccountClient) -> None:
     """Verify that the AWS client is connected to the given environment's account.
 
     Raises:
         WrongTarget: The account differs or the credentials are invalid. The message gives the fix.
     """
     try:
-        confirm_target(place, cloud.session)
+        confirm_target(environment, cloud.session)
     except (BotoCoreError, ClientError) as error:
         raise WrongTarget(
-            f"no valid AWS credentials for {place.name}: {error}. Log in again (aws sso "
+            f"no valid AWS credentials for {environment.name}: {error}. Log in again (aws sso "
             "login), or select another profile (AWS_PROFILE)."
         ) from None
 
 
 def _target_variables(
-    place: Environment, shelf: DeployRunStore, tell: Callable[[str], None]
+    environment: Environment, shelf: DeployRunStore, on_progress: Callable[[str], None]
 ) -> dict[str, str]:
     """Set and return the environment variables that select the target for boto3 and the CDK.
 
     For an emulated environment, this starts the emulator if necessary.
     """
-    if place.user_settings is not None:
+    if environment.user_settings is not None:
         if (
-            place.profile
+            environment.profile
         ):  # As with --profile, the profile takes precedence over keys in the environment.
             for name in (
                 "AWS_ACCESS_KEY_ID",
@@ -225,15 +232,15 @@ def _target_variables(
                 "AWS_DEFAULT_PROFILE",
             ):
                 os.environ.pop(name, None)
-            os.environ["AWS_PROFILE"] = place.profile
-        os.environ.update(AWS_REGION=place.region, AWS_DEFAULT_REGION=place.region)
-    if not place.starts_emulator:
-        os.environ.setdefault("AWS_REGION", place.region)
-        os.environ.setdefault("AWS_DEFAULT_REGION", place.region)
+            os.environ["AWS_PROFILE"] = environment.profile
+        os.environ.update(AWS_REGION=environment.region, AWS_DEFAULT_REGION=environment.region)
+    if not environment.starts_emulator:
+        os.environ.setdefault("AWS_REGION", environment.region)
+        os.environ.setdefault("AWS_DEFAULT_REGION", environment.region)
         return {"AWS_REGION": os.environ["AWS_REGION"]}
     running = find_local_aws(shelf.emulator)
     if running is None:
-        tell(f"starting the emulator in {shelf.emulator}")
+        on_progress(f"starting the emulator in {shelf.emulator}")
         running = start_local_aws(shelf.emulator)
     variables = running.environment()
     # boto3 reads these when it creates a client, so no endpoint is hard-coded.
@@ -243,8 +250,8 @@ def _target_variables(
     return variables
 
 
-def _cloud(place: Environment, variables: dict[str, str]) -> AwsAccountClient:
-    poll_s = LOOPBACK_POLL_S if place.emulated else POLL_S
+def _cloud(environment: Environment, variables: dict[str, str]) -> AwsAccountClient:
+    poll_s = LOOPBACK_POLL_S if environment.emulated else POLL_S
     try:
         return AwsAccountClient(
             boto3.Session(region_name=variables.get("AWS_REGION")), poll_s=poll_s

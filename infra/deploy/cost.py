@@ -172,8 +172,8 @@ def _priced_resources(template: dict[str, Any]) -> Iterator[tuple[str, float, fl
         elif kind != "AWS::EC2::VPCEndpoint":
             yield kind, 1, MONTHLY_PRICES_USD[kind]
         elif properties.get("VpcEndpointType") == "Interface":
-            places = len(properties.get("SubnetIds") or ["one"])
-            yield kind, places, places * MONTHLY_PRICES_USD[kind]
+            subnet_count = len(properties.get("SubnetIds") or ["one"])
+            yield kind, subnet_count, subnet_count * MONTHLY_PRICES_USD[kind]
 
 
 def plan_metadata(template: dict[str, Any]) -> dict[str, Any]:

@@ -76,10 +76,10 @@ class LocalDeployer:
     async def run(self) -> None:
         """Refresh each environment's deployment status twice a second, until cancelled."""
         while True:
-            await asyncio.to_thread(self.look)
+            await asyncio.to_thread(self.poll)
             await next_tick(POLL_INTERVAL_S, IDLE_POLL_INTERVAL_S)
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Refresh the status of the environments that have changed since the last poll."""
         rows = {}
         for name in NAMES:
@@ -88,9 +88,9 @@ class LocalDeployer:
             at_work = (
                 ordered is not None and ordered.works and ordered.verb is not DeployVerb.HEALTH
             )
-            said = _last_output(shelf, ordered) if ordered is not None else ""
+            output = _last_output(shelf, ordered) if ordered is not None else ""
             stamp = (
-                said,
+                output,
                 *_change_fingerprint(shelf),
                 at_work or holder_of(shelf.lock) is not None,
             )
@@ -103,7 +103,7 @@ class LocalDeployer:
                     shelf,
                     describe_target(select_environment(shelf, default=self._settings_file)),
                     busy=bool(stamp[-1]),
-                    said=said,
+                    output=output,
                 )
             except Malformed as error:
                 # Remove the repository path, so that the file name fits into a table column.
@@ -111,33 +111,41 @@ class LocalDeployer:
         if any(rows[name] is not self._rows.get(name) for name in rows):
             self._rows = rows
 
-    async def order(self, order: DeployCommand) -> str:
+    async def submit(self, deploy_command: DeployCommand) -> str:
         """Start the requested deploy command. Return the reason for a refusal, or ``""``."""
-        if order.environment not in NAMES:
+        if deploy_command.environment not in NAMES:
             return f"unknown environment; choose one of {', '.join(NAMES)}"
-        shelf = DeployRunStore(self._root, order.environment)
+        shelf = DeployRunStore(self._root, deploy_command.environment)
         try:
             settings = select_environment(shelf, default=self._settings_file).user_settings
         except Malformed as error:
             return str(error)
         shelf.make()
-        if order.verb is not DeployVerb.HEALTH and holder_of(shelf.lock) is not None:
-            return f"a deployment of {order.environment} is already running"
-        before = self._ordered.get(order.environment)
+        if deploy_command.verb is not DeployVerb.HEALTH and holder_of(shelf.lock) is not None:
+            return f"a deployment of {deploy_command.environment} is already running"
+        before = self._ordered.get(deploy_command.environment)
         if before is not None and before.works:
-            return f"{before.verb.value} {order.environment} is still running"
-        return await asyncio.to_thread(self._start, shelf, order, settings)
+            return f"{before.verb.value} {deploy_command.environment} is still running"
+        return await asyncio.to_thread(self._start, shelf, deploy_command, settings)
 
-    def _start(self, shelf: DeployRunStore, order: DeployCommand, settings: Path | None) -> str:
-        verb = "apply" if order.verb is DeployVerb.APPROVE else order.verb.value
-        argv = [sys.executable, str(REPOSITORY / "main.py"), "deploy", verb, order.environment]
+    def _start(
+        self, shelf: DeployRunStore, deploy_command: DeployCommand, settings: Path | None
+    ) -> str:
+        verb = "apply" if deploy_command.verb is DeployVerb.APPROVE else deploy_command.verb.value
+        argv = [
+            sys.executable,
+            str(REPOSITORY / "main.py"),
+            "deploy",
+            verb,
+            deploy_command.environment,
+        ]
         argv += ["--state", str(self._root)]
         if settings is not None and not (shelf.path / SELECTION_FILE).exists():
             argv += ["--config", str(settings)]
-        if order.verb is DeployVerb.APPROVE:
-            argv += ["--approve", order.plan]
-        if order.typed_name:
-            argv += ["--confirm", order.typed_name]
+        if deploy_command.verb is DeployVerb.APPROVE:
+            argv += ["--approve", deploy_command.plan]
+        if deploy_command.typed_name:
+            argv += ["--confirm", deploy_command.typed_name]
         output = shelf.path / LOG
         try:
             fresh = output.exists() and output.stat().st_size > MAX_LOG_BYTES
@@ -154,8 +162,15 @@ class LocalDeployer:
             return str(error)
         newest = shelf.newest()
         number = newest.number if newest is not None else 0
-        self._ordered[order.environment] = _StartedCommand(order.verb, process, begins, number)
-        log.info("deploy_started", verb=verb, environment=order.environment, by=order.author)
+        self._ordered[deploy_command.environment] = _StartedCommand(
+            deploy_command.verb, process, begins, number
+        )
+        log.info(
+            "deploy_started",
+            verb=verb,
+            environment=deploy_command.environment,
+            by=deploy_command.author,
+        )
         return ""
 
 

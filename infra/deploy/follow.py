@@ -21,7 +21,7 @@ class StackEventFollower:
         stacks: Sequence[str],
         planned: Mapping[str, Mapping[str, str]],
         expected_s: Mapping[str, float],
-        told: Callable[[DeployProgress], None],
+        on_progress: Callable[[DeployProgress], None],
     ) -> None:
         """Prepare to follow the CloudFormation events of ``stacks``.
 
@@ -30,10 +30,10 @@ class StackEventFollower:
             stacks: The names of the stacks.
             planned: For each stack, the logical ID and type of each resource that will change.
             expected_s: For each stack, the duration of its last deployment.
-            told: The callback that receives each progress update.
+            on_progress: The callback that receives each progress update.
         """
         self._cloud = cloud
-        self._told = told
+        self._on_progress = on_progress
         self._since_s = time.time() - CLOCK_SKEW_S
         self._stacks = [
             StackProgress(name, dict(planned.get(name, {})), expected_s.get(name, 0.0))
@@ -56,7 +56,7 @@ class StackEventFollower:
                 self._seen[stack.name] = fact
             for event in self._events(stack.name):
                 if event.id not in self._known and stack.take(event):
-                    self._told(_progress_of(stack, event))
+                    self._on_progress(_progress_of(stack, event))
 
     def _events(self, name: str) -> list[ResourceEvent]:
         try:

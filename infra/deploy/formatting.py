@@ -69,19 +69,19 @@ def progress_line(line: DeployProgress) -> str:
 
 def transition_line(before: DeployRunState, after: DeployRunState) -> str:
     """Format a deployment run's transition from one phase to the next."""
-    said = f"run {after.number}: {before.phase.value} → {after.phase.value}"
+    line = f"run {after.number}: {before.phase.value} → {after.phase.value}"
     if after.phase is DeployPhase.APPROVAL:
-        return f"{said}, plan {after.plan[:SHORT_DIGEST_LENGTH]}, {pluralize(after.changes, 'change')}, {pluralize(after.dangers, 'danger')}"
+        return f"{line}, plan {after.plan[:SHORT_DIGEST_LENGTH]}, {pluralize(after.changes, 'change')}, {pluralize(after.dangers, 'danger')}"
     if after.reason and after.reason != before.reason:
         remedy = f"; {after.remedy}" if after.remedy else ""
-        return f"{said}: {after.reason}{remedy}"
-    return said
+        return f"{line}: {after.reason}{remedy}"
+    return line
 
 
 def run_line(run: DeployRunState, began: str) -> str:
     """Format one deployment run as a line of the deployment history."""
-    mark = "●" if run.well else ("○" if not run.over else "✖")
-    if run.phase is DeployPhase.ROLLED_BACK and not run.well:
+    mark = "●" if run.is_successful else ("○" if not run.over else "✖")
+    if run.phase is DeployPhase.ROLLED_BACK and not run.is_successful:
         mark = "▲"
     why = f"  {plain(run.reason)}" if run.reason else ""
     plan = f"  plan {run.plan[:SHORT_DIGEST_LENGTH]}" if run.plan else ""
@@ -115,12 +115,12 @@ def plan_lines(plan: DeployPlan, digest: str) -> list[str]:
 
 def cost_lines(cost: IdleCostEstimate) -> list[str]:
     """Format the monthly idle cost: the total, then the breakdown, most expensive first."""
-    said = (
+    headline = (
         f"cost     {cost.after_usd:.0f} USD a month when idle at list price, now "
         f"{cost.before_usd:.0f}, budget {cost.budget_usd:.0f}; {len(cost.by_use)} "
         "resource types are billed by usage"
     )
-    lines = [said]
+    lines = [headline]
     if cost.parts:
         lines.append(f"  {'USD':>8} {'paused':>8}")
         lines += [

@@ -42,7 +42,7 @@ STATEFUL_TYPES = (
 """Resource types that hold data. An entry that ends in ``::`` matches all types of that service."""
 MAX_PERMISSIONS = 40
 """Maximum number of new permissions listed per stack. The rest are only counted."""
-LEVEL_ORDER = {level: place for place, level in enumerate(HazardLevel)}
+LEVEL_ORDER = {level: rank for rank, level in enumerate(HazardLevel)}
 
 Template = dict[str, Any]
 
@@ -85,14 +85,14 @@ def hazards_of(
         old, new = templates[stack.name]
         found += _permission_hazards(stack, old, new)
     for name, status in statuses.items():
-        way = recovery_action(status)
-        if way is not StackRecoveryAction.NONE:
+        recovery = recovery_action(status)
+        if recovery is not StackRecoveryAction.NONE:
             level = (
                 HazardLevel.DANGER
-                if way in (StackRecoveryAction.DELETE, StackRecoveryAction.DELETE_AGAIN)
+                if recovery in (StackRecoveryAction.DELETE, StackRecoveryAction.DELETE_AGAIN)
                 else HazardLevel.WARNING
             )
-            found.append(Hazard(level, "stuck", name, "", f"{status}: will {way.description}"))
+            found.append(Hazard(level, "stuck", name, "", f"{status}: will {recovery.description}"))
     found += _cost_hazards(cost)
     for _, new in templates.values():
         for note in msgspec.convert(plan_metadata(new).get("notes", ()), list[PlanNote]):
@@ -171,10 +171,10 @@ def _permission_hazards(stack: StackPlan, old: Template, new: Template) -> list[
 
 
 def _cost_hazards(cost: IdleCostEstimate) -> Iterator[Hazard]:
-    standing = f"{cost.after_usd:.0f} USD a month when idle"
+    idle_cost = f"{cost.after_usd:.0f} USD a month when idle"
     if cost.after_usd > cost.budget_usd:
-        why = f"{standing}, over the budget of {cost.budget_usd:.0f}"
+        why = f"{idle_cost}, over the budget of {cost.budget_usd:.0f}"
         yield Hazard(HazardLevel.WARNING, "cost", "", "", why)
     elif cost.after_usd > cost.before_usd:
-        why = f"{standing}, {cost.after_usd - cost.before_usd:.0f} more than now"
+        why = f"{idle_cost}, {cost.after_usd - cost.before_usd:.0f} more than now"
         yield Hazard(HazardLevel.NOTE, "cost", "", "", why)

@@ -139,7 +139,7 @@ class DeployRunDirectory:
                 raise Malformed(f"{self.events}: line {number}: {error}") from None
         return found
 
-    def mend(self) -> None:
+    def truncate_partial_line(self) -> None:
         """Truncate an incomplete last line left by a crash."""
         with self.events.open("r+b") as file:
             data = file.read(MAX_JOURNAL_BYTES + 1)
@@ -201,7 +201,7 @@ class DeployRunStore:
         (self.path / "runs").mkdir(mode=0o700, parents=True, exist_ok=True)
         return self
 
-    def folder(self, number: int) -> DeployRunDirectory:
+    def directory(self, number: int) -> DeployRunDirectory:
         """Return the directory of the deployment run with the given sequence number."""
         return DeployRunDirectory(self.path / "runs" / str(number))
 
@@ -216,23 +216,23 @@ class DeployRunStore:
     def newest(self) -> DeployRunDirectory | None:
         """Return the directory of the latest deployment run, or None if there is none."""
         numbers = self.numbers()
-        return self.folder(numbers[-1]) if numbers else None
+        return self.directory(numbers[-1]) if numbers else None
 
     def runs(self) -> Iterator[tuple[DeployRunDirectory, DeployRunState]]:
         """Yield the directory and state of each deployment run with a readable journal, newest first."""
         for number in reversed(self.numbers()):
-            folder = self.folder(number)
+            directory = self.directory(number)
             try:
-                yield folder, folder.run()
+                yield directory, directory.run()
             except Malformed:
                 continue
 
-    def new(self, at_least: int = 1) -> DeployRunDirectory:
-        """Create and return the directory for the next deployment run, numbered ``at_least`` or higher."""
+    def new(self, min_number: int = 1) -> DeployRunDirectory:
+        """Create and return the directory for the next deployment run, numbered ``min_number`` or higher."""
         numbers = self.numbers()
-        folder = self.folder(max([at_least, *(number + 1 for number in numbers[-1:])]))
-        folder.path.mkdir(mode=0o700)
-        return folder
+        directory = self.directory(max([min_number, *(number + 1 for number in numbers[-1:])]))
+        directory.path.mkdir(mode=0o700)
+        return directory
 
     def durations_s(self, before: int) -> dict[str, float]:
         """Return how many seconds each stack took to deploy last time.
@@ -244,7 +244,7 @@ class DeployRunStore:
             if number >= before:
                 continue
             try:
-                lines = self.folder(number).lines()
+                lines = self.directory(number).lines()
             except Malformed:
                 continue
             at_ms: dict[str, list[int]] = {}
@@ -274,7 +274,7 @@ class DeployRunStore:
             raise Malformed(
                 f"{file}: {error}. Delete the file to reset the list of known good deployments."
             ) from None
-        return [number for number in numbers if self.folder(number).assembly.is_dir()]
+        return [number for number in numbers if self.directory(number).assembly.is_dir()]
 
     def good(self) -> int:
         """Return the sequence number of the last known good deployment, or 0 if there is none."""
@@ -297,8 +297,10 @@ class DeployRunStore:
                 raise Malformed(f"cannot roll back to run {wanted}; available runs: {kept}")
             return wanted
         newest = next((run for _, run in self.runs() if run.kind.value != "plan"), None)
-        went_well = newest is not None and newest.well and newest.number == good
-        return next((number for number in goods if number != good), good) if went_well else good
+        is_newest_good = newest is not None and newest.is_successful and newest.number == good
+        return (
+            next((number for number in goods if number != good), good) if is_newest_good else good
+        )
 
     def keep(self, run: DeployRunState) -> None:
         """Record the given deployment as known good, and delete CDK assemblies too old to roll back to."""
@@ -321,10 +323,10 @@ class DeployRunStore:
         numbers = self.numbers()
         for number in numbers[:-MAX_KEPT_RUNS]:
             if number not in wanted:
-                shutil.rmtree(self.folder(number).path, ignore_errors=True)
+                shutil.rmtree(self.directory(number).path, ignore_errors=True)
         for number in numbers[-MAX_KEPT_RUNS:-1]:
             if number not in wanted:
-                shutil.rmtree(self.folder(number).assembly, ignore_errors=True)
+                shutil.rmtree(self.directory(number).assembly, ignore_errors=True)
 
 
 def write_durably(path: Path, data: bytes) -> None:

@@ -57,7 +57,7 @@ class KnownGoodStore:
     def _s3(self) -> AwsClient:
         return self._cloud.client("s3")
 
-    def find(self, target: str, tell: Callable[[str], None]) -> int:
+    def find(self, target: str, on_progress: Callable[[str], None]) -> int:
         """Return the sequence number of the last known good deployment, or 0 if there is none.
 
         Its CDK assembly is downloaded from S3 if this machine does not have it.
@@ -71,16 +71,16 @@ class KnownGoodStore:
         record = read_known_good(self._s3, bucket, self.prefix) if bucket else None
         if record is None:
             return local
-        if local and self._shelf.folder(local).run().assembly == record.assembly:
+        if local and self._shelf.directory(local).run().assembly == record.assembly:
             return local
-        folder = self._shelf.new(at_least=record.run)
-        tell(f"downloading the known good assembly of run {record.run} from S3")
-        download_known_good(self._s3, bucket, self.prefix, record, folder.assembly)
-        _import_run(folder, record, self._shelf.environment, target)
-        self._shelf.keep(folder.run())
-        return folder.number
+        directory = self._shelf.new(min_number=record.run)
+        on_progress(f"downloading the known good assembly of run {record.run} from S3")
+        download_known_good(self._s3, bucket, self.prefix, record, directory.assembly)
+        _import_run(directory, record, self._shelf.environment, target)
+        self._shelf.keep(directory.run())
+        return directory.number
 
-    def keep(self, run: DeployRunState, folder: DeployRunDirectory, now_ms: int) -> None:
+    def keep(self, run: DeployRunState, directory: DeployRunDirectory, now_ms: int) -> None:
         """Record the given deployment as the last known good one, first in S3 and then locally.
 
         Raises:
@@ -89,7 +89,7 @@ class KnownGoodStore:
         """
         record = KnownGoodRecord(run.number, run.assembly, run.build, now_ms)
         if bucket := self.bucket:
-            upload_known_good(self._s3, bucket, self.prefix, folder.assembly, record)
+            upload_known_good(self._s3, bucket, self.prefix, directory.assembly, record)
         self._shelf.keep(run)
         # This run's measured latencies become the baseline for the next run.
         if (report := read_report(self._shelf)) is not None and report.build == run.build:
@@ -103,11 +103,11 @@ class KnownGoodStore:
 
 
 def _import_run(
-    folder: DeployRunDirectory, record: KnownGoodRecord, environment: str, target: str
+    directory: DeployRunDirectory, record: KnownGoodRecord, environment: str, target: str
 ) -> None:
     """Write a minimal local journal for a deployment that was made from another machine."""
     began = DeployStarted(
-        number=folder.number,
+        number=directory.number,
         kind=DeployKind.APPLY,
         environment=environment,
         target=target,
@@ -126,4 +126,4 @@ def _import_run(
         BakeCompleted(),
     ]
     for event in events:
-        folder.append(DeployJournalLine(record.at_ms, os.getpid(), event))
+        directory.append(DeployJournalLine(record.at_ms, os.getpid(), event))

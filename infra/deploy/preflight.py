@@ -40,14 +40,14 @@ class PreflightContext(NamedTuple):
     environment: Environment
     cloud: AwsAccountClient
     source: SourceRevision
-    folder: Path
+    directory: Path
     stacks: int
     """Maximum number of stacks that will be deployed."""
     may_bootstrap: bool = False
 
 
 def run_preflight_checks(
-    ground: PreflightContext, told: Callable[[DeployCheckResult], None] = lambda _: None
+    context: PreflightContext, on_result: Callable[[DeployCheckResult], None] = lambda _: None
 ) -> tuple[DeployCheckResult, ...]:
     """Run all pre-deployment checks in order and return their results.
 
@@ -55,10 +55,10 @@ def run_preflight_checks(
     """
     found = []
     for name, check in CHECKS.items():
-        verdict, evidence = check(ground)
+        verdict, evidence = check(context)
         finding = DeployCheckResult(name, verdict, evidence)
         found.append(finding)
-        told(finding)
+        on_result(finding)
         if name == "account" and verdict is DeployCheckVerdict.FAILED:
             break
     return tuple(found)
@@ -68,15 +68,17 @@ def _check_tools(_: PreflightContext) -> PreflightResult:
     """Check that Node runs and the CDK is installed, without starting the CDK, which takes a second."""
     try:
         argv = [str(node_binary()), "--version"]
-        said = subprocess.run(argv, capture_output=True, text=True, timeout=60, check=True).stdout
+        node_version = subprocess.run(
+            argv, capture_output=True, text=True, timeout=60, check=True
+        ).stdout
         version = cdk_version()
     except (OSError, ValueError, subprocess.SubprocessError, ModuleNotFoundError) as error:
         return DeployCheckVerdict.FAILED, f"cannot run the CDK: {error}"
-    return DeployCheckVerdict.OK, f"CDK {version} on Node {said.strip()}"
+    return DeployCheckVerdict.OK, f"CDK {version} on Node {node_version.strip()}"
 
 
-def _check_image_builder(ground: PreflightContext) -> PreflightResult:
-    if ground.environment.emulated:
+def _check_image_builder(context: PreflightContext) -> PreflightResult:
+    if context.environment.emulated:
         return DeployCheckVerdict.NOT_CHECKED, "the emulator needs no image"
     builder = os.environ.get("CDK_DOCKER", "docker")
     try:
@@ -90,8 +92,8 @@ def _check_image_builder(ground: PreflightContext) -> PreflightResult:
     return DeployCheckVerdict.OK, f"{builder} can build the image"
 
 
-def _check_disk(ground: PreflightContext) -> PreflightResult:
-    free = shutil.disk_usage(ground.folder).free
+def _check_disk(context: PreflightContext) -> PreflightResult:
+    free = shutil.disk_usage(context.directory).free
     if free < MIN_FREE_BYTES:
         return (
             DeployCheckVerdict.FAILED,
@@ -100,38 +102,38 @@ def _check_disk(ground: PreflightContext) -> PreflightResult:
     return DeployCheckVerdict.OK, f"{free >> 20} MiB free"
 
 
-def _check_working_tree(ground: PreflightContext) -> PreflightResult:
-    source = ground.source
+def _check_working_tree(context: PreflightContext) -> PreflightResult:
+    source = context.source
     if INSTALLED:
         return DeployCheckVerdict.OK, f"installed package, build {source.build}"
     if not source.versioned:
         evidence = f"not a git checkout; build {source.build} is a digest of the files"
-        bad = ground.environment.clean_tree_only
+        bad = context.environment.clean_tree_only
         return (DeployCheckVerdict.FAILED if bad else DeployCheckVerdict.OK), evidence
     if not source.changed:
         return DeployCheckVerdict.OK, f"clean, build {source.build}"
     shown = ", ".join(source.changed[:3])
     evidence = f"{len(source.changed)} files are not committed ({shown}), build {source.build}"
-    if ground.environment.clean_tree_only:
+    if context.environment.clean_tree_only:
         return DeployCheckVerdict.FAILED, f"{evidence}: commit or stash them"
     return DeployCheckVerdict.OK, evidence
 
 
-def _check_lint(ground: PreflightContext) -> PreflightResult:
+def _check_lint(context: PreflightContext) -> PreflightResult:
     return _run_linter(
-        ground, "ruff", ["-m", "ruff", "check", "--quiet", "--no-cache", *LINTED_PACKAGES]
+        context, "ruff", ["-m", "ruff", "check", "--quiet", "--no-cache", *LINTED_PACKAGES]
     )
 
 
-def _check_types(ground: PreflightContext) -> PreflightResult:
-    return _run_linter(ground, "mypy", ["-m", "mypy", "--no-error-summary", *LINTED_PACKAGES])
+def _check_types(context: PreflightContext) -> PreflightResult:
+    return _run_linter(context, "mypy", ["-m", "mypy", "--no-error-summary", *LINTED_PACKAGES])
 
 
-def _run_linter(ground: PreflightContext, tool: str, argv: list[str]) -> PreflightResult:
+def _run_linter(context: PreflightContext, tool: str, argv: list[str]) -> PreflightResult:
     """Run ruff or mypy on the infrastructure code. mypy is skipped for the emulator to save time."""
     if INSTALLED:
         return DeployCheckVerdict.NOT_CHECKED, "checked only in a checkout"
-    if ground.environment.emulated and tool == "mypy":
+    if context.environment.emulated and tool == "mypy":
         return (
             DeployCheckVerdict.NOT_CHECKED,
             "checked only for AWS environments; make check runs the same check",
@@ -140,7 +142,7 @@ def _run_linter(ground: PreflightContext, tool: str, argv: list[str]) -> Preflig
 
     if importlib.util.find_spec(tool) is None:
         evidence = f"{tool} is not installed; install it with make venv"
-        bad = ground.environment.clean_tree_only
+        bad = context.environment.clean_tree_only
         return (DeployCheckVerdict.FAILED if bad else DeployCheckVerdict.NOT_CHECKED), evidence
     try:
         done = subprocess.run(
@@ -153,7 +155,7 @@ def _run_linter(ground: PreflightContext, tool: str, argv: list[str]) -> Preflig
         # Unfinished code may be tried on the emulator, but not deployed to a real account.
         verdict = (
             DeployCheckVerdict.DEGRADED
-            if ground.environment.emulated
+            if context.environment.emulated
             else DeployCheckVerdict.FAILED
         )
         return verdict, f"{tool}: {(lines or ['no output'])[0][:200]} ({len(lines)} lines)"
@@ -172,50 +174,50 @@ def swarm_settings_problem(environment: Environment) -> str:
             f"{path}: agents is {settings.agents}, but the environment {environment.name} has "
             f"{environment.agents}"
         )
-    return llm_settings_problem(environment, settings.models)
+    return llm_settings_problem(environment, settings.llm)
 
 
-def llm_settings_problem(environment: Environment, models: LlmConfig | None) -> str:
+def llm_settings_problem(environment: Environment, llm: LlmConfig | None) -> str:
     """Return why a requested Bedrock feature cannot be used, or ``""`` if all of them can."""
     where = environment.user_settings or environment.settings_file
-    if models is None or not models.bedrock:
+    if llm is None or not llm.bedrock:
         if environment.owner.guardrail:
             return (
                 "a guardrail is enabled, but no Bedrock model is. Set bedrock = true in "
                 f"[llm] of {where}"
             )
         return ""
-    asked = filter(None, models.on_bedrock(environment.region))
-    objection = geography_problem(asked, environment.region)
+    bedrock_models = filter(None, llm.on_bedrock(environment.region))
+    objection = geography_problem(bedrock_models, environment.region)
     return f"{where}: {objection}" if objection else ""
 
 
-def _check_swarm_settings(ground: PreflightContext) -> PreflightResult:
-    if ground.environment.user_settings and not ground.environment.staged_settings:
+def _check_swarm_settings(context: PreflightContext) -> PreflightResult:
+    if context.environment.user_settings and not context.environment.staged_settings:
         return DeployCheckVerdict.NOT_CHECKED, "a rollback or a deletion needs no settings"
-    objection = swarm_settings_problem(ground.environment)
+    objection = swarm_settings_problem(context.environment)
     if objection:
         return (
             DeployCheckVerdict.FAILED,
             f"{objection} (see docs/reference/aws.md for these settings)",
         )
     file = (
-        ground.environment.user_settings or f"assets/watched/{ground.environment.name}/swarm.toml"
+        context.environment.user_settings or f"assets/watched/{context.environment.name}/swarm.toml"
     )
-    if problems := secret_problems(read_settings(ground.environment.settings_file)[0]):
+    if problems := secret_problems(read_settings(context.environment.settings_file)[0]):
         # Earlier releases deployed such settings from a checkout, so they are not refused.
         return DeployCheckVerdict.DEGRADED, f"{file} is built into the image: {'; '.join(problems)}"
     return DeployCheckVerdict.OK, f"{file} is valid"
 
 
-def _check_account(ground: PreflightContext) -> PreflightResult:
+def _check_account(context: PreflightContext) -> PreflightResult:
     try:
-        target = confirm_target(ground.environment, ground.cloud.session)
+        target = confirm_target(context.environment, context.cloud.session)
     except WrongTarget as error:
         return DeployCheckVerdict.FAILED, str(error)
     except (BotoCoreError, ClientError) as error:
         return DeployCheckVerdict.FAILED, f"no valid AWS credentials: {error}"
-    objection = account_settings_problem(ground.environment, ground.cloud.client)
+    objection = account_settings_problem(context.environment, context.cloud.client)
     if objection:
         return DeployCheckVerdict.FAILED, objection
     return (
@@ -224,67 +226,67 @@ def _check_account(ground: PreflightContext) -> PreflightResult:
     )
 
 
-def _check_operators(ground: PreflightContext) -> PreflightResult:
+def _check_operators(context: PreflightContext) -> PreflightResult:
     """Check that at least one operator is configured who can approve fixes and freeze automation.
 
     The initial operators' keys are set when the swarm is first started.
     """
-    place = ground.environment
-    if place.owner.operators or place.emulated:
+    environment = context.environment
+    if environment.owner.operators or environment.emulated:
         return DeployCheckVerdict.OK, ", ".join(
-            sorted(place.owner.operators)
+            sorted(environment.owner.operators)
         ) or "the user who deploys"
     try:
-        stands = ground.cloud.fact(ResourceNames(place).stack("Compute")).status
+        stack_status = context.cloud.fact(ResourceNames(environment).stack("Compute")).status
     except CloudFailed as error:
         return DeployCheckVerdict.FAILED, str(error)
-    if stands:
+    if stack_status:
         return DeployCheckVerdict.DEGRADED, (
             "none configured: the swarm keeps the operators that it was bootstrapped "
             "with, if any (docs/reference/aws.md)"
         )
     evidence = (
         "no operator is configured, so nobody could approve a fix or freeze automation. "
-        f"Run {COMMAND} deploy screens {place.name} to create your key and see where to "
+        f"Run {COMMAND} deploy screens {environment.name} to create your key and see where to "
         "add it."
     )
     return DeployCheckVerdict.FAILED, evidence
 
 
-def _check_bootstrap(ground: PreflightContext) -> PreflightResult:
-    version = bootstrap_version(ground.cloud)
+def _check_bootstrap(context: PreflightContext) -> PreflightResult:
+    version = bootstrap_version(context.cloud)
     if version >= MIN_BOOTSTRAP_VERSION:
         return DeployCheckVerdict.OK, f"version {version}"
-    place = ground.environment
+    environment = context.environment
     has = f"version {version}, {MIN_BOOTSTRAP_VERSION} is needed" if version else "not bootstrapped"
-    if place.emulated or (ground.may_bootstrap and not version):
+    if environment.emulated or (context.may_bootstrap and not version):
         return DeployCheckVerdict.OK, f"{has}; the CDK bootstrap runs before the plan"
     # The CDK's bootstrap roles have full access, so creating them is the account owner's decision.
     return (
         DeployCheckVerdict.FAILED,
-        f"{has}: run cdk bootstrap aws://{place.account}/{place.region}"
+        f"{has}: run cdk bootstrap aws://{environment.account}/{environment.region}"
         + (
             ""
             if version
-            else f", or {COMMAND} deploy apply {place.name} --bootstrap. Both give CloudFormation an administrator's role"
+            else f", or {COMMAND} deploy apply {environment.name} --bootstrap. Both give CloudFormation an administrator's role"
         ),
     )
 
 
-def _check_quota(ground: PreflightContext) -> PreflightResult:
+def _check_quota(context: PreflightContext) -> PreflightResult:
     try:
-        limits = ground.cloud.client("cloudformation").describe_account_limits()["AccountLimits"]
-        pages = ground.cloud.client("cloudformation").get_paginator("describe_stacks").paginate()
+        limits = context.cloud.client("cloudformation").describe_account_limits()["AccountLimits"]
+        pages = context.cloud.client("cloudformation").get_paginator("describe_stacks").paginate()
         count = sum(len(page["Stacks"]) for page in pages)
     except (BotoCoreError, ClientError) as error:
-        if ground.environment.emulated:
+        if context.environment.emulated:
             return DeployCheckVerdict.CONTROL_PLANE_ONLY, f"the emulator has no quotas: {error}"
         return DeployCheckVerdict.FAILED, f"cannot read the quotas: {error}"
     limit = next((entry["Value"] for entry in limits if entry["Name"] == STACK_LIMIT), 0)
-    if limit and count + ground.stacks > limit:
+    if limit and count + context.stacks > limit:
         return (
             DeployCheckVerdict.FAILED,
-            f"{count} of {limit} stacks are in use, and {ground.stacks} more are needed",
+            f"{count} of {limit} stacks are in use, and {context.stacks} more are needed",
         )
     return DeployCheckVerdict.OK, f"{count} of {limit or 'unlimited'} stacks are in use"
 

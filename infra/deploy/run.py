@@ -202,7 +202,7 @@ class DeployRunState:
         return self.phase in FINAL_PHASES
 
     @property
-    def well(self) -> bool:
+    def is_successful(self) -> bool:
         """Whether the requested plan, apply, rollback or destroy operation succeeded."""
         match self.kind:
             case DeployKind.PLAN:

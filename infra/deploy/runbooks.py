@@ -31,20 +31,20 @@ class KnowledgeBaseTarget(NamedTuple):
 
 
 def publish_runbooks(
-    cloud: AwsAccountClient, names: ResourceNames, tell: Callable[[str], None]
+    cloud: AwsAccountClient, names: ResourceNames, on_progress: Callable[[str], None]
 ) -> None:
     """Sync the swarm's runbooks to the environment's knowledge base, and report any failure.
 
     A failure does not fail the deployment, because runbook search can still use the files directly.
     """
-    place = names.environment
-    if not place.owner.knowledge_base:
+    environment = names.environment
+    if not environment.owner.knowledge_base:
         return
-    settings_file = place.settings_file
+    settings_file = environment.settings_file
     try:
         settings, _, _ = read_settings(settings_file)
         if settings.runbooks is None:
-            tell(
+            on_progress(
                 f"knowledge base: empty until you set a directory in [runbooks] of {settings_file}"
             )
             return
@@ -54,14 +54,14 @@ def publish_runbooks(
         base = KnowledgeBaseTarget(
             made["KnowledgeBaseId"], made["RunbookSourceId"], names.archive_bucket
         )
-        tell(
+        on_progress(
             f"knowledge base: {sync_runbooks(cloud, base, settings.runbooks.beside(settings_file))}"
         )
     except (Malformed, CloudFailed, ClientError, BotoCoreError, OSError) as error:
-        tell(f"knowledge base: runbooks are not up to date ({error}); apply again")
+        on_progress(f"knowledge base: runbooks are not up to date ({error}); apply again")
 
 
-def sync_runbooks(cloud: AwsAccountClient, base: KnowledgeBaseTarget, folder: Path) -> str:
+def sync_runbooks(cloud: AwsAccountClient, base: KnowledgeBaseTarget, directory: Path) -> str:
     """Upload a directory's changed runbooks to the Bedrock knowledge base and return a summary.
 
     Raises:
@@ -71,7 +71,7 @@ def sync_runbooks(cloud: AwsAccountClient, base: KnowledgeBaseTarget, folder: Pa
         OSError: A file is unreadable.
     """
     s3 = cloud.client("s3")
-    texts = {name: _redacted_text(folder / name) for name in list_runbook_files(folder).files}
+    texts = {name: _redacted_text(directory / name) for name in list_runbook_files(directory).files}
     now = {name: sha256(text).hexdigest() for name, text in texts.items()}
     known = _published_digests(cloud, base.bucket)
     changed = [name for name, digest in now.items() if known.get(name) != digest]

@@ -89,24 +89,24 @@ class DeploymentRunner:
         cloud: AwsAccountClient,
         source: SourceRevision,
         steps: Callable[[Callable[[DeployProgress], None]], DeployStepExecutor],
-        tell: Callable[[str], None],
+        on_progress: Callable[[str], None],
         ask: ApprovalPrompt,
     ) -> None:
         """Set up the deployment runner.
 
         ``steps`` is a factory that takes a progress callback and returns the object that executes each step.
         """
-        self._place = environment
+        self._environment = environment
         self._shelf = shelf.make()
         self._cloud = cloud
         self._source = source
         self._steps = steps(self._append)
-        self._tell = tell
+        self._on_progress = on_progress
         self._ask = ask
         self._desired = DeploymentRequest(DeployKind.PLAN)
         self._held = ExitStack()
         self._account_lock: AccountLock | None = None
-        self.folder = DeployRunDirectory(shelf.path)
+        self.directory = DeployRunDirectory(shelf.path)
         self.run = DeployRunState()
 
     def conduct(self, desired: DeploymentRequest) -> DeployRunState:
@@ -137,48 +137,48 @@ class DeploymentRunner:
 
     def _begin(self) -> None:
         self._lock_account()
-        target = describe_target(self._place)
-        good = self._steps.good.find(target, self._tell)
+        target = describe_target(self._environment)
+        good = self._steps.good.find(target, self._on_progress)
         if self._desired.kind is DeployKind.ROLLBACK:
             good = self._shelf.before(good, self._desired.to)
-        folder = self._shelf.new(at_least=good + 1)
+        directory = self._shelf.new(min_number=good + 1)
         returns = self._desired.kind is DeployKind.ROLLBACK and good
-        approval = self._place.approval
+        approval = self._environment.approval
         began = DeployStarted(
-            number=folder.number,
+            number=directory.number,
             kind=self._desired.kind,
-            environment=self._place.name,
+            environment=self._environment.name,
             target=target,
-            build=self._shelf.folder(good).run().build if returns else self._source.build,
+            build=self._shelf.directory(good).run().build if returns else self._source.build,
             needs_approval=approval is not DeployApprovalPolicy.NONE,
             needs_name=approval is DeployApprovalPolicy.TYPED_NAME,
-            bake_s=self._place.bake_s,
+            bake_s=self._environment.bake_s,
             good=good,
         )
-        self.folder, self.run = folder, initial_state(began)
+        self.directory, self.run = directory, initial_state(began)
         self._append(began)
-        self._tell(f"run {folder.number}: {describe_run(began)}")
+        self._on_progress(f"run {directory.number}: {describe_run(began)}")
 
     def _takes_up(self) -> bool:
         """Resume the latest deployment if it is unfinished, and return whether it was resumed.
 
         An unfinished deployment is marked as stopped instead if the new request supersedes it.
         """
-        folder = self._shelf.newest()
-        if folder is None or not folder.events.exists():
+        directory = self._shelf.newest()
+        if directory is None or not directory.events.exists():
             return False
-        folder.mend()
-        run = folder.run()
+        directory.truncate_partial_line()
+        run = directory.run()
         if run.over:
             return False
-        self.folder, self.run = folder, run
+        self.directory, self.run = directory, run
         desired = self._desired
         if (
             run.phase is DeployPhase.APPROVAL
             and desired.kind is DeployKind.APPLY
-            and self._is_asked(run)
+            and self._is_preapproved(run)
         ):
-            self._tell(f"run {run.number}: plan {run.plan[:MIN_DIGEST_DIGITS]} is approved")
+            self._on_progress(f"run {run.number}: plan {run.plan[:MIN_DIGEST_DIGITS]} is approved")
             return True
         if run.phase in PRE_CHANGE_PHASES:
             self._happened(DeployStopped("superseded by a later run"))
@@ -191,7 +191,9 @@ class DeploymentRunner:
                 f"run {run.number} was interrupted in phase {run.phase.value}. To "
                 f"continue it, run {COMMAND} deploy apply {run.environment}"
             )
-        self._tell(f"run {run.number} was interrupted in phase {run.phase.value}: continuing it")
+        self._on_progress(
+            f"run {run.number} was interrupted in phase {run.phase.value}: continuing it"
+        )
         if desired.kind is DeployKind.ROLLBACK and run.phase in (
             DeployPhase.APPLY,
             DeployPhase.HEALTH,
@@ -223,7 +225,7 @@ class DeploymentRunner:
                 "lost the account's deployment lock; another deployment may be running"
             )
         try:
-            return self._steps.do(effect, self.run, self.folder)
+            return self._steps.do(effect, self.run, self.directory)
         except CloudFailed as error:
             return DeployStepFailed(str(error), self._remedy(error))
         except _EXTERNAL_ERRORS as error:
@@ -236,7 +238,7 @@ class DeploymentRunner:
         given_up = " ".join(f"--orphan {name}" for name in error.given_up)
         return (
             f"restore the missing resources and apply again, or skip them with {COMMAND} "
-            f"deploy rollback {self._place.name} {given_up}"
+            f"deploy rollback {self._environment.name} {given_up}"
         )
 
     def _happened(self, event: AnyDeployEvent) -> None:
@@ -246,10 +248,10 @@ class DeploymentRunner:
         self._append(event)
         self.run = after
         if after.phase is not before.phase:
-            self._tell(transition_line(before, after))
+            self._on_progress(transition_line(before, after))
 
     def _append(self, what: AnyDeployEvent | DeployProgress) -> None:
-        self.folder.append(DeployJournalLine(_now_ms(), os.getpid(), what))
+        self.directory.append(DeployJournalLine(_now_ms(), os.getpid(), what))
 
     def _lock_account(self) -> None:
         """Acquire the deployment lock in the AWS account, and hold it until the deployment ends.
@@ -266,29 +268,29 @@ class DeploymentRunner:
     # --- approval -------------------------------------------------------------------------------
 
     def _approval(self) -> DeployApproved | DeployStopped | DeployStepFailed | None:
-        plan = msgspec.json.decode(self.folder.plan.read_bytes(), type=DeployPlan)
+        plan = msgspec.json.decode(self.directory.plan.read_bytes(), type=DeployPlan)
         if deploy_plan_digest(plan) != self.run.plan:
-            return DeployStepFailed(f"{self.folder.plan} no longer matches this run's plan")
+            return DeployStepFailed(f"{self.directory.plan} no longer matches this run's plan")
         desired = self._desired
         if desired.kind is DeployKind.PLAN:
             return None
         if not desired.approve:
             return self._ask(plan, self.run.plan)
-        if not self._is_asked(self.run):
+        if not self._is_preapproved(self.run):
             return DeployStopped(
                 f"the plan is now {self.run.plan[:MIN_DIGEST_DIGITS]}, not "
                 f"{desired.approve[:MIN_DIGEST_DIGITS]}: review it again"
             )
-        if self.run.needs_name and desired.typed_name != self._place.name:
+        if self.run.needs_name and desired.typed_name != self._environment.name:
             return DeployStopped(
-                f"approving a plan for {self._place.name} also requires --confirm "
-                f"{self._place.name}"
+                f"approving a plan for {self._environment.name} also requires --confirm "
+                f"{self._environment.name}"
             )
         return DeployApproved(self.run.plan, user_at_host(), desired.typed_name)
 
-    def _is_asked(self, run: DeployRunState) -> bool:
-        asked = self._desired.approve
-        return len(asked) >= MIN_DIGEST_DIGITS and run.plan.startswith(asked)
+    def _is_preapproved(self, run: DeployRunState) -> bool:
+        approved_digest = self._desired.approve
+        return len(approved_digest) >= MIN_DIGEST_DIGITS and run.plan.startswith(approved_digest)
 
 
 def user_at_host() -> str:

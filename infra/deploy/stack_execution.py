@@ -61,7 +61,7 @@ def delete_stacks(
         CloudFailed: AWS cannot be queried or rejects a deletion, for example of a protected stack.
     """
     needs = {stack.name: stack.after for stack in stacks}
-    asked: set[str] = set()
+    deletions_requested: set[str] = set()
     deadline = time.monotonic() + SETTLE_TIMEOUT_S
     while time.monotonic() < deadline:
         facts = [cloud.fact(name) for name in needs]
@@ -69,14 +69,16 @@ def delete_stacks(
         left = [fact for fact in facts if fact.status]
         if not left:
             return DeployStepSucceeded()
-        if failed := [it for it in left if it.name in asked and it.status == "DELETE_FAILED"]:
+        if failed := [
+            it for it in left if it.name in deletions_requested and it.status == "DELETE_FAILED"
+        ]:
             names = ", ".join(f"{fact.name} ({fact.reason or fact.status})" for fact in failed)
             return DeployStepFailed(f"{names}: not deleted; {follower.first_failure}")
         # A stack that an earlier attempt left partly deleted is retried once.
-        ready = [name for name in removable_stacks(left, needs) if name not in asked]
+        ready = [name for name in removable_stacks(left, needs) if name not in deletions_requested]
         for name in ready:
             cloud.begin_delete(name)
-        asked.update(ready)
+        deletions_requested.update(ready)
         if not ready:
             time.sleep(cloud.poll_s)
     return DeployStepFailed(f"CloudFormation did not finish within {SETTLE_TIMEOUT_S:.0f} s")

@@ -37,7 +37,9 @@ _LEVEL_HEALTH = {
 }
 
 
-def environment_row(shelf: DeployRunStore, target: str, *, busy: bool, said: str = "") -> DeployRow:
+def environment_row(
+    shelf: DeployRunStore, target: str, *, busy: bool, output: str = ""
+) -> DeployRow:
     """Return an environment's current deployment status, with the deploy command's latest output.
 
     Raises:
@@ -57,13 +59,13 @@ def environment_row(shelf: DeployRunStore, target: str, *, busy: bool, said: str
         phase=_phase(run, report) if lines else "",
         busy=busy,
         run=run.number,
-        build=shelf.folder(run.good).run().build if returned else run.build,
+        build=shelf.directory(run.good).run().build if returned else run.build,
         began_ms=lines[0].at_ms if lines else 0,
         good=good,
         plan=run.plan if waits else "",
         needs_name=run.needs_name,
         reason="; ".join(filter(None, (run.reason, run.remedy))),
-        said=said,
+        output=output,
         checked_ms=report.at_ms if report is not None else 0,
         drift=_drift(report),
         drifted=None if report is None or report.drifted is None else bool(report.drifted),
@@ -90,7 +92,7 @@ def unavailable_row(name: str, why: str) -> DeployRow:
         plan="",
         needs_name=False,
         reason="",
-        said="",
+        output="",
         checked_ms=0,
         drift="",
     )
@@ -98,10 +100,10 @@ def unavailable_row(name: str, why: str) -> DeployRow:
 
 def _phase(run: DeployRunState, report: HealthReport | None) -> str:
     """Return the latest deployment's phase, or "paused" if it has ended and the environment is paused."""
-    paused = report is not None and any(
+    is_paused = report is not None and any(
         it.verdict is DeployCheckVerdict.PAUSED for it in report.findings
     )
-    return DeployCheckVerdict.PAUSED.value if run.over and paused else run.phase.value
+    return DeployCheckVerdict.PAUSED.value if run.over and is_paused else run.phase.value
 
 
 def _health(report: HealthReport | None) -> Health:
@@ -121,18 +123,18 @@ def _drift(report: HealthReport | None) -> str:
     return ", ".join(report.drifted) or "none"
 
 
-def _hazard_lines(folder: DeployRunDirectory) -> tuple[str, ...]:
+def _hazard_lines(directory: DeployRunDirectory) -> tuple[str, ...]:
     try:
-        plan = msgspec.json.decode(folder.plan.read_bytes(), type=DeployPlan)
+        plan = msgspec.json.decode(directory.plan.read_bytes(), type=DeployPlan)
     except FileNotFoundError:
         return ()
     except (OSError, msgspec.DecodeError) as error:
-        raise Malformed(f"{folder.plan}: {error}") from None
+        raise Malformed(f"{directory.plan}: {error}") from None
     changed = f"{Health.UNKNOWN.value} {plan.changes} changes in {len(plan.stacks)} stacks"
     cost = plan.cost
-    standing = f"; on AWS it would cost {cost.after_usd:.0f} USD a month when idle"
+    idle_cost = f"; on AWS it would cost {cost.after_usd:.0f} USD a month when idle"
     if plan.environment != EMULATED:
-        standing = (
+        idle_cost = (
             f"; costs {cost.after_usd:.0f} USD a month when idle, budget {cost.budget_usd:.0f}"
         )
     shown = [
@@ -141,7 +143,7 @@ def _hazard_lines(folder: DeployRunDirectory) -> tuple[str, ...]:
         for hazard in plan.hazards[:SHOWN_HAZARDS]
     ]
     more = len(plan.hazards) - len(shown)
-    return (changed + standing, *shown, *([f"warn and {more} more"] if more else []))
+    return (changed + idle_cost, *shown, *([f"warn and {more} more"] if more else []))
 
 
 def _stack_lines(lines: Sequence[DeployJournalLine]) -> tuple[str, ...]:
@@ -175,15 +177,15 @@ def _check_lines(findings: Sequence[DeployCheckResult]) -> tuple[str, ...]:
 
 
 def _history_lines(shelf: DeployRunStore) -> tuple[str, ...]:
-    told = []
-    for place, (folder, run) in enumerate(shelf.runs()):
-        if place == SHOWN_RUNS:
+    lines = []
+    for index, (directory, run) in enumerate(shelf.runs()):
+        if index == SHOWN_RUNS:
             break
-        at_ms = folder.lines()[0].at_ms
+        at_ms = directory.lines()[0].at_ms
         when = datetime.fromtimestamp(at_ms / 1000, UTC).strftime("%m-%d %H:%MZ")
-        word = Health.OK if run.well else Health.WARN if not run.over else Health.BROKEN
-        told.append(
+        word = Health.OK if run.is_successful else Health.WARN if not run.over else Health.BROKEN
+        lines.append(
             f"{word.value} run {run.number} {when} {run.kind.value}: {run.phase.value}, "
             f"build {run.build}"
         )
-    return tuple(told)
+    return tuple(lines)

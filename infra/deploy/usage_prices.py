@@ -22,12 +22,12 @@ def usage_price_lines(templates: Iterable[dict[str, Any]]) -> tuple[str, ...]:
 
 
 def _lines(template: dict[str, Any]) -> Iterator[str]:
-    scribe = (template.get("Metadata") or {}).get(LLM_METADATA_KEY)
-    if isinstance(scribe, dict):
-        for model in scribe.get("models", ()):
+    llm_metadata = (template.get("Metadata") or {}).get(LLM_METADATA_KEY)
+    if isinstance(llm_metadata, dict):
+        for model in llm_metadata.get("models", ()):
             yield f"{model}: {_describe_price(price_of(str(model), {}, is_here=False))}"
         yield (
-            f"all LLM requests: at most {scribe.get('most_usd', 0):g} USD a month, set by "
+            f"all LLM requests: at most {llm_metadata.get('most_usd', 0):g} USD a month, set by "
             "[llm.budget_usd]"
         )
     for resource in template.get("Resources", {}).values():

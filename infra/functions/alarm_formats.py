@@ -42,11 +42,11 @@ def parse_alarms(posted: Mapping[str, object]) -> tuple[list[Alarm], list[str]]:
         raise InvalidAlarmPayload(f"alerts has {len(alerts)} items; send 1 to {MAX_ALARMS} at once")
     found: list[Alarm] = []
     wrong: list[str] = []
-    for place, alert in enumerate(alerts):
+    for index, alert in enumerate(alerts):
         try:
             found.append(_from_alertmanager(alert))
         except InvalidAlarmPayload as error:
-            wrong.append(f"alerts[{place}]: {error}")
+            wrong.append(f"alerts[{index}]: {error}")
     if not found:
         raise InvalidAlarmPayload("; ".join(wrong[:3]))
     return found, wrong
@@ -95,8 +95,8 @@ def _from_cloudwatch(posted: Mapping[str, object]) -> Alarm:
         alarm = inner
     detail = alarm.get("detail")
     if isinstance(detail, Mapping):
-        told = detail.get("state")
-        state: Mapping[str, object] = told if isinstance(told, Mapping) else {}
+        raw_state = detail.get("state")
+        state: Mapping[str, object] = raw_state if isinstance(raw_state, Mapping) else {}
         _validate_fields(detail.get("alarmName"), state.get("value"), state.get("timestamp"))
     elif "AlarmName" in alarm:
         _validate_fields(

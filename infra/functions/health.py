@@ -23,16 +23,16 @@ def handler(_event: ApiGatewayEvent, _context: object) -> dict[str, object]:
     }
     if os.environ.get("REHEARSAL") == "unhealthy":
         checks["rehearsal"] = {"ok": False, "evidence": "this build simulates a bad update"}
-    well = all(check["ok"] for check in checks.values())
+    is_healthy = all(check["ok"] for check in checks.values())
     answer: dict[str, object] = {
-        "status": "ok" if well else "degraded",
+        "status": "ok" if is_healthy else "degraded",
         "environment": os.environ["ENVIRONMENT"],
         "build": os.environ["BUILD"],
         "checks": checks,
     }
     # A metric filter counts the degraded lines for the alarm that triggers a rollback.
     sys.stdout.write(json.dumps({"event": "health", **answer}) + "\n")
-    return json_response(200 if well else 503, answer)
+    return json_response(200 if is_healthy else 503, answer)
 
 
 def _run_check(check: Callable[[], str]) -> dict[str, object]:

@@ -40,15 +40,15 @@ def handler(event: ApiGatewayEvent, _context: object) -> dict[str, object]:
 def _handle_message(text: object) -> dict[str, object]:
     """Return the reply to ``{"ask": "ping", "id": …}`` or ``{"ask": "state", "id": …}``."""
     try:
-        asked = (
+        request = (
             json.loads(text) if isinstance(text, str) and len(text) <= MAX_MESSAGE_LENGTH else None
         )
     except ValueError, RecursionError:
-        asked = None
-    if not isinstance(asked, dict):
+        request = None
+    if not isinstance(request, dict):
         return {"error": "a message must be a JSON object of at most 4096 characters"}
-    known: dict[str, object] = {"id": asked.get("id"), "build": os.environ["BUILD"]}
-    match asked.get("ask"):
+    known: dict[str, object] = {"id": request.get("id"), "build": os.environ["BUILD"]}
+    match request.get("ask"):
         case "ping":
             return known | {"answer": "pong"}
         case "state":

@@ -39,20 +39,20 @@ Application = Callable[[Scope, Receive, Send], Awaitable[None]]
 """An ASGI application."""
 
 
-def new_token(folder: Path) -> str:
+def new_token(directory: Path) -> str:
     """Create and return an access token for the AWS emulator.
 
     The token is stored in the emulator's directory, in a file that only its owner can read.
     """
     token = secrets.token_urlsafe(32)
-    replace_file(folder / TOKEN_FILE, token, mode=0o600)
+    replace_file(directory / TOKEN_FILE, token, mode=0o600)
     return token
 
 
-def token_of(folder: Path) -> str:
+def token_of(directory: Path) -> str:
     """Return the access token from an AWS emulator's directory, or ``""`` if an older release started it."""
     try:
-        return (folder / TOKEN_FILE).read_text(encoding="ascii")
+        return (directory / TOKEN_FILE).read_text(encoding="ascii")
     except FileNotFoundError:
         return ""
 
@@ -68,20 +68,20 @@ class EmulatorRequestInfo:
     """The header values, by lower-case name."""
 
 
-def rejection_reason(asked: EmulatorRequestInfo, token: str) -> str:
+def rejection_reason(request: EmulatorRequestInfo, token: str) -> str:
     """Return why the emulator must reject a request, or ``""`` if the request is allowed."""
-    hosts = asked.headers.get("host", ())
+    hosts = request.headers.get("host", ())
     if len(hosts) != 1 or not _is_local_host(hosts[0]):
         return "the emulator does not accept this host name"
-    if "origin" in asked.headers:
+    if "origin" in request.headers:
         return "the emulator does not accept requests from web pages"
-    if (asked.method, asked.path) == ("GET", HEALTH_PATH):
+    if (request.method, request.path) == ("GET", HEALTH_PATH):
         return ""
     shown = (
-        *asked.headers.get(TOKEN_HEADER, ()),
+        *request.headers.get(TOKEN_HEADER, ()),
         # An ECS task sends the token in this header when it requests its role's credentials.
-        *asked.headers.get("authorization", ()),
-        *parse_qs(asked.query).get("X-Amz-Security-Token", ()),
+        *request.headers.get("authorization", ()),
+        *parse_qs(request.query).get("X-Amz-Security-Token", ()),
     )
     # Compare all candidates, so that the timing reveals nothing.
     known = [hmac.compare_digest(it.encode(errors="replace"), token.encode()) for it in shown]
@@ -102,15 +102,15 @@ def with_token_auth(application: Application, token: str) -> Application:
         if scope["type"] not in ("http", "websocket"):
             await application(scope, receive, send)
             return
-        asked = _request_info(scope)
-        why = rejection_reason(asked, token)
+        request = _request_info(scope)
+        why = rejection_reason(request, token)
         if not why:
             await application(scope, receive, send)
         elif scope["type"] == "websocket":
             await receive()
             await send({"type": "websocket.close", "code": 1008, "reason": why})
         else:
-            await _send_access_denied(send, why, json_is_spoken="x-amz-target" in asked.headers)
+            await _send_access_denied(send, why, json_is_spoken="x-amz-target" in request.headers)
 
     return guard
 

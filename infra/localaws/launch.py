@@ -43,26 +43,26 @@ def _free_port() -> int:
 class EmulatorLaunch:
     """One attempt to start an emulator."""
 
-    folder: Path
+    directory: Path
     port: int
     name: str
     """A unique ID that the health endpoint echoes, to detect another process on the port."""
 
     @classmethod
-    def of(cls, folder: Path) -> EmulatorLaunch:
+    def of(cls, directory: Path) -> EmulatorLaunch:
         """Prepare to start the AWS emulator: create its directory, write a new token and pick a free port."""
-        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        new_token(folder)
-        return cls(folder, _free_port(), uuid.uuid4().hex)
+        directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+        new_token(directory)
+        return cls(directory, _free_port(), uuid.uuid4().hex)
 
     @property
     def _argv(self) -> list[str]:
         module = "lab.aws_emulator.process"
-        return [sys.executable, "-m", module, str(self.folder), str(self.port), self.name]
+        return [sys.executable, "-m", module, str(self.directory), str(self.port), self.name]
 
     def tied(self) -> subprocess.Popen[bytes]:
         """Start the emulator as a child process that exits with this one."""
-        with (self.folder / LOG).open("ab") as output:
+        with (self.directory / LOG).open("ab") as output:
             return subprocess.Popen(
                 self._argv,
                 stdin=subprocess.DEVNULL,
@@ -75,7 +75,7 @@ class EmulatorLaunch:
 
     def kept(self) -> int:
         """Start the emulator as a detached process and return its process ID."""
-        with (self.folder / LOG).open("ab") as output:
+        with (self.directory / LOG).open("ab") as output:
             answer = subprocess.Popen(
                 [*self._argv, "keep"],
                 stdin=subprocess.DEVNULL,
@@ -85,8 +85,8 @@ class EmulatorLaunch:
                 start_new_session=True,
             )
         assert answer.stdout is not None
-        with answer.stdout as told:
-            pid = int(told.readline() or 0)
+        with answer.stdout as pid_pipe:
+            pid = int(pid_pipe.readline() or 0)
         answer.wait()
         return pid
 

@@ -54,7 +54,7 @@ class _EmulatorRecord(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class RunningEmulator:
     """A running emulator that accepts requests."""
 
-    folder: Path
+    directory: Path
     pid: int
     port: int
 
@@ -66,12 +66,12 @@ class RunningEmulator:
     @property
     def log_file(self) -> Path:
         """Path of the emulator's log."""
-        return self.folder / LOG
+        return self.directory / LOG
 
     @property
     def token(self) -> str:
         """The session token that every request must carry."""
-        return token_of(self.folder)
+        return token_of(self.directory)
 
     def environment(self) -> dict[str, str]:
         """Return the environment variables that point boto3, the CDK and Lambdas only at this emulator."""
@@ -117,9 +117,9 @@ class LocalAws:
     The emulator exits with its parent process, so enter the context from the main thread.
     """
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, directory: Path) -> None:
         """Keep the emulator's files, buckets and volumes in the given directory, which is created if needed."""
-        self._folder = folder
+        self._directory = directory
         self._process: subprocess.Popen[bytes] | None = None
 
     async def __aenter__(self) -> RunningEmulator:
@@ -129,7 +129,7 @@ class LocalAws:
             LocalAwsFailed: The emulator did not start.
         """
         for _ in range(START_TRIES):
-            birth = EmulatorLaunch.of(self._folder)
+            birth = EmulatorLaunch.of(self._directory)
             self._process = process = birth.tied()
             try:
                 came = await asyncio.to_thread(birth.ready, partial(_is_running, process))
@@ -137,8 +137,8 @@ class LocalAws:
                 await asyncio.to_thread(_terminate, process)
                 raise
             if came:
-                return RunningEmulator(self._folder, process.pid, birth.port)
-        raise LocalAwsFailed(_failure_message(self._folder))
+                return RunningEmulator(self._directory, process.pid, birth.port)
+        raise LocalAwsFailed(_failure_message(self._directory))
 
     async def __aexit__(
         self,
@@ -149,10 +149,10 @@ class LocalAws:
         """Stop the emulator and all of its tasks."""
         if self._process is not None:
             await asyncio.to_thread(_terminate, self._process)
-            kill_all_in(self._folder / "tasks")
+            kill_all_in(self._directory / "tasks")
 
 
-def start_local_aws(folder: Path) -> RunningEmulator:
+def start_local_aws(directory: Path) -> RunningEmulator:
     """Return the AWS emulator for the given directory, starting it if needed.
 
     The emulator outlives this process.
@@ -160,39 +160,39 @@ def start_local_aws(folder: Path) -> RunningEmulator:
     Raises:
         LocalAwsFailed: The emulator did not start.
     """
-    found = find_local_aws(folder)
+    found = find_local_aws(directory)
     if found is not None:
         return found
     for _ in range(START_TRIES):
-        birth = EmulatorLaunch.of(folder)
+        birth = EmulatorLaunch.of(directory)
         pid = birth.kept()
         started = _start_ticks(pid)
         if started is None:
             continue
         record = _EmulatorRecord(pid, started, birth.port)
-        replace_file(folder / RECORD_FILE, msgspec.json.encode(record))
+        replace_file(directory / RECORD_FILE, msgspec.json.encode(record))
         try:
             came = birth.ready(partial(_is_alive, record))
         except BaseException:
-            stop_local_aws(folder)
+            stop_local_aws(directory)
             raise
         if came:
-            return RunningEmulator(folder, pid, birth.port)
-    stop_local_aws(folder)
-    raise LocalAwsFailed(_failure_message(folder))
+            return RunningEmulator(directory, pid, birth.port)
+    stop_local_aws(directory)
+    raise LocalAwsFailed(_failure_message(directory))
 
 
-def find_local_aws(folder: Path) -> RunningEmulator | None:
+def find_local_aws(directory: Path) -> RunningEmulator | None:
     """Return the AWS emulator that was started in the given directory, or None if it is not running."""
-    record = _read_record(folder)
+    record = _read_record(directory)
     if record is None or not _is_alive(record):
         return None
-    return RunningEmulator(folder, record.pid, record.port)
+    return RunningEmulator(directory, record.pid, record.port)
 
 
-def stop_local_aws(folder: Path) -> bool:
+def stop_local_aws(directory: Path) -> bool:
     """Stop the AWS emulator in the given directory and all its tasks. Return False if it was not running."""
-    record = _read_record(folder)
+    record = _read_record(directory)
     if record is None:
         return False
     lived = _is_alive(record)
@@ -202,17 +202,17 @@ def stop_local_aws(folder: Path) -> bool:
         while time.monotonic() < deadline and _is_alive(record):
             time.sleep(0.05)
         _signal(record, signal.SIGKILL)
-        kill_all_in(folder / "tasks")  # An emulator that had to be killed has not ended them.
+        kill_all_in(directory / "tasks")  # An emulator that had to be killed has not ended them.
         # Its Lambda processes exit by themselves shortly after the emulator does.
-        while time.monotonic() < deadline + STOP_GRACE_S and _has_process_in(folder):
+        while time.monotonic() < deadline + STOP_GRACE_S and _has_process_in(directory):
             time.sleep(0.05)
-    (folder / RECORD_FILE).unlink(missing_ok=True)
+    (directory / RECORD_FILE).unlink(missing_ok=True)
     return lived
 
 
-def _has_process_in(folder: Path) -> bool:
+def _has_process_in(directory: Path) -> bool:
     """Check whether any process runs a file from the given directory, as the emulator's Lambdas do."""
-    inside = f"\0{folder}/".encode()
+    inside = f"\0{directory}/".encode()
     for command in Path("/proc").glob("[0-9]*/cmdline"):
         with contextlib.suppress(OSError):
             if inside in command.read_bytes():
@@ -220,10 +220,10 @@ def _has_process_in(folder: Path) -> bool:
     return False
 
 
-def _read_record(folder: Path) -> _EmulatorRecord | None:
+def _read_record(directory: Path) -> _EmulatorRecord | None:
     """Read the emulator's process record from its directory. Return None if missing or invalid."""
     try:
-        return msgspec.json.decode((folder / RECORD_FILE).read_bytes(), type=_EmulatorRecord)
+        return msgspec.json.decode((directory / RECORD_FILE).read_bytes(), type=_EmulatorRecord)
     except OSError, msgspec.DecodeError:
         return None
 
@@ -259,9 +259,9 @@ def _terminate(process: subprocess.Popen[bytes]) -> None:
         process.wait()
 
 
-def _failure_message(folder: Path) -> str:
+def _failure_message(directory: Path) -> str:
     try:
-        last = (folder / LOG).read_text(errors="replace").strip().splitlines()[-1:]
+        last = (directory / LOG).read_text(errors="replace").strip().splitlines()[-1:]
     except OSError:
         last = []
-    return f"the emulator exited at startup: {' '.join(last) or 'no output'} (see {folder})"
+    return f"the emulator exited at startup: {' '.join(last) or 'no output'} (see {directory})"

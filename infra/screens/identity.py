@@ -38,22 +38,24 @@ class DeployedEngineIdentity(NamedTuple):
     certificate: str
 
 
-def tunnel_port(place: Environment) -> int:
+def tunnel_port(environment: Environment) -> int:
     """Return the local port for the tunnel to the engine in the given environment.
 
     Each environment has a fixed port, so that the engine's address can be saved.
     """
-    return FIRST_PORT + NAMES.index(place.name)
+    return FIRST_PORT + NAMES.index(environment.name)
 
 
-def read_engine_identity(cloud: AwsAccountClient, place: Environment) -> DeployedEngineIdentity:
+def read_engine_identity(
+    cloud: AwsAccountClient, environment: Environment
+) -> DeployedEngineIdentity:
     """Read the engine's identity from its latest heartbeat.
 
     Raises:
         EngineNotDeployed: Nothing is deployed.
         CloudFailed: The heartbeat is stale, or the build is too old to accept UI clients.
     """
-    names = ResourceNames(place)
+    names = ResourceNames(environment)
     try:
         item = (
             cloud.client("dynamodb")
@@ -65,30 +67,30 @@ def read_engine_identity(cloud: AwsAccountClient, place: Environment) -> Deploye
     except (ClientError, BotoCoreError) as error:
         if isinstance(error, ClientError) and error_code(error) == "ResourceNotFoundException":
             raise EngineNotDeployed(
-                f"nothing is deployed. Run {COMMAND} deploy apply {place.name}"
+                f"nothing is deployed. Run {COMMAND} deploy apply {environment.name}"
             ) from None
         raise CloudFailed(f"cannot read the engine's heartbeat: {error}") from None
     if item is None:
         raise EngineNotDeployed(
-            f"the engine has not sent a heartbeat yet. Run {COMMAND} deploy health {place.name}"
+            f"the engine has not sent a heartbeat yet. Run {COMMAND} deploy health {environment.name}"
         )
     silent_s = time.time() - int(item["at_ms"]["N"]) / 1000
     if silent_s > MAX_HEARTBEAT_AGE_S:
         raise CloudFailed(
             f"the engine's last heartbeat was {silent_s / 60:.0f} minutes ago. Run "
-            f"{COMMAND} deploy health {place.name} to see why, or {COMMAND} deploy resume "
-            f"{place.name} if the environment is paused."
+            f"{COMMAND} deploy health {environment.name} to see why, or {COMMAND} deploy resume "
+            f"{environment.name} if the environment is paused."
         )
     if CERTIFICATE not in item:
         raise CloudFailed(
             f"the deployed build is too old to accept UI clients. Run {COMMAND} deploy apply "
-            f"{place.name}"
+            f"{environment.name}"
         )
     return DeployedEngineIdentity(Digest(bytes.fromhex(item[CLUSTER]["S"])), item[CERTIFICATE]["S"])
 
 
 def register_engine(
-    place: Environment, heard: DeployedEngineIdentity, engines: SavedEngines
+    environment: Environment, identity: DeployedEngineIdentity, engines: SavedEngines
 ) -> None:
     """Save the deployed engine's address and certificate locally, for later use with ``--connect``.
 
@@ -97,48 +99,48 @@ def register_engine(
     Raises:
         Malformed: The swarm does not have this user's key. The message explains how to add it.
     """
-    name, url = ResourceNames(place).prefix, f"wss://127.0.0.1:{tunnel_port(place)}"
+    name, url = ResourceNames(environment).prefix, f"wss://127.0.0.1:{tunnel_port(environment)}"
     before = engines.read(name) if name in engines.names() else None
-    person = before.person if before is not None else _operator_name(place, engines)
-    known = SavedEngine(url, person, heard.cluster, heard.certificate)
+    person = before.person if before is not None else _operator_name(environment, engines)
+    known = SavedEngine(url, person, identity.cluster, identity.certificate)
     if known != before:
         engines.describe(name, known)
 
 
-def _operator_name(place: Environment, engines: SavedEngines) -> AuthorId:
+def _operator_name(environment: Environment, engines: SavedEngines) -> AuthorId:
     """Return the operator name under which the deployed swarm knows this user's key."""
-    user, key = local_operator_entry(place, engines)
-    for name, known in place.owner.operators.items():
+    user, key = local_operator_entry(environment, engines)
+    for name, known in environment.owner.operators.items():
         if known == key:
             return AuthorId(name)
-    if place.starts_emulator:
+    if environment.starts_emulator:
         return AuthorId(user)
-    if user in place.owner.operators:  # Inviting that name would require revoking its key.
+    if user in environment.owner.operators:  # Inviting that name would require revoking its key.
         user = "NEW_NAME"
     nobody = (
         f". {ACCOUNTS_FILE.name} lists no operators. If the swarm was bootstrapped "
         f"without any, nobody can invite you. In that case add operators = {{ {user} = "
-        f'"{key}" }} to [{place.name}] in that file, and run: {COMMAND} deploy apply '
-        f"{place.name}; {COMMAND} deploy screens {place.name} --do access enrol"
+        f'"{key}" }} to [{environment.name}] in that file, and run: {COMMAND} deploy apply '
+        f"{environment.name}; {COMMAND} deploy screens {environment.name} --do access enrol"
     )
     raise Malformed(
-        f"your key is not registered at {place.name}. Ask an admin to run {COMMAND} "
-        f"deploy screens {place.name} --do access invite {user}, then run {COMMAND} "
-        f"deploy screens {place.name} --accept "
-        f"INVITATION{'' if place.owner.operators else nobody}"
+        f"your key is not registered at {environment.name}. Ask an admin to run {COMMAND} "
+        f"deploy screens {environment.name} --do access invite {user}, then run {COMMAND} "
+        f"deploy screens {environment.name} --accept "
+        f"INVITATION{'' if environment.owner.operators else nobody}"
     )
 
 
-def operator_setup_hint(place: Environment, engines: SavedEngines) -> str:
+def operator_setup_hint(environment: Environment, engines: SavedEngines) -> str:
     """Return instructions for adding this user as an operator before the first deployment.
 
     Return ``""`` if no setup is needed.
     """
-    user, key = local_operator_entry(place, engines)
-    if place.emulated or key in place.owner.operators.values():
+    user, key = local_operator_entry(environment, engines)
+    if environment.emulated or key in environment.owner.operators.values():
         return ""
     return (
         "your key has been created. To become an operator, add this line to "
-        f"[{place.name}] of {ACCOUNTS_FILE} before the first deployment: operators = {{ "
+        f"[{environment.name}] of {ACCOUNTS_FILE} before the first deployment: operators = {{ "
         f'{user} = "{key}" }}'
     )

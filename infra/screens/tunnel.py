@@ -66,26 +66,26 @@ class TunnelNetwork(NamedTuple):
     is_public: bool = False
 
 
-def run_task_request(names: ResourceNames, way: TunnelNetwork, port: int) -> dict[str, Any]:
+def run_task_request(names: ResourceNames, network: TunnelNetwork, port: int) -> dict[str, Any]:
     """Return the ECS ``RunTask`` parameters for a tunnel on the local ``port``. No I/O."""
-    asked: dict[str, Any] = {
+    request: dict[str, Any] = {
         "cluster": names.tunnel,
         "taskDefinition": names.tunnel,
         "launchType": "FARGATE",
         "enableExecuteCommand": True,
         "networkConfiguration": {
             "awsvpcConfiguration": {
-                "subnets": [way.subnet],
-                "securityGroups": [way.group],
-                "assignPublicIp": "ENABLED" if way.is_public else "DISABLED",
+                "subnets": [network.subnet],
+                "securityGroups": [network.group],
+                "assignPublicIp": "ENABLED" if network.is_public else "DISABLED",
             }
         },
     }
     if names.environment.emulated:
         # In the emulator, the task does the forwarding that Systems Manager does on AWS.
         command = [f"{LOCALHOST}:{port}", f"{names.host('engine')}:{STREAM_PORT}"]
-        asked["overrides"] = {"containerOverrides": [{"name": "tunnel", "command": command}]}
-    return asked
+        request["overrides"] = {"containerOverrides": [{"name": "tunnel", "command": command}]}
+    return request
 
 
 def start_session_request(
@@ -130,19 +130,25 @@ def require_plugin() -> None:
     if shutil.which(PLUGIN) is None:
         raise CloudFailed(f"{PLUGIN} is not installed. Get it from {PLUGIN_PAGE}")
     try:
-        said = subprocess.run(
+        version_text = subprocess.run(
             [PLUGIN, "--version"], capture_output=True, text=True, timeout=10, check=False
         ).stdout.strip()
-        version = tuple(map(int, said.split(".")))
+        version = tuple(map(int, version_text.split(".")))
     except OSError, ValueError, subprocess.TimeoutExpired:
         return  # The version is unknown. Starting a session shows whether the plugin works.
     if version < OLDEST_SUPPORTED:
-        raise CloudFailed(f"{PLUGIN} {said} is too old. Get a newer version from {PLUGIN_PAGE}")
+        raise CloudFailed(
+            f"{PLUGIN} {version_text} is too old. Get a newer version from {PLUGIN_PAGE}"
+        )
 
 
 @contextmanager
 def open_tunnel(
-    cloud: AwsAccountClient, names: ResourceNames, port: int, log: Path, tell: Callable[[str], None]
+    cloud: AwsAccountClient,
+    names: ResourceNames,
+    port: int,
+    log: Path,
+    on_progress: Callable[[str], None],
 ) -> Generator[None]:
     """Forward the local ``port`` to the engine's state stream inside the context.
 
@@ -151,19 +157,19 @@ def open_tunnel(
         names: The environment's resource names.
         port: A free local port.
         log: The file for the plugin's output.
-        tell: Called with a message for each step.
+        on_progress: Called with a message for each step.
 
     Raises:
         CloudFailed: The tunnel could not be opened. The message gives the reason.
     """
-    way = find_tunnel_network(cloud, names)
+    network = find_tunnel_network(cloud, names)
     ecs = cloud.client("ecs")
     with _task_record(log.with_suffix(".task"), names) as note:
-        _stop_task(ecs, names, note, tell, "a leftover tunnel task")
-        tell("starting a tunnel task to the engine; it stops when this command exits")
+        _stop_task(ecs, names, note, on_progress, "a leftover tunnel task")
+        on_progress("starting a tunnel task to the engine; it stops when this command exits")
         try:
             with _defer_signals():
-                task = _start_task(ecs, run_task_request(names, way, port))
+                task = _start_task(ecs, run_task_request(names, network, port))
                 note.write_text(task)
             runtime = _until_running(cloud, names, task)
             with contextlib.ExitStack() as open_:
@@ -175,9 +181,9 @@ def open_tunnel(
                 _until_open(port, forwarding)
                 yield
                 if forwarding is not None and forwarding.given_up:
-                    tell(f"lost the tunnel to the engine: {forwarding.why}")
+                    on_progress(f"lost the tunnel to the engine: {forwarding.why}")
         finally:
-            _stop_task(ecs, names, note, tell, "the tunnel task")
+            _stop_task(ecs, names, note, on_progress, "the tunnel task")
 
 
 @contextmanager
@@ -217,9 +223,9 @@ def _defer_signals() -> Generator[None]:
         signal.raise_signal(number)
 
 
-def _start_task(ecs: AwsClient, asked: dict[str, Any]) -> str:
+def _start_task(ecs: AwsClient, request: dict[str, Any]) -> str:
     try:
-        answer = ecs.run_task(**asked)
+        answer = ecs.run_task(**request)
     except (ClientError, BotoCoreError) as error:
         raise CloudFailed(f"cannot start the tunnel task: {error}") from None
     if not answer["tasks"]:
@@ -228,7 +234,7 @@ def _start_task(ecs: AwsClient, asked: dict[str, Any]) -> str:
 
 
 def _stop_task(
-    ecs: AwsClient, names: ResourceNames, note: Path, tell: Callable[[str], None], which: str
+    ecs: AwsClient, names: ResourceNames, note: Path, on_progress: Callable[[str], None], which: str
 ) -> None:
     """Stop the tunnel's ECS task whose ARN is stored in the given file, if there is one."""
     if not (task := note.read_text()):
@@ -237,14 +243,14 @@ def _stop_task(
         ecs.stop_task(cluster=names.tunnel, task=task, reason="the tunnel is no longer in use")
     except (ClientError, BotoCoreError) as error:
         if not isinstance(error, ClientError) or error_code(error) not in TASK_GONE_ERRORS:
-            tell(
+            on_progress(
                 f"cannot stop {which}: {error}. The next {COMMAND} deploy screens "
                 f"{names.environment.name} stops it. Otherwise it exits eight hours after "
                 "its start."
             )
             return
     note.write_text("")
-    tell(f"stopped {which}")
+    on_progress(f"stopped {which}")
 
 
 def _until_running(cloud: AwsAccountClient, names: ResourceNames, task: str) -> str:
@@ -318,12 +324,12 @@ class PortForwardingSession:
             thread.join(RECONNECT_DELAY_S)
 
     def _keep(self) -> None:
-        in_vain = 0
-        while not self._over.is_set() and in_vain < MAX_FAILED_SESSIONS:
+        failed_sessions = 0
+        while not self._over.is_set() and failed_sessions < MAX_FAILED_SESSIONS:
             try:
-                in_vain = 0 if self._session() else in_vain + 1
+                failed_sessions = 0 if self._session() else failed_sessions + 1
             except (ClientError, BotoCoreError, OSError) as error:
-                self.why, in_vain = str(error), in_vain + 1
+                self.why, failed_sessions = str(error), failed_sessions + 1
             self._over.wait(RECONNECT_DELAY_S)
         self.given_up = not self._over.is_set()
 
@@ -343,13 +349,13 @@ class PortForwardingSession:
             "",
             json.dumps(self._request),
         ]
-        with self._log.open("wb") as said:
+        with self._log.open("wb") as log_file:
             self._plugin = subprocess.Popen(
                 [*argv, meta.endpoint_url],
                 env={**os.environ, SESSION_RESPONSE_VARIABLE: json.dumps(opens)},
                 stdin=subprocess.DEVNULL,
-                stdout=said,
-                stderr=said,
+                stdout=log_file,
+                stderr=log_file,
                 # Ctrl-C should reach only the UI client.
                 start_new_session=True,
             )

@@ -98,11 +98,13 @@ def build_compute(
     )
     cdk.CfnOutput(stack, SETTINGS_OUTPUT, value=environment.settings_file.parent.name)
     cdk.CfnOutput(stack, "Cluster", value=part.names.cluster)
-    if (scribe := part.environment.scribe) is not None and scribe.bedrock:
+    if (llm_config := part.environment.llm_worker) is not None and llm_config.bedrock:
         # The plan computes its cost estimate from the templates alone, so record the models here.
-        asked = scribe.on_bedrock(part.environment.region)
-        models = filter(None, (*asked, scribe.embedding))
-        stack.add_metadata(LLM_METADATA_KEY, {"models": [*models], "most_usd": scribe.most.month})
+        bedrock_models = llm_config.on_bedrock(part.environment.region)
+        models = filter(None, (*bedrock_models, llm_config.embedding))
+        stack.add_metadata(
+            LLM_METADATA_KEY, {"models": [*models], "most_usd": llm_config.budget.month}
+        )
     return ComputeStack(stack)
 
 
@@ -163,38 +165,38 @@ def image_of(part: StackContext, stack: cdk.Stack) -> ecs.ContainerImage:
     )
 
 
-def _add_swarm_services(ground: _ComputeContext) -> None:
+def _add_swarm_services(context: _ComputeContext) -> None:
     """Add the services for the bus, the engine, the actuator and the agents."""
-    environment = ground.part.environment
+    environment = context.part.environment
     zones = environment.zones
     for number, name in enumerate(BUS_SERVERS):
         service = _add_component(
-            ground, name, BUS, _bus_arguments(ground, name), zones[number % len(zones)]
+            context, name, BUS, _bus_arguments(context, name), zones[number % len(zones)]
         )
-        _register_dns_name(ground, service, name)
-    engine = _add_component(ground, "engine", "engine", _engine_arguments(ground), zones[0])
-    _register_dns_name(ground, engine, "engine")
+        _register_dns_name(context, service, name)
+    engine = _add_component(context, "engine", "engine", _engine_arguments(context), zones[0])
+    _register_dns_name(context, engine, "engine")
     actuator = _add_component(
-        ground,
+        context,
         "actuator",
         "actuator",
         ["--freeze-at", f"{ALL_INTERFACES}:{FREEZE_PORT}"],
         zones[1 % len(zones)],
     )
-    _register_dns_name(ground, actuator, "actuator")
+    _register_dns_name(context, actuator, "actuator")
     for agent, zone in environment.placement.zone_of.items():
-        _add_component(ground, agent, "agent", ["--id", agent], zone)
+        _add_component(context, agent, "agent", ["--id", agent], zone)
 
 
-def _engine_arguments(ground: _ComputeContext) -> list[str]:
+def _engine_arguments(context: _ComputeContext) -> list[str]:
     """Return the engine's arguments: its settings file, actuator address, UI port and operators."""
-    environment = ground.part.environment
+    environment = context.part.environment
     return [
         *("--config", _settings_path(environment)),
         *(
             ("--single-task",)
             if environment.is_single_task
-            else ("--actuator", f"{_host(ground, 'actuator')}:{FREEZE_PORT}")
+            else ("--actuator", f"{_host(context, 'actuator')}:{FREEZE_PORT}")
         ),
         *("--remote-listen", f"{ALL_INTERFACES}:{STREAM_PORT}"),
         *(
@@ -215,29 +217,29 @@ def _settings_path(environment: Environment) -> str:
     return f"/app/{IMAGE_USER_SETTINGS}/{SETTINGS_NAME}"
 
 
-def _bus_arguments(ground: _ComputeContext, name: str) -> list[str]:
+def _bus_arguments(context: _ComputeContext, name: str) -> list[str]:
     """Return a bus server's arguments: its listen addresses and its peers."""
     return [
-        *("--name", name, "--cluster", ground.part.names.cluster),
+        *("--name", name, "--cluster", context.part.names.cluster),
         *("--listen", f"{ALL_INTERFACES}:{BUS_CLIENT_PORT}"),
         *("--routes", f"{ALL_INTERFACES}:{BUS_ROUTE_PORT}"),
         *(
             word
             for server in BUS_SERVERS
             if server != name
-            for word in ("--peer", f"{_host(ground, server)}:{BUS_ROUTE_PORT}")
+            for word in ("--peer", f"{_host(context, server)}:{BUS_ROUTE_PORT}")
         ),
     ]
 
 
-def _host(ground: _ComputeContext, name: str) -> str:
-    return ground.part.names.host(name)
+def _host(context: _ComputeContext, name: str) -> str:
+    return context.part.names.host(name)
 
 
-def _register_dns_name(ground: _ComputeContext, service: ecs.FargateService, name: str) -> None:
+def _register_dns_name(context: _ComputeContext, service: ecs.FargateService, name: str) -> None:
     """Register the service's task under a private DNS name."""
     service.enable_cloud_map(
-        cloud_map_namespace=ground.domain,
+        cloud_map_namespace=context.domain,
         name=name,
         dns_record_type=discovery.DnsRecordType.A,
         dns_ttl=cdk.Duration.seconds(10),
@@ -245,46 +247,46 @@ def _register_dns_name(ground: _ComputeContext, service: ecs.FargateService, nam
 
 
 def _add_component(
-    ground: _ComputeContext, name: str, role: str, words: list[str], zone: str
+    context: _ComputeContext, name: str, role: str, words: list[str], zone: str
 ) -> ecs.FargateService:
     """Add one swarm component: its task definition and the ECS service that keeps it running."""
-    sizes = ground.part.environment.sizes
+    sizes = context.part.environment.sizes
     cpu, memory_mib = {
         "engine": (sizes.engine_cpu, sizes.engine_memory_mib),
         BUS: (256, 512),
     }.get(role, (sizes.agent_cpu, sizes.agent_memory_mib))
-    task = _task_definition(ground, name, role, cpu, memory_mib)
+    task = _task_definition(context, name, role, cpu, memory_mib)
     directories = (
         [f"{PRIVATE_DIR}/data"]
-        if ground.part.environment.is_single_task
+        if context.part.environment.is_single_task
         else [SHARED_DIR, "--private-dir", PRIVATE_DIR]
     )
     container = task.add_container(
         name,
-        image=ground.image,
+        image=context.image,
         container_name=name,
         command=["serve", role, "--data-dir", *directories, *words],
-        environment={**_task_environment(ground), **_llm_environment(ground, name)},
+        environment={**_task_environment(context), **_llm_environment(context, name)},
         readonly_root_filesystem=True,
-        user=ground.files.user_of(BUS if role == BUS else name),
-        linux_parameters=_tmpfs_parameters(ground, name),
+        user=context.files.user_of(BUS if role == BUS else name),
+        linux_parameters=_tmpfs_parameters(context, name),
         stop_timeout=cdk.Duration.seconds(30),
-        logging=_logging(ground, name),
+        logging=_logging(context, name),
     )
-    ground.files.mount(task, container, BUS if role == BUS else name)
-    group = ground.networking.bus if role == BUS else ground.networking.swarm
-    service = _singleton_service(ground, name, task, zone, group)
+    context.files.mount(task, container, BUS if role == BUS else name)
+    group = context.networking.bus if role == BUS else context.networking.swarm
+    service = _singleton_service(context, name, task, zone, group)
     # Tasks that cannot mount the file system yet would trip the circuit breaker.
-    service.node.add_dependency(ground.files.system.mount_targets_available)
+    service.node.add_dependency(context.files.system.mount_targets_available)
     return service
 
 
 def _task_definition(
-    ground: _ComputeContext, name: str, role: str, cpu: int, memory_mib: int
+    context: _ComputeContext, name: str, role: str, cpu: int, memory_mib: int
 ) -> ecs.FargateTaskDefinition:
-    names = ground.part.names
+    names = context.part.names
     task = ecs.FargateTaskDefinition(
-        ground.stack,
+        context.stack,
         f"Task-{name}",
         family=names.service(name),
         cpu=cpu,
@@ -293,8 +295,8 @@ def _task_definition(
             cpu_architecture=ecs.CpuArchitecture.X86_64,
             operating_system_family=ecs.OperatingSystemFamily.LINUX,
         ),
-        task_role=_imported_role(ground, name, role),
-        execution_role=_imported_role(ground, name, "execution"),
+        task_role=_imported_role(context, name, role),
+        execution_role=_imported_role(context, name, "execution"),
     )
     suppress_rule(
         task,
@@ -305,63 +307,65 @@ def _task_definition(
     return task
 
 
-def _imported_role(ground: _ComputeContext, name: str, role: str) -> iam.IRole:
+def _imported_role(context: _ComputeContext, name: str, role: str) -> iam.IRole:
     """Import a role of the Security stack by name, which avoids a stack export."""
-    arn = f"arn:aws:iam::{ground.part.environment.account}:role/{ground.part.names.service(role)}"
-    return iam.Role.from_role_arn(ground.stack, f"Role-{name}-{role}", arn, mutable=False)
+    arn = f"arn:aws:iam::{context.part.environment.account}:role/{context.part.names.service(role)}"
+    return iam.Role.from_role_arn(context.stack, f"Role-{name}-{role}", arn, mutable=False)
 
 
-def _tmpfs_parameters(ground: _ComputeContext, name: str) -> ecs.LinuxParameters:
+def _tmpfs_parameters(context: _ComputeContext, name: str) -> ecs.LinuxParameters:
     """Return parameters that mount a tmpfs at ``/tmp``, the only writable path other than EFS.
 
     A task volume would not work: Fargate makes root its owner, and the image runs as another user.
     """
-    parameters = ecs.LinuxParameters(ground.stack, f"Scratch-{name}", init_process_enabled=True)
+    parameters = ecs.LinuxParameters(context.stack, f"Scratch-{name}", init_process_enabled=True)
     parameters.add_tmpfs(ecs.Tmpfs(container_path="/tmp", size=SCRATCH_MIB))  # noqa: S108
     return parameters
 
 
-def _task_environment(ground: _ComputeContext) -> Mapping[str, str]:
+def _task_environment(context: _ComputeContext) -> Mapping[str, str]:
     """Return the environment variables for a task. They never contain secrets."""
-    servers = [f"nats://{_host(ground, server)}:{BUS_CLIENT_PORT}" for server in BUS_SERVERS]
+    servers = [f"nats://{_host(context, server)}:{BUS_CLIENT_PORT}" for server in BUS_SERVERS]
     return {
-        **({} if ground.part.environment.is_single_task else {"IC_BUS": ",".join(servers)}),
-        TEST_VARIABLE: ground.part.environment.facts.notify_digest or "first",
-        "AWS_DEFAULT_REGION": ground.part.environment.region,
+        **({} if context.part.environment.is_single_task else {"IC_BUS": ",".join(servers)}),
+        TEST_VARIABLE: context.part.environment.facts.notify_digest or "first",
+        "AWS_DEFAULT_REGION": context.part.environment.region,
         # The engine's heartbeat destination and build (engine/core/aws/metrics_publisher.py).
-        "IC_ENVIRONMENT": ground.part.environment.name,
-        "IC_STATE_TABLE": ground.part.names.state_table,
-        "IC_BUILD": ground.part.build,
+        "IC_ENVIRONMENT": context.part.environment.name,
+        "IC_STATE_TABLE": context.part.names.state_table,
+        "IC_BUILD": context.part.build,
         # The task's private, persistent directory. The trusted genesis is pinned there.
         "HOME": PRIVATE_DIR,
     }
 
 
-def _llm_environment(ground: _ComputeContext, name: str) -> dict[str, str]:
+def _llm_environment(context: _ComputeContext, name: str) -> dict[str, str]:
     """Return the environment variables that give the engine its guardrail, knowledge base and harness.
 
     The guardrail is created in this stack, so that it is updated and rolled back together with the
     tasks that use it. The knowledge base is slow to create and long-lived, so no task waits for it.
     """
-    place, names = ground.part.environment, ground.part.names
+    environment, names = context.part.environment, context.part.names
     made: dict[str, str] = {}
-    if name == "engine" and place.scribe_is_guarded:
-        guardrail = build_guardrail(ground.part, ground.stack, ground.security, names.of("scribe"))
-        version = build_guardrail_version(ground.stack, guardrail)
+    if name == "engine" and environment.llm_worker_has_guardrail:
+        guardrail = build_guardrail(
+            context.part, context.stack, context.security, names.of("scribe")
+        )
+        version = build_guardrail_version(context.stack, guardrail)
         made[GUARDRAIL] = f"{guardrail.attr_guardrail_id}:{version.attr_version}"
-    if name == "engine" and place.scribe_has_knowledge:
+    if name == "engine" and environment.llm_worker_has_knowledge_base:
         made[KNOWLEDGE_BASE] = names.knowledge_base
-    if name == "engine" and place.has_harness:
+    if name == "engine" and environment.has_harness:
         made[HARNESS] = names.harness_parameter
     return made
 
 
-def _logging(ground: _ComputeContext, name: str) -> ecs.LogDriver:
-    return ecs.LogDriver.aws_logs(log_group=ground.log, stream_prefix=name)
+def _logging(context: _ComputeContext, name: str) -> ecs.LogDriver:
+    return ecs.LogDriver.aws_logs(log_group=context.log, stream_prefix=name)
 
 
 def _singleton_service(
-    ground: _ComputeContext,
+    context: _ComputeContext,
     name: str,
     task: ecs.FargateTaskDefinition,
     zone: str,
@@ -369,10 +373,10 @@ def _singleton_service(
 ) -> ecs.FargateService:
     """Create an ECS service that keeps exactly one task running, and never two."""
     return ecs.FargateService(
-        ground.stack,
+        context.stack,
         f"Service-{name}",
-        service_name=ground.part.names.service(name),
-        cluster=ground.cluster,
+        service_name=context.part.names.service(name),
+        cluster=context.cluster,
         task_definition=task,
         desired_count=1,
         min_healthy_percent=0,
@@ -380,9 +384,9 @@ def _singleton_service(
         availability_zone_rebalancing=ecs.AvailabilityZoneRebalancing.DISABLED,
         circuit_breaker=ecs.DeploymentCircuitBreaker(enable=True, rollback=True),
         enable_execute_command=False,
-        assign_public_ip=ground.networking.is_public,
+        assign_public_ip=context.networking.is_public,
         propagate_tags=ecs.PropagatedTagSource.SERVICE,
         security_groups=[group],
-        vpc_subnets=ground.networking.subnets(*filter(None, [zone])),
+        vpc_subnets=context.networking.subnets(*filter(None, [zone])),
         platform_version=ecs.FargatePlatformVersion.VERSION1_4,
     )

@@ -43,15 +43,15 @@ class StackContext:
 
     def stack(self, name: str, purpose: str, *after: cdk.Stack) -> cdk.Stack:
         """Create a CDK stack that is deployed after the given stacks."""
-        place = self.environment
+        environment = self.environment
         stack = cdk.Stack(
             self.app,
             self.names.stack(name),
-            description=f"Incident Commander, {place.name}: {purpose}",
-            env=cdk.Environment(account=place.account, region=place.region),
-            termination_protection=place.protected,
+            description=f"Incident Commander, {environment.name}: {purpose}",
+            env=cdk.Environment(account=environment.account, region=environment.region),
+            termination_protection=environment.protected,
         )
-        cdk.Tags.of(stack).add("incident-commander:environment", place.name)
+        cdk.Tags.of(stack).add("incident-commander:environment", environment.name)
         cdk.Tags.of(stack).add("incident-commander:stack", name)
         for earlier in after:
             stack.add_stack_dependency(earlier)

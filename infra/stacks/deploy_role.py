@@ -39,7 +39,7 @@ _PLANNING_READS = (
 
 def build_deploy_role(part: StackContext, stack: cdk.Stack, key: kms.IKey) -> None:
     """Create the deploy and plan roles, and GitHub's OIDC provider if this environment owns it."""
-    place = part.environment
+    environment = part.environment
     provider = _oidc_provider_arn(part, stack)
     role = iam.Role(
         stack,
@@ -50,7 +50,7 @@ def build_deploy_role(part: StackContext, stack: cdk.Stack, key: kms.IKey) -> No
         max_session_duration=cdk.Duration.hours(2),
         assumed_by=iam.FederatedPrincipal(
             provider,
-            _trust_conditions(part, f"environment:{place.name}"),
+            _trust_conditions(part, f"environment:{environment.name}"),
             "sts:AssumeRoleWithWebIdentity",
         ),
         inline_policies={
@@ -165,13 +165,13 @@ def oidc_subjects(repository: str, kind: str) -> list[str]:
 
 
 def _bootstrap_statement(part: StackContext) -> iam.PolicyStatement:
-    place = part.environment
+    environment = part.environment
     return iam.PolicyStatement(
         sid="TakeTheRolesOfTheBootstrap",
         actions=["sts:AssumeRole"],
         resources=[
-            f"arn:aws:iam::{place.account}:role/{BOOTSTRAP_PREFIX}-{name}-role-"
-            f"{place.account}-{place.region}"
+            f"arn:aws:iam::{environment.account}:role/{BOOTSTRAP_PREFIX}-{name}-role-"
+            f"{environment.account}-{environment.region}"
             for name in ("deploy", "file-publishing", "image-publishing", "lookup")
         ],
     )
@@ -201,8 +201,8 @@ def _own_stacks_arn(part: StackContext) -> str:
 
 
 def _bootstrap_objects_arn(part: StackContext) -> str:
-    place = part.environment
-    return f"arn:aws:s3:::{BOOTSTRAP_PREFIX}-assets-{place.account}-{place.region}/*"
+    environment = part.environment
+    return f"arn:aws:s3:::{BOOTSTRAP_PREFIX}-assets-{environment.account}-{environment.region}/*"
 
 
 def _stack_statements(part: StackContext) -> list[iam.PolicyStatement]:

@@ -19,7 +19,7 @@ def add_function(
     module: str,
     key: kms.IKey,
     settings: Mapping[str, str],
-    may: list[iam.PolicyStatement],
+    statements: list[iam.PolicyStatement],
 ) -> lambda_.Function:
     """Add a Lambda function called ``name`` that runs ``infra.functions.MODULE``.
 
@@ -30,7 +30,7 @@ def add_function(
         module: The module that contains the ``handler``.
         key: The KMS key that encrypts the function's log and environment variables.
         settings: Environment variables, in addition to the environment's name and the build.
-        may: The function's permissions, in addition to writing its log.
+        statements: The function's permissions, in addition to writing its log.
     """
     group = logs.LogGroup(
         stack,
@@ -62,7 +62,7 @@ def add_function(
                     )
                 ]
             ),
-            "work": iam.PolicyDocument(statements=may),
+            "work": iam.PolicyDocument(statements=statements),
         },
     )
     suppress_rule(

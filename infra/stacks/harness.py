@@ -38,7 +38,7 @@ def build_harness(part: StackContext, security: SecurityStack) -> cdk.Stack | No
 
     In that case, a stack that is already deployed remains until it is deleted.
     """
-    llm = part.environment.scribe
+    llm = part.environment.llm_worker
     if llm is None or not part.environment.has_harness:
         return None
     stack = part.stack("Harness", "the AgentCore harness for investigations", security.stack)
@@ -60,7 +60,7 @@ def build_harness(part: StackContext, security: SecurityStack) -> cdk.Stack | No
         truncation=CfnHarness.HarnessTruncationConfigurationProperty(strategy="none"),
         max_iterations=MAX_ITERATIONS,
         max_tokens=MAX_REPLY_TOKENS,
-        timeout_seconds=llm.within_s,
+        timeout_seconds=llm.timeout_s,
         environment=_session_limits(),
     )
     ssm.StringParameter(

@@ -35,7 +35,7 @@ class AlarmRule:
     metric: cloudwatch.Metric
     threshold: float
     minutes: int
-    silence_is_told: bool = False
+    notifies_on_missing_data: bool = False
     """Whether missing data notifies people.
 
     It does not trigger a rollback, because there is no data before an environment's first engine starts.
@@ -88,7 +88,7 @@ def build_task_monitoring(part: StackContext, topic: sns.ITopic, compute: cdk.St
         why="Incident Commander is down, so nothing is monitored, paged or fixed. "
         f"Run: aws logs tail {part.names.log_group('swarm')}",
         minutes=5,
-        silence_is_told=False,
+        notifies_on_missing_data=False,
         silence_is_bad=True,
     )
     # Without the usual prefix, this alarm cannot roll back the deployment that repairs its cause.
@@ -124,7 +124,7 @@ def _add_alarm(
     )
     alarm.add_alarm_action(*people)
     alarm.add_ok_action(*people)
-    if watch.silence_is_told:
+    if watch.notifies_on_missing_data:
         alarm.add_insufficient_data_action(*people)
     return alarm
 
@@ -132,7 +132,7 @@ def _add_alarm(
 def _missing_data_treatment(watch: AlarmRule) -> cloudwatch.TreatMissingData:
     if watch.silence_is_bad:
         return cloudwatch.TreatMissingData.BREACHING
-    if watch.silence_is_told:
+    if watch.notifies_on_missing_data:
         return cloudwatch.TreatMissingData.MISSING
     return cloudwatch.TreatMissingData.NOT_BREACHING
 
@@ -209,7 +209,7 @@ def alarm_rules(names: ResourceNames) -> list[AlarmRule]:
             _metric(METRICS, HEARTBEAT, environment, "Sum"),
             1,
             3,
-            silence_is_told=True,
+            notifies_on_missing_data=True,
             comparison=cloudwatch.ComparisonOperator.LESS_THAN_THRESHOLD,
         ),
         *(
@@ -243,11 +243,11 @@ def _metric(
 
 def _add_dashboard(part: StackContext, stack: cdk.Stack, alarms: list[cloudwatch.Alarm]) -> None:
     """Add a dashboard with the alarm states, and each monitored metric with its threshold."""
-    board = cloudwatch.Dashboard(stack, "Board", dashboard_name=part.names.of("board"))
-    board.add_widgets(
+    dashboard = cloudwatch.Dashboard(stack, "Board", dashboard_name=part.names.of("board"))
+    dashboard.add_widgets(
         cloudwatch.AlarmStatusWidget(title="Now", alarms=list(alarms), width=24, height=4)
     )
-    board.add_widgets(
+    dashboard.add_widgets(
         *(
             cloudwatch.AlarmWidget(title=watch.why, alarm=alarm, width=8, height=6)
             for watch, alarm in zip(alarm_rules(part.names), alarms, strict=True)

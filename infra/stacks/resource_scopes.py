@@ -136,12 +136,12 @@ def _managed_scopes(names: ResourceNames) -> dict[AwsResourceScope, IamResourceS
 
 def _bedrock_scopes(names: ResourceNames) -> dict[AwsResourceScope, IamResourceScope]:
     """Return the ARNs and IAM conditions for the LLM's Bedrock calls, or none if Bedrock is not used."""
-    place = names.environment
-    scribe = place.scribe
-    if scribe is None or not scribe.bedrock:
+    environment = names.environment
+    llm_config = environment.llm_worker
+    if llm_config is None or not llm_config.bedrock:
         return {}
-    models = (*scribe.on_bedrock(place.region), scribe.embedding)
-    access = required_model_access(filter(None, models), place)
+    models = (*llm_config.on_bedrock(environment.region), llm_config.embedding)
+    access = required_model_access(filter(None, models), environment)
     found = {AwsResourceScope.MODELS: IamResourceScope(list(access.called))}
     if access.behind:
         found[AwsResourceScope.BEHIND_PROFILES] = IamResourceScope(
@@ -150,26 +150,26 @@ def _bedrock_scopes(names: ResourceNames) -> dict[AwsResourceScope, IamResourceS
             "condition allows only calls through the profile",
             {"StringLike": {"bedrock:InferenceProfileArn": list(access.profiles)}},
         )
-    if scribe.guardrail or place.owner.guardrail or place.has_harness:
+    if llm_config.guardrail or environment.owner.guardrail or environment.has_harness:
         found[AwsResourceScope.GUARDRAILS] = _bedrock_resource_scope(
             names,
             "guardrail",
-            scribe.guardrail.rpartition(":")[0],
+            llm_config.guardrail.rpartition(":")[0],
             "a guardrail only filters content",
         )
-    if scribe.knowledge_base or place.owner.knowledge_base:
+    if llm_config.knowledge_base or environment.owner.knowledge_base:
         found[AwsResourceScope.KNOWLEDGE] = _bedrock_resource_scope(
-            names, "knowledge-base", scribe.knowledge_base, "the access is read-only"
+            names, "knowledge-base", llm_config.knowledge_base, "the access is read-only"
         )
-    if place.has_harness:
+    if environment.has_harness:
         found[AwsResourceScope.HARNESS] = IamResourceScope(
             [names.harness_arn_pattern], "AgentCore appends a generated ID to the harness's name"
         )
         found[AwsResourceScope.HARNESS_NAME] = IamResourceScope(
             [names.arn("ssm", f"parameter{names.harness_parameter}")]
         )
-    elif scribe.harness.startswith("arn:"):
-        found[AwsResourceScope.HARNESS] = IamResourceScope([scribe.harness])
+    elif llm_config.harness.startswith("arn:"):
+        found[AwsResourceScope.HARNESS] = IamResourceScope([llm_config.harness])
     return found
 
 

@@ -40,7 +40,7 @@ class IamRoleSpec:
     part: str
     service: str
     """The AWS service that assumes the role."""
-    may: tuple[iam.PolicyStatement, ...]
+    statements: tuple[iam.PolicyStatement, ...]
     accepted: dict[str, str] = field(default_factory=dict)
     """The suppressed cdk-nag findings, each with its reason."""
 
@@ -86,23 +86,23 @@ def _execution_role(names: ResourceNames) -> IamRoleSpec:
 
 def _role_from_calls(names: ResourceNames, part: str) -> IamRoleSpec:
     """Return a component's role, with the permissions that its AWS calls need."""
-    may: list[iam.PolicyStatement] = []
+    statements: list[iam.PolicyStatement] = []
     accepted: list[tuple[str, str]] = []
-    places = resource_scopes_for(names, part)
+    scopes = resource_scopes_for(names, part)
     grants = names.environment.facts.grants
     parts = {"engine", "agent", "actuator"} if names.environment.is_single_task else {part}
     for name in sorted(parts):
-        may += map(iam.PolicyStatement.from_json, grants.statements.get(name, ()))
+        statements += map(iam.PolicyStatement.from_json, grants.statements.get(name, ()))
         accepted += _wildcard_reasons(grants.statements.get(name, ()))
     if grants.reads_account and parts != {"engine"}:
         for statement in read_policy()["Statement"]:
-            may.append(iam.PolicyStatement.from_json(statement))
+            statements.append(iam.PolicyStatement.from_json(statement))
             accepted += ((it, DISCOVERY_REASON) for it in statement["Resource"])
     for calls in (*CALLS, *INDIRECT_CALLS):
-        if not parts.isdisjoint(calls.by) and (place := places.get(calls.on)) is not None:
-            may.append(_allow(*calls.actions, on=place.resources, when=place.when))
-            accepted += ((it, place.why) for it in place.resources)
-    return IamRoleSpec(part, "ecs-tasks", tuple(may), _findings(accepted))
+        if not parts.isdisjoint(calls.by) and (scope := scopes.get(calls.on)) is not None:
+            statements.append(_allow(*calls.actions, on=scope.resources, when=scope.when))
+            accepted += ((it, scope.why) for it in scope.resources)
+    return IamRoleSpec(part, "ecs-tasks", tuple(statements), _findings(accepted))
 
 
 def _wildcard_reasons(statements: Iterable[Json]) -> list[tuple[str, str]]:
@@ -179,8 +179,8 @@ def build_roles(part: StackContext, stack: cdk.Stack, key: kms.IKey) -> None:
             managed_policies=_fix_policies(part, stack, role_of.part),
             inline_policies={
                 **(
-                    {"work": iam.PolicyDocument(statements=list(role_of.may))}
-                    if role_of.may
+                    {"work": iam.PolicyDocument(statements=list(role_of.statements))}
+                    if role_of.statements
                     else {}
                 ),
                 "key": iam.PolicyDocument(

@@ -93,7 +93,7 @@ def build_sample_service(
         evaluation_periods=1,
         comparison_operator=cloudwatch.ComparisonOperator.GREATER_THAN_THRESHOLD,
     )
-    told = actions.SnsAction(streams.alarms)
-    alarm.add_alarm_action(told)
-    alarm.add_ok_action(told)
+    alarm_action = actions.SnsAction(streams.alarms)
+    alarm.add_alarm_action(alarm_action)
+    alarm.add_ok_action(alarm_action)
     return stack

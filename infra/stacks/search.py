@@ -106,10 +106,10 @@ def _data_access_policy(
     part: StackContext, stack: cdk.Stack, name: str, reader: iam.Role
 ) -> opensearch.CfnAccessPolicy:
     """Create the data access policy for the knowledge base, and for CloudFormation to create the index."""
-    place = part.environment
+    environment = part.environment
     maker = (
-        f"arn:aws:iam::{place.account}:role/"
-        f"cdk-hnb659fds-cfn-exec-role-{place.account}-{place.region}"
+        f"arn:aws:iam::{environment.account}:role/"
+        f"cdk-hnb659fds-cfn-exec-role-{environment.account}-{environment.region}"
     )
     return opensearch.CfnAccessPolicy(
         stack,

@@ -34,9 +34,9 @@ def build_security(part: StackContext) -> SecurityStack:
         pending_window=cdk.Duration.days(30 if part.environment.protected else 7),
         removal_policy=part.removal,
     )
-    place = part.environment
+    environment = part.environment
     for service in SERVICES_WITH_OUR_KEY:
-        host = f"logs.{place.region}" if service == "logs" else service
+        host = f"logs.{environment.region}" if service == "logs" else service
         key.add_to_resource_policy(
             iam.PolicyStatement(
                 sid=f"Allow{service.capitalize()}",
@@ -44,18 +44,18 @@ def build_security(part: StackContext) -> SecurityStack:
                 actions=["kms:Decrypt", "kms:Encrypt", "kms:GenerateDataKey*", "kms:DescribeKey"],
                 # In a key policy, ``*`` means the key itself.
                 resources=["*"],
-                conditions={"StringEquals": {"aws:SourceAccount": place.account}}
+                conditions={"StringEquals": {"aws:SourceAccount": environment.account}}
                 if service != "logs"
                 else {
                     "ArnLike": {
                         "kms:EncryptionContext:aws:logs:arn": part.names.arn(
-                            "logs", f"log-group:/incident-commander/{place.name}/*"
+                            "logs", f"log-group:/incident-commander/{environment.name}/*"
                         )
                     }
                 },
             )
         )
     build_roles(part, stack, key)
-    if place.owner.repository:
+    if environment.owner.repository:
         build_deploy_role(part, stack, key)
     return SecurityStack(stack, key)

@@ -157,7 +157,7 @@ def _role(
     name: str,
     role_name: str,
     what: str,
-    *may: iam.PolicyStatement,
+    *statements: iam.PolicyStatement,
 ) -> iam.Role:
     """Create a role for the task. The CDK adds the permissions needed to pull the image."""
     return iam.Role(
@@ -169,7 +169,9 @@ def _role(
             "ecs-tasks.amazonaws.com",
             conditions={"StringEquals": {"aws:SourceAccount": part.environment.account}},
         ),
-        inline_policies={"agent": iam.PolicyDocument(statements=list(may))} if may else None,
+        inline_policies={"agent": iam.PolicyDocument(statements=list(statements))}
+        if statements
+        else None,
     )
 
 
@@ -186,16 +188,16 @@ def _add_user_policy(part: StackContext, stack: cdk.Stack, key: kms.IKey) -> Non
         description=f"Incident Commander {part.environment.name}: main.py deploy screens",
         statements=[
             iam.PolicyStatement(
-                sid=may.sid,
-                actions=list(may.actions),
-                resources=list(may.resources),
-                conditions=may.when,
+                sid=statement.sid,
+                actions=list(statement.actions),
+                resources=list(statement.resources),
+                conditions=statement.when,
             )
-            for may in _user_statements(names, key)
+            for statement in _user_statements(names, key)
         ],
     )
-    for may in _user_statements(names, key):
-        for resource in may.resources:
+    for statement in _user_statements(names, key):
+        for resource in statement.resources:
             if "*" in resource:
                 suppress_rule(
                     policy,

@@ -136,17 +136,20 @@ class Account(ABC):
 
 @asynccontextmanager
 async def running_account[Running: "Account"](
-    kind: type[Running], folder: Path, delays: Delays
+    kind: type[Running], directory: Path, delays: Delays
 ) -> AsyncGenerator[Running]:
-    """Run a new account on the loopback interface, with all its files in ``folder``.
+    """Run a new account on the loopback interface, with all its files in ``directory``.
 
     Raises:
         HarnessError: The account does not begin to work.
     """
     async with AsyncExitStack() as stack:
-        emulator, stores = await stack.enter_async_context(LocalAws(folder / "emulator")), Stores()
-        await stores.start(folder, stack)
-        (state := folder / "state").mkdir(mode=0o700)
+        emulator, stores = (
+            await stack.enter_async_context(LocalAws(directory / "emulator")),
+            Stores(),
+        )
+        await stores.start(directory, stack)
+        (state := directory / "state").mkdir(mode=0o700)
         account, stopped = kind(emulator, stores, state, delays), threading.Event()
         for server in account.servers:
             threading.Thread(target=stack.enter_context(server).serve_forever, daemon=True).start()

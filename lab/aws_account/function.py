@@ -11,11 +11,11 @@ import boto3
 _client = cache(boto3.client)
 
 
-def _api(folder: Path) -> dict[str, object]:
+def _api(directory: Path) -> dict[str, object]:
     if os.environ.get("LOYALTY"):
         raise KeyError("customer_id")
     # The emulator enforces neither IAM nor capacity, so the account derives DynamoDB's answer.
-    if error := (folder / "dynamodb-error").read_text():
+    if error := (directory / "dynamodb-error").read_text():
         raise RuntimeError(error)
     _client("dynamodb").put_item(TableName=os.environ["TABLE"], Item={"pk": {"S": "cart"}})
     return {"statusCode": 200, "body": "ok"}
@@ -23,14 +23,14 @@ def _api(folder: Path) -> dict[str, object]:
 
 def handler(event: dict[str, Any], _context: object) -> object:
     """Handle a request or a batch of messages, and note the result for the account's metrics."""
-    folder, error = Path(os.environ["STATE"]), ""
+    directory, error = Path(os.environ["STATE"]), ""
     try:
         if "Records" in event:
             return [json.loads(it["body"])["order_id"] for it in event["Records"]]
-        return _api(folder)
+        return _api(directory)
     except Exception as raised:
         error = f"[ERROR] {type(raised).__name__}: {raised}"
         raise
     finally:
-        with (folder / "invocations").open("a") as file:
+        with (directory / "invocations").open("a") as file:
             file.write(json.dumps(["worker" if "Records" in event else "api", error]) + "\n")

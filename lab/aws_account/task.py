@@ -22,18 +22,18 @@ def _log(level: str, message: str) -> None:
     sys.stdout.write(json.dumps({"level": level, "message": message}) + "\n")
 
 
-def _port(folder: Path, host: str) -> int:
-    if not (port := json.loads((folder / "network.json").read_text()).get(host)):
+def _port(directory: Path, host: str) -> int:
+    if not (port := json.loads((directory / "network.json").read_text()).get(host)):
         time.sleep(2)
         raise TimeoutError("timed out")
     return int(port)
 
 
-def _web(folder: Path) -> None:
-    if (folder / f"broken-{os.getpid()}").exists():
+def _web(directory: Path) -> None:
+    if (directory / f"broken-{os.getpid()}").exists():
         raise OSError(24, "Too many open files")
     with socket.create_connection(
-        ("127.0.0.1", _port(folder, os.environ["CACHE_HOST"])), 2
+        ("127.0.0.1", _port(directory, os.environ["CACHE_HOST"])), 2
     ) as cache:
         cache.sendall(f"AUTH {os.environ['CACHE_PASSWORD']}\r\nSET session 1\r\nQUIT\r\n".encode())
         reply = cache.makefile().read().splitlines()[1]
@@ -41,7 +41,7 @@ def _web(folder: Path) -> None:
         raise RuntimeError(reply[1:])
     host = os.environ["ORDERS_URL"].removeprefix("http://")
     request = urllib.request.Request(
-        f"http://127.0.0.1:{_port(folder, host)}/orders", headers={"Host": host}
+        f"http://127.0.0.1:{_port(directory, host)}/orders", headers={"Host": host}
     )
     try:
         urllib.request.urlopen(request, timeout=5).close()  # noqa: S310 - The scheme is fixed.
@@ -49,14 +49,14 @@ def _web(folder: Path) -> None:
         raise RuntimeError(f"GET http://{host}/orders failed: {error}") from None
 
 
-def _orders(folder: Path) -> None:
+def _orders(directory: Path) -> None:
     import pg8000.native
 
     if os.environ.get("CURRENCIES"):
         raise KeyError("currency")
-    if (folder / "large-orders").exists() and time.time() - STARTED > 4:
+    if (directory / "large-orders").exists() and time.time() - STARTED > 4:
         os.kill(os.getpid(), signal.SIGKILL)
-    port, password = _port(folder, os.environ["DB_HOST"]), os.environ["DB_PASSWORD"]
+    port, password = _port(directory, os.environ["DB_HOST"]), os.environ["DB_PASSWORD"]
     with pg8000.native.Connection(
         "orders",
         "127.0.0.1",

@@ -22,7 +22,7 @@ class TaskAddresses:
     def __init__(self, port: int) -> None:
         """Derive the subnet from the emulator's ``port``, so that two emulators never collide."""
         self._net = f"127.{port >> 8}.{port & 255}"
-        self._places: dict[str, int] = {}
+        self._indexes: dict[str, int] = {}
         self._lock = threading.Lock()
 
     def of(self, name: str) -> str:
@@ -34,10 +34,10 @@ class TaskAddresses:
             ValueError: No address is left in the subnet.
         """
         with self._lock:
-            place = self._places.setdefault(name, len(self._places) + 1)
-        if place > MAX_ADDRESSES:
+            index = self._indexes.setdefault(name, len(self._indexes) + 1)
+        if index > MAX_ADDRESSES:
             raise ValueError(f"{name}: no address is left on {self._net}.0")
-        return f"{self._net}.{place}"
+        return f"{self._net}.{index}"
 
     def here(self, word: str, task: str) -> str:
         """Replace ``0.0.0.0`` and internal host names in a string with loopback addresses.

@@ -8,14 +8,14 @@ from lab.aws_emulator.addresses import TaskAddresses
 from lab.aws_emulator.launcher import DockerNotFound, Launcher, UnknownImage
 
 
-def install_docker(folder: Path, addresses: TaskAddresses, token: str = "") -> Launcher:
+def install_docker(directory: Path, addresses: TaskAddresses, token: str = "") -> Launcher:
     """Register a fake ``docker`` module in this process and return its launcher.
 
     ECS tasks keep their files below the given directory, get their IP addresses from the given
     allocator and receive ``token``. An installed Docker SDK is hidden, so a local Docker daemon is
     never used.
     """
-    launcher = Launcher(folder, addresses, token)
+    launcher = Launcher(directory, addresses, token)
     docker, errors = ModuleType("docker"), ModuleType("docker.errors")
     for name, value in {
         "NotFound": DockerNotFound,

@@ -94,12 +94,12 @@ def render_script(content: DocumentContent, given: Mapping[str, list[str]]) -> l
         for name, parameter in content.parameters.items()
     }
 
-    def fill(place: re.Match[str]) -> str:
-        if place[1] not in values:
+    def fill(placeholder: re.Match[str]) -> str:
+        if placeholder[1] not in values:
             raise BadParameters(
-                f"the document uses the parameter {place[1]} but does not declare it"
+                f"the document uses the parameter {placeholder[1]} but does not declare it"
             )
-        return values[place[1]]
+        return values[placeholder[1]]
 
     return [
         _PLACEHOLDER.sub(fill, line)

@@ -93,7 +93,7 @@ class ProcessContainer:
     labels: Mapping[str, str]
     log: Path
     process: subprocess.Popen[bytes]
-    folder: Path
+    directory: Path
     environment: Mapping[str, str]
     forget: Callable[[str], None]
     attrs: dict[str, Any] = field(default_factory=lambda: dict(ADDRESS))
@@ -135,7 +135,7 @@ class ProcessContainer:
                 raise RuntimeError(f"{self.name} is running")
             self._signal(signal.SIGKILL)
             self.process.wait()
-        kill_all_in(self.folder)  # As in a container, nothing outlives the main process.
+        kill_all_in(self.directory)  # As in a container, nothing outlives the main process.
         self.forget(self.id)
 
     def logs(
@@ -161,7 +161,7 @@ class ProcessContainer:
                 stdin=subprocess.DEVNULL,
                 capture_output=True,
                 env=dict(self.environment),
-                cwd=self.folder,
+                cwd=self.directory,
                 timeout=EXEC_TIMEOUT_S,
                 check=False,
             )
@@ -212,15 +212,15 @@ class Image:
 class Launcher:
     """A replacement for the Docker SDK client. It also serves as its own ``containers`` API."""
 
-    def __init__(self, folder: Path, addresses: TaskAddresses, token: str = "") -> None:
+    def __init__(self, directory: Path, addresses: TaskAddresses, token: str = "") -> None:
         """Create a launcher without any containers.
 
         Args:
-            folder: Directory for the logs and working directories of the ECS tasks.
+            directory: Directory for the logs and working directories of the ECS tasks.
             addresses: Allocator of the tasks' loopback IP addresses.
             token: Token with which tasks fetch the credentials of their IAM roles.
         """
-        self._folder = folder
+        self._directory = directory
         self._token = token
         self._addresses = addresses
         self._lock = threading.Lock()
@@ -232,7 +232,7 @@ class Launcher:
         self,
         image: str,
         command: list[str] | str | None = None,
-        **asked: Any,  # noqa: ANN401 - Docker's keywords
+        **options: Any,  # noqa: ANN401 - Docker's keywords
     ) -> ProcessContainer:
         """Start a container as a local process. Most Docker options are ignored.
 
@@ -242,16 +242,16 @@ class Launcher:
         """
         words = [command] if isinstance(command, str) else list(command or [])
         identity = uuid.uuid4().hex + uuid.uuid4().hex
-        volumes = Volumes([f"{REPOSITORY}:{IMAGE_APP_DIR}:ro", *(asked.get("volumes") or [])])
-        name = str(asked.get("name") or identity[:12])
-        labels: Mapping[str, str] = asked.get("labels") or {}
+        volumes = Volumes([f"{REPOSITORY}:{IMAGE_APP_DIR}:ro", *(options.get("volumes") or [])])
+        name = str(options.get("name") or identity[:12])
+        labels: Mapping[str, str] = options.get("labels") or {}
 
         def here(word: str) -> str:
             return self._addresses.here(volumes.here(word), labels.get(NAME, name))
 
         environment = {
             "PATH": os.environ.get("PATH", os.defpath),
-            "HOME": str(self._folder),
+            "HOME": str(self._directory),
             "LANG": "C.UTF-8",
             "PYTHONUNBUFFERED": "1",
             # An installed package finds its optional packages through this variable.
@@ -262,28 +262,28 @@ class Launcher:
             **{
                 # The Docker host is the local machine.
                 variable: here(str(value).replace(DOCKERS_HOST, "127.0.0.1"))
-                for variable, value in (asked.get("environment") or {}).items()
+                for variable, value in (options.get("environment") or {}).items()
             },
             # Override the token that the emulator generates, which it never checks.
             "AWS_CONTAINER_AUTHORIZATION_TOKEN": self._token,
         }
         if "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI" in environment:
             raise OSError("the task would request its credentials outside the emulator")
-        proxy = self._folder.parent / PRODUCT_ENDPOINT_FILE
+        proxy = self._directory.parent / PRODUCT_ENDPOINT_FILE
         if image_entrypoint(image) == _our_program() and proxy.exists():
             environment["AWS_ENDPOINT_URL"] = proxy.read_text(encoding="ascii")
-        folder = self._folder / identity[:12]
-        folder.mkdir(mode=0o700, parents=True)
+        directory = self._directory / identity[:12]
+        directory.mkdir(mode=0o700, parents=True)
         argv = (*image_entrypoint(image), *map(here, words))
-        log = folder / "log"
-        process = spawn(SpawnRequest(argv, environment, folder, log))
+        log = directory / "log"
+        process = spawn(SpawnRequest(argv, environment, directory, log))
         container = ProcessContainer(
             identity,
             name,
             labels,
             log,
             process,
-            folder,
+            directory,
             environment,
             self._forget,
         )
@@ -337,19 +337,19 @@ class Volumes:
 
     def __init__(self, binds: list[str]) -> None:
         """Parse ``binds``, which are in Docker's format: ``directory:mount point:rw``."""
-        self._folders: list[tuple[str, str]] = []
+        self._directories: list[tuple[str, str]] = []
         for bind in binds:
-            folder, mount, *_ = bind.split(":")
-            Path(folder).mkdir(mode=0o700, parents=True, exist_ok=True)
-            self._folders.append((mount.rstrip("/"), folder))
+            directory, mount, *_ = bind.split(":")
+            Path(directory).mkdir(mode=0o700, parents=True, exist_ok=True)
+            self._directories.append((mount.rstrip("/"), directory))
         # Match the longest mount point first, so that nested mounts win.
-        self._folders.sort(key=lambda pair: -len(pair[0]))
+        self._directories.sort(key=lambda pair: -len(pair[0]))
 
     def here(self, word: str) -> str:
         """Replace a container mount point at the start of a string with its local directory."""
-        for mount, folder in self._folders:
+        for mount, directory in self._directories:
             if word == mount or word.startswith(f"{mount}/"):
-                return folder + word[len(mount) :]
+                return directory + word[len(mount) :]
         return word
 
 

@@ -349,8 +349,8 @@ def _schedule() -> None:
     from ministack.services import ecs
 
     short: set[object] = set()
-    pause = threading.Event()
-    while not pause.wait(SCHEDULE_EVERY_S):
+    timer = threading.Event()
+    while not timer.wait(SCHEDULE_EVERY_S):
         seen = {
             where
             for where, service in list(ecs._services.all_items())  # noqa: SLF001

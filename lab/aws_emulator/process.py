@@ -12,7 +12,7 @@ from infra.environments import LOCAL_ACCOUNT
 from infra.localaws.auth import token_of
 
 
-def settings(folder: Path, port: int, name: str) -> dict[str, str]:
+def settings(directory: Path, port: int, name: str) -> dict[str, str]:
     """Return the environment variables that configure ministack, the AWS emulator.
 
     ``name`` identifies this emulator instance in its health check response.
@@ -24,14 +24,14 @@ def settings(folder: Path, port: int, name: str) -> dict[str, str]:
         "GATEWAY_PORT": str(port),
         "MINISTACK_EDITION": name,
         "MINISTACK_ACCOUNT_ID": LOCAL_ACCOUNT,
-        "S3_DATA_DIR": str(folder / "s3"),
-        "STATE_DIR": str(folder / "state"),
-        "TMPDIR": str(folder / "tmp"),
+        "S3_DATA_DIR": str(directory / "s3"),
+        "STATE_DIR": str(directory / "state"),
+        "TMPDIR": str(directory / "tmp"),
         # Disable two listeners that are not needed.
         "IOT_MTLS_ENABLED": "0",
         "SFTP_ENABLED": "0",
         # Never use a local Docker daemon: tasks run as plain processes.
-        "DOCKER_HOST": f"unix://{folder}/no-docker.sock",
+        "DOCKER_HOST": f"unix://{directory}/no-docker.sock",
         "AWS_EC2_METADATA_DISABLED": "true",
     }
 
@@ -47,17 +47,17 @@ def detach() -> None:
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())
 
 
-def main(folder: Path, port: int, name: str) -> None:
+def main(directory: Path, port: int, name: str) -> None:
     """Run the emulator until SIGTERM."""
     for variable in [variable for variable in os.environ if variable.startswith("AWS_")]:
         # Real AWS credentials and settings must not reach the emulated Lambdas and tasks.
         del os.environ[variable]
-    os.environ.update(settings(folder, port, name))
-    token = token_of(folder)
+    os.environ.update(settings(directory, port, name))
+    token = token_of(directory)
     # The emulator passes this token to the Lambdas that it runs.
     os.environ["AWS_SESSION_TOKEN"] = token
     for part in ("s3", "state", "tmp"):
-        (folder / part).mkdir(mode=0o700, exist_ok=True)
+        (directory / part).mkdir(mode=0o700, exist_ok=True)
 
     from ministack import app
 
@@ -69,10 +69,10 @@ def main(folder: Path, port: int, name: str) -> None:
     ministack_hooks.serve_credentials_on_loopback()
     ministack_hooks.simulate_with_context()
     provisioners.install()
-    volumes.install(folder / "volumes")
+    volumes.install(directory / "volumes")
     documents.install()
     ministack_hooks.keep_services_running()
-    launcher = install_docker(folder / "tasks", TaskAddresses(port), token)
+    launcher = install_docker(directory / "tasks", TaskAddresses(port), token)
     sys.argv = ["ministack"]
     try:
         app.main()

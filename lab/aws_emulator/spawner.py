@@ -22,7 +22,7 @@ class SpawnRequest:
 
     argv: tuple[str, ...]
     environment: Mapping[str, str]
-    folder: Path
+    directory: Path
     """The working directory."""
     log: Path
     """The file to which stdout and stderr are appended."""
@@ -38,7 +38,7 @@ class _Spawner:
         self._lock = threading.Lock()
         self._thread: threading.Thread | None = None
 
-    def order(self, start: SpawnRequest) -> subprocess.Popen[bytes]:
+    def submit(self, start: SpawnRequest) -> subprocess.Popen[bytes]:
         with self._lock:
             if self._thread is None:
                 self._thread = threading.Thread(target=self._work, name="spawner", daemon=True)
@@ -64,7 +64,7 @@ def _fork(start: SpawnRequest) -> subprocess.Popen[bytes]:
             stdout=output,
             stderr=output,
             env=dict(start.environment),
-            cwd=start.folder,
+            cwd=start.directory,
             preexec_fn=die_with_parent_hook(os.getpid()),
             start_new_session=True,
         )
@@ -80,4 +80,4 @@ def spawn(start: SpawnRequest) -> subprocess.Popen[bytes]:
     Raises:
         OSError: The process cannot be started.
     """
-    return _SPAWNER.order(start)
+    return _SPAWNER.submit(start)

@@ -6,4 +6,4 @@ from infra.localaws.processes import pids_in
 
 def task_pids(aws: RunningEmulator) -> list[int]:
     """Return the PIDs of the emulator's tasks and of their children."""
-    return pids_in(aws.folder / "tasks")
+    return pids_in(aws.directory / "tasks")

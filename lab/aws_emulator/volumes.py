@@ -12,7 +12,7 @@ from typing import Any
 from lab.aws_emulator.ministack_hooks import add_binds, in_process_client
 
 
-def install(folder: Path) -> None:
+def install(directory: Path) -> None:
     """Mount the EFS volumes of each ECS task definition as subdirectories of the given directory."""
 
     def binds(definition: Mapping[str, Any], container: Mapping[str, Any]) -> list[str]:
@@ -20,7 +20,7 @@ def install(folder: Path) -> None:
         found = []
         for mount in container.get("mountPoints", []):
             volume = sources.get(mount.get("sourceVolume"))
-            source = volume_directory(volume, folder, path_of_access_point) if volume else None
+            source = volume_directory(volume, directory, path_of_access_point) if volume else None
             if source is not None:
                 found.append(f"{source}:{mount['containerPath']}:rw")
         return found
@@ -42,7 +42,7 @@ def path_of_access_point(point: str) -> str:
 
 
 def volume_directory(
-    volume: Mapping[str, Any], folder: Path, path_of: Callable[[str], str]
+    volume: Mapping[str, Any], directory: Path, path_of: Callable[[str], str]
 ) -> Path | None:
     """Return the local directory for a task definition's volume, or None if it is not on EFS."""
     efs = _read(volume, "efsVolumeConfiguration", "EFSVolumeConfiguration")
@@ -52,12 +52,12 @@ def volume_directory(
     access = _read(efs, "authorizationConfig", "AuthorizationConfig")
     point = _read(access, "accessPointId", "AccessPointId") if isinstance(access, Mapping) else None
     inside = str(_read(efs, "rootDirectory", "RootDirectory") or "/").strip("/")
-    # These names come from the API, so they must not be able to escape ``folder``.
+    # These names come from the API, so they must not be able to escape ``directory``.
     entered = path_of(str(point)) if point else "root"
     parts = [part for part in (str(system), *entered.split("/"), *inside.split("/")) if part]
     if any(part in {".", ".."} or "/" in part or ":" in part for part in parts):
         return None
-    return folder.joinpath(*parts)
+    return directory.joinpath(*parts)
 
 
 def _read(mapping: Mapping[str, Any], *names: str) -> Any:  # noqa: ANN401 - JSON of others

@@ -11,13 +11,13 @@ import time
 
 import boto3
 
-ill = False
+is_unhealthy = False
 logs_cause = False
 
 
 def _start_failing(number: int, _frame: object) -> None:
-    global ill, logs_cause
-    ill, logs_cause = True, number == signal.SIGUSR2
+    global is_unhealthy, logs_cause
+    is_unhealthy, logs_cause = True, number == signal.SIGUSR2
 
 
 def main(service: str) -> None:
@@ -31,7 +31,7 @@ def main(service: str) -> None:
         datum = {
             "MetricName": "Errors",
             "Dimensions": [{"Name": "ServiceName", "Value": service}],
-            "Value": float(ill),
+            "Value": float(is_unhealthy),
             "StorageResolution": 1,
         }
         cloudwatch.put_metric_data(Namespace="Shop", MetricData=[datum])

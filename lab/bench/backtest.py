@@ -20,13 +20,13 @@ KNOWN = ("errors", "requests", "request_duration_seconds", "cpu_seconds", "memor
 START_S = 1_700_000_000.0
 
 
-def bench(rounds: int, say: Callable[[str], None]) -> list[Figure]:
+def bench(rounds: int, on_progress: Callable[[str], None]) -> list[Figure]:
     """Measure the CPU time to analyze eight hours of healthy telemetry and extrapolate to a month."""
-    sitting = BenchSession.of(say)
+    sitting = BenchSession.of(on_progress)
 
     def one_round(number: int) -> float:
         minutes = _month_s(number) / 60
-        say(f"[{number + 1}/{rounds}] a month in {minutes:.1f} minutes")
+        on_progress(f"[{number + 1}/{rounds}] a month in {minutes:.1f} minutes")
         return minutes
 
     found = sitting.rounds(rounds, one_round)
@@ -53,7 +53,7 @@ def bench(rounds: int, say: Callable[[str], None]) -> list[Figure]:
 
 
 def _month_s(seed: int) -> float:
-    others = (f"thing_{place}" for place in range(SERIES // SERVICES - len(KNOWN)))
+    others = (f"thing_{index}" for index in range(SERIES // SERVICES - len(KNOWN)))
     metrics, services = (*KNOWN, *others), tuple(f"service-{it}" for it in range(SERVICES))
     signals = tuple((service, metric) for service in services for metric in metrics)
     values = np.random.default_rng(seed).gamma(9.0, 1.0, (SERIES, STEPS))

@@ -25,14 +25,14 @@ class BenchSession:
 
     def __init__(
         self,
-        say: ProgressCallback,
-        within_s: float = TIME_BUDGET_S,
+        on_line: ProgressCallback,
+        time_budget_s: float = TIME_BUDGET_S,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         """Start the time budget now, given a callback for progress lines and a clock in seconds."""
-        self._say, self._clock = say, clock
-        self._began_s = self._said_s = clock()
-        self._ends_s = self._began_s + within_s
+        self._on_line, self._clock = on_line, clock
+        self._began_s = self._last_output_s = clock()
+        self._ends_s = self._began_s + time_budget_s
         self.reference = ReferenceTimer()
         self.interrupted = False
         """Whether Ctrl-C was pressed, after which nothing more is measured."""
@@ -42,17 +42,17 @@ class BenchSession:
         """The results collected so far."""
 
     @classmethod
-    def of(cls, say: ProgressCallback) -> BenchSession:
+    def of(cls, on_progress: ProgressCallback) -> BenchSession:
         """Return a benchmark session that reports progress to the given callback.
 
         If the argument is already a session, return it unchanged.
         """
-        return say if isinstance(say, BenchSession) else cls(say)
+        return on_progress if isinstance(on_progress, BenchSession) else cls(on_progress)
 
     def __call__(self, line: str) -> None:
         """Report one line of progress."""
-        self._said_s = self._clock()
-        self._say(line)
+        self._last_output_s = self._clock()
+        self._on_line(line)
 
     def fewer(self, count: int) -> int:
         """Return how many of ``count`` repetitions to run, so that a slow machine takes no longer."""
@@ -119,7 +119,7 @@ class BenchSession:
         """
         reference = self.reference
         return relative_to_reference(
-            figure, reference.clock_ms if by_clock else reference.processor_ms, worst
+            figure, reference.clock_ms if by_clock else reference.cpu_ms, worst
         )
 
     @contextmanager
@@ -129,7 +129,7 @@ class BenchSession:
 
         def watch() -> None:
             while not over.wait(HEARTBEAT_S / 2):
-                if self._clock() - self._said_s >= HEARTBEAT_S:
+                if self._clock() - self._last_output_s >= HEARTBEAT_S:
                     self(f"… still measuring, {self._clock() - self._began_s:.0f} s so far")
 
         watching = threading.Thread(target=watch, daemon=True)

@@ -38,31 +38,31 @@ ALERTED_SERVICE = NAMES[-1]
 """The service for which an alert is sent during the flood."""
 
 
-def bench(say: ProgressCallback, services: int = len(NAMES)) -> list[Figure]:
+def bench(on_progress: ProgressCallback, services: int = len(NAMES)) -> list[Figure]:
     """Measure the swarm's resource usage while it monitors busy services. Takes two minutes.
 
     With the default of 200 ``services``, the results are compared with targets, and an overload
     test at ten times the load follows.
     """
-    sitting = BenchSession.of(say)
+    sitting = BenchSession.of(on_progress)
     names = [f"service-{number}" for number in range(services)]
     found = sitting.rounds(1, lambda _: asyncio.run(_measured(sitting, names)))
     return found[0] if found else []
 
 
-async def _measured(say: ProgressCallback, names: Sequence[str]) -> list[Figure]:
+async def _measured(on_progress: ProgressCallback, names: Sequence[str]) -> list[Figure]:
     is_usual = len(names) == len(NAMES)
-    with tempfile.TemporaryDirectory(prefix="busy-") as folder:
-        async with _running_engine(Path(folder), names) as fleet:
-            say(f"{len(names)} services send telemetry for {WARM_S + MEASURED_S} s")
+    with tempfile.TemporaryDirectory(prefix="busy-") as directory:
+        async with _running_engine(Path(directory), names) as fleet:
+            on_progress(f"{len(names)} services send telemetry for {WARM_S + MEASURED_S} s")
             await fleet.speak(WARM_S, 1)
             cost = await fleet.cost(MEASURED_S)
-            say(f"{cost.cores:.2f} cores, {cost.memory_mb:.0f} MB")
+            on_progress(f"{cost.cores:.2f} cores, {cost.memory_mb:.0f} MB")
             figures = _figures(cost, len(names), is_usual=is_usual)
             if is_usual:
-                say(f"now at {FLOOD_FACTOR} times the load")
+                on_progress(f"now at {FLOOD_FACTOR} times the load")
                 noticed_s = await fleet.flood(FLOOD_S)
-                say(f"the alert was shown after {noticed_s:.1f} s; {fleet.shed}")
+                on_progress(f"the alert was shown after {noticed_s:.1f} s; {fleet.shed}")
                 amid = f"alert delay at {FLOOD_FACTOR} times the load"
                 figures.append(_figure(amid, round(noticed_s, 1), "s", ALERT_TARGET_S))
     return figures
@@ -143,12 +143,12 @@ class _TelemetryLoad:
         for second in range(1, seconds + 1):
             self._second += 1
             at_ns = time.time_ns()
-            told = (
+            requests = (
                 spans(self._rng, at_ns, self._names),
                 lines(self._rng, at_ns, self._names),
                 series(self._second, at_ns, self._names),
             )
-            await asyncio.gather(*(send(it) for it in told * times))
+            await asyncio.gather(*(send(it) for it in requests * times))
             await asyncio.sleep(max(0.0, began + second - time.monotonic()))
 
     async def _have_taken(self, sent: RawIngestRequest) -> None:
@@ -189,13 +189,13 @@ class _TelemetryLoad:
         A busy machine needs longer to ingest it, and the agents keep checking the fleet meanwhile.
         That idle cost is measured first and subtracted for the extra time.
         """
-        looking = await self._spent(asyncio.sleep(QUIET_S))
+        idle_usage = await self._spent(asyncio.sleep(QUIET_S))
         self.answers.clear()
         self._taken_bytes = 0
         spent = await self._spent(self.speak(seconds, 1, self._have_taken))
-        beyond = max(0.0, spent.wall_s - seconds) / looking.wall_s
-        cores = (spent.cpu_s - beyond * looking.cpu_s) / seconds
-        written = (spent.written_bytes - beyond * looking.written_bytes) / seconds
+        beyond = max(0.0, spent.wall_s - seconds) / idle_usage.wall_s
+        cores = (spent.cpu_s - beyond * idle_usage.cpu_s) / seconds
+        written = (spent.written_bytes - beyond * idle_usage.written_bytes) / seconds
         memory_mb = sum(map(pss_mb, _process_tree(self._pid)))
         return _SwarmCost(cores, memory_mb, written / 1e3, self._taken_bytes / seconds / 1e3)
 
@@ -234,39 +234,39 @@ class _TelemetryLoad:
 
 
 @asynccontextmanager
-async def _running_engine(folder: Path, names: Sequence[str]) -> AsyncGenerator[_TelemetryLoad]:
+async def _running_engine(directory: Path, names: Sequence[str]) -> AsyncGenerator[_TelemetryLoad]:
     """Run an engine with five agents, configured with nothing but the service names.
 
     Raises:
         EnvironmentFailure: The engine did not become ready.
     """
     paths, port, config = (
-        DataPaths(folder / "run"),
+        DataPaths(directory / "run"),
         free_ports(taken_ports(), 6),
-        folder / "busy.toml",
+        directory / "busy.toml",
     )
     services = "".join(f'[[service]]\nname = "{name}"\nrelease = "1"\n' for name in names)
     config.write_text(f'name = "busy"\n[ingest]\nport = {port}\n{services}')
     argv = (sys.executable, str(MAIN), "serve", "engine", "--config", str(config))
-    with (folder / "engine.log").open("wb") as output:
+    with (directory / "engine.log").open("wb") as output:
         engine = await asyncio.create_subprocess_exec(
             *(*argv, "--data-dir", str(paths.root)),
             stdin=asyncio.subprocess.PIPE,
             stdout=output,
             stderr=output,
-            env={**os.environ, "XDG_STATE_HOME": str(folder)},
+            env={**os.environ, "XDG_STATE_HOME": str(directory)},
         )
     screen = EngineStateFollower(paths)
     following = asyncio.create_task(screen.run())
     try:
         deadline = time.monotonic() + READY_S
-        while not (screen.state.swarm and screen.state.swarm.ready and paths.door_token.exists()):
+        while not (screen.state.swarm and screen.state.swarm.ready and paths.ingest_token.exists()):
             if time.monotonic() > deadline or engine.returncode is not None:
                 raise EnvironmentFailure(f"the engine was not ready in {READY_S:.0f} s")
             await asyncio.sleep(0.1)
-        token = {"Authorization": f"Bearer {paths.door_token.read_text().strip()}"}
-        url, patience = f"http://127.0.0.1:{port}", ClientTimeout(total=10)
-        async with ClientSession(url, headers=token, timeout=patience) as session:
+        token = {"Authorization": f"Bearer {paths.ingest_token.read_text().strip()}"}
+        url, timeout = f"http://127.0.0.1:{port}", ClientTimeout(total=10)
+        async with ClientSession(url, headers=token, timeout=timeout) as session:
             yield _TelemetryLoad(engine.pid, session, screen, names)
     finally:
         following.cancel()
@@ -284,5 +284,7 @@ def _process_tree(pid: int) -> Iterator[int]:
 
 def _written_bytes(pid: int) -> int:
     """Return the bytes that a process has written to disk, from ``/proc/PID/io``."""
-    told = dict(line.split(": ") for line in Path(f"/proc/{pid}/io").read_text().splitlines())
-    return int(told["write_bytes"])
+    io_counters = dict(
+        line.split(": ") for line in Path(f"/proc/{pid}/io").read_text().splitlines()
+    )
+    return int(io_counters["write_bytes"])

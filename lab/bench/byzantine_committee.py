@@ -64,7 +64,7 @@ class TimedReplica:
         self.spent_s = 0.0
         self.executed = 0
         self._clients = ClientTable()
-        self._council = IncidentStateMachine(
+        self._state_machine = IncidentStateMachine(
             genesis, DRILL_RULES, MANIFEST, verifier, make_evidence_checker(verifier, settings)
         )
         committee, signer = Committee(genesis, verifier), bench.signers[agent]
@@ -72,13 +72,13 @@ class TimedReplica:
 
     def _apply(self, entry: LedgerEntry) -> frozenset[AgentId]:
         for submission, frame in self._clients.fresh_frames(entry):
-            self._council.apply(entry.sequence_number, submission, frame)
-        return self._council.proven
+            self._state_machine.apply(entry.sequence_number, submission, frame)
+        return self._state_machine.proven
 
     @property
-    def convicted(self) -> frozenset[AgentId]:
+    def quarantined(self) -> frozenset[AgentId]:
         """The agents that the log has proven to be Byzantine."""
-        return self._council.proven
+        return self._state_machine.proven
 
     def take(self, event: Event) -> Sequence[Effect]:
         """Pass an event to the replica and record the CPU time used."""
@@ -96,18 +96,18 @@ class ByzantineCommittee:
     all replicas are honest.
     """
 
-    def __init__(self, kind: str | None, traitor: int) -> None:
+    def __init__(self, kind: str | None, byzantine_index: int) -> None:
         """Create the replicas with empty logs at simulated time 0."""
         self.bench = bench = BenchCommittee(5, SignatureTally())
-        self.traitor = bench.ids[traitor]
+        self.byzantine_agent = bench.ids[byzantine_index]
         self._treason: ByzantineBehavior | None = None
         if kind is not None:
-            signer = bench.signers[self.traitor]
+            signer = bench.signers[self.byzantine_agent]
             self._treason = ByzantineBehavior(
-                kind, self.traitor, signer, bench.genesis, random.Random(1)
+                kind, self.byzantine_agent, signer, bench.genesis, random.Random(1)
             )
         self.members = {agent: TimedReplica(agent, bench) for agent in bench.ids}
-        self.honest = [it for agent, it in self.members.items() if agent != self.traitor]
+        self.honest = [it for agent, it in self.members.items() if agent != self.byzantine_agent]
         self.now_ms = 0
         self._late: list[DelayedMessage] = []
         self._counters = dict.fromkeys(bench.ids, 0)
@@ -139,16 +139,16 @@ class ByzantineCommittee:
         self.submit()
         goal = max(member.executed for member in self.honest) + 1
         for _ in range(MAX_TURNS):
-            self.turn()
+            self.run_round()
             if all(
                 member.executed >= goal and not member.replica.pending for member in self.honest
             ):
                 return
         raise RuntimeError(
-            f"no decision in {MAX_TURNS} turns; the Byzantine agent is {self.traitor}"
+            f"no decision in {MAX_TURNS} turns; the Byzantine agent is {self.byzantine_agent}"
         )
 
-    def turn(self) -> None:
+    def run_round(self) -> None:
         """Let every replica process one round of messages. Advance time if all inboxes are empty."""
         if not any(member.inbox for member in self.members.values()):
             self._pass_time()
@@ -178,15 +178,15 @@ class ByzantineCommittee:
         for effect in effects:
             if isinstance(effect, Broadcast):
                 word = "head" if effect.status else "pbft"
-                self._say(agent, f"{word}.{agent}", STAMP + effect.frame)
+                self._publish(agent, f"{word}.{agent}", STAMP + effect.frame)
             elif isinstance(effect, Send):
-                self._say(agent, f"pbft.{agent}.{effect.peer}", STAMP + effect.frame)
-            elif isinstance(effect, ReportEvidence) and agent != self.traitor:
+                self._publish(agent, f"pbft.{agent}.{effect.peer}", STAMP + effect.frame)
+            elif isinstance(effect, ReportEvidence) and agent != self.byzantine_agent:
                 self._charge(agent, effect.evidence)
 
-    def _say(self, sender: AgentId, subject: str, payload: bytes) -> None:
+    def _publish(self, sender: AgentId, subject: str, payload: bytes) -> None:
         parcels: Sequence[OutgoingBusMessage] = (OutgoingBusMessage(subject, payload),)
-        if sender == self.traitor and self._treason is not None:
+        if sender == self.byzantine_agent and self._treason is not None:
             parcels = self._treason.outgoing(subject, payload)
         for parcel in parcels:
             if parcel.delay_ms:

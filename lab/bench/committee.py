@@ -28,7 +28,7 @@ class BenchCommittee:
         The given counter records the signatures that are made with these keys.
         """
         self.tally = tally
-        self.ids = tuple(AgentId(AuthorId(f"agent-{place}")) for place in range(n))
+        self.ids = tuple(AgentId(AuthorId(f"agent-{index}")) for index in range(n))
         self.signers = {it: CountingSigner(Ed25519Signer.generate(), tally) for it in self.ids}
         self.operator = CountingSigner(Ed25519Signer.generate(), tally)
         members = tuple(

@@ -51,29 +51,33 @@ TARGET_SHAPES = [shape for shape in SHAPES if shape.n == TARGET_REPLICAS and sha
 class NatsLoad(NamedTuple):
     """A workload for the NATS benchmark: concurrent decisions and batch size."""
 
-    under_way: int
+    in_flight: int
     batch: int
 
 
-LOADS = [NatsLoad(under_way, batch) for under_way in CONCURRENCY_LEVELS for batch in BATCHES]
-BUSY_LOADS = [load for load in LOADS if load.under_way == MAX_IN_FLIGHT]
+LOADS = [NatsLoad(concurrency, batch) for concurrency in CONCURRENCY_LEVELS for batch in BATCHES]
+BUSY_LOADS = [load for load in LOADS if load.in_flight == MAX_IN_FLIGHT]
 
 
-def measure(folder: Path | None = None, say: ProgressCallback = lambda _: None) -> list[Figure]:
+def measure(
+    directory: Path | None = None, on_progress: ProgressCallback = lambda _: None
+) -> list[Figure]:
     """Run the consensus benchmark and return its results.
 
     The replicas that run over NATS keep their ledgers in the given directory. Progress messages go
     to the given callback.
     """
-    sitting = BenchSession.of(say)
+    sitting = BenchSession.of(on_progress)
     rings = {shape: InProcessCommittee(shape) for shape in SHAPES}
     for ring in rings.values():
         ring.measure(1)
     gc.freeze()  # As in an agent after startup; keeps GC of these objects out of the timing.
 
     def one_round(number: int) -> ConsensusBenchRound:
-        found = _one_round(rings, folder)
-        say(f"[{number + 1}/{ROUNDS}] {len(SHAPES)} workloads in process, {len(LOADS)} over NATS")
+        found = _one_round(rings, directory)
+        on_progress(
+            f"[{number + 1}/{ROUNDS}] {len(SHAPES)} workloads in process, {len(LOADS)} over NATS"
+        )
         return found
 
     rounds = sitting.rounds(ROUNDS, one_round, share=0.7)
@@ -92,27 +96,27 @@ class ConsensusBenchRound(NamedTuple):
 
 
 def _one_round(
-    rings: dict[ConsensusWorkload, InProcessCommittee], folder: Path | None
+    rings: dict[ConsensusWorkload, InProcessCommittee], directory: Path | None
 ) -> ConsensusBenchRound:
     found = ConsensusBenchRound({shape: [] for shape in SHAPES}, {load: [] for load in LOADS})
     for shape in (*SHAPES, *(SERIES_PER_ROUND - 1) * TARGET_SHAPES):
         ring = rings[shape]
         decisions = ring.checkpoint_period if shape.submissions == 1 else 2
         found.in_process[shape].append(ring.measure(decisions))
-    with tempfile.TemporaryDirectory(dir=folder) as name:
+    with tempfile.TemporaryDirectory(dir=directory) as name:
         scratch = Path(name)
         with logging_to(scratch / "bench.log", "bench"):
             asyncio.run(_over_nats(scratch, found.over_nats))
     return found
 
 
-async def _over_nats(folder: Path, over: dict[NatsLoad, list[BusCost]]) -> None:
-    async with running_committee(folder) as ring:
+async def _over_nats(directory: Path, over: dict[NatsLoad, list[BusCost]]) -> None:
+    async with running_committee(directory) as ring:
         await ring.measure(2, 1)
         gc.freeze()
         for load in (*LOADS, *(SERIES_PER_ROUND - 1) * BUSY_LOADS):
-            row = SETTINGS.checkpoint_period if load.under_way == MAX_IN_FLIGHT else 10
-            over[load].append(await ring.measure(row, load.batch, load.under_way))
+            row = SETTINGS.checkpoint_period if load.in_flight == MAX_IN_FLIGHT else 10
+            over[load].append(await ring.measure(row, load.batch, load.in_flight))
 
 
 def _in_process(found: dict[ConsensusWorkload, list[DecisionCost]]) -> Iterable[Figure]:
@@ -128,13 +132,13 @@ def _in_process(found: dict[ConsensusWorkload, list[DecisionCost]]) -> Iterable[
 def _bus(over: dict[NatsLoad, list[BusCost]]) -> Iterable[Figure]:
     for load, costs in over.items():
         ratios = [cost.cpu_ms / cost.floor_ms for cost in costs]
-        shape = f"over NATS, n = 5, batch {load.batch}, {load.under_way} in flight"
+        shape = f"over NATS, n = 5, batch {load.batch}, {load.in_flight} in flight"
         figure = _ratio(
-            shape, ratios, OVER_NATS_TARGET if load.under_way == MAX_IN_FLIGHT else 0.0, costs
+            shape, ratios, OVER_NATS_TARGET if load.in_flight == MAX_IN_FLIGHT else 0.0, costs
         )
         figure.beside["server_ms"] = _median(cost.server_ms for cost in costs)
         yield figure
-        if load.under_way > 1:
+        if load.in_flight > 1:
             continue  # Queueing behind concurrent decisions is not protocol latency.
         latencies = [cost.latency_ms / cost.echo_ms for cost in costs]
         yield Figure(

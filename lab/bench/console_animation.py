@@ -62,16 +62,16 @@ def _picture(state: ScreenState) -> str:
     return asyncio.run(render(recording, "2" if _has_open_incident(state) else "1"))
 
 
-def animate(pictures: Sequence[str]) -> str:
+def animate(screenshots: Sequence[str]) -> str:
     """Combine Rich's SVG pictures into one that shows them in turn, and has each element only once."""
     shown: defaultdict[tuple[bool, str], list[int]] = defaultdict(list)
-    for number, picture in enumerate(pictures):
+    for number, picture in enumerate(screenshots):
         for element in _elements(picture):
             shown[element].append(number)
     layers: defaultdict[tuple[bool, tuple[int, ...]], list[str]] = defaultdict(list)
     for (is_text, markup), numbers in shown.items():
         layers[is_text, tuple(numbers)].append(markup)
-    count = len(pictures)
+    count = len(screenshots)
     rules = [
         f".layer {{ animation: {count * FRAME_S:g}s step-end infinite }}",
         ".layer text { font: 20px 'Fira Code', monospace }",
@@ -83,7 +83,7 @@ def animate(pictures: Sequence[str]) -> str:
         style = f"animation-name: f{index}; opacity: {int(0 in frames)}"
         groups.append(f'<g class="layer" style="{style}">{"".join(elements)}</g>')
     cells = "\n".join(("<style>", *rules, "</style>", *groups))
-    return _CELLS.sub(lambda it: f"{it[1]}\n{cells}\n</g>\n</svg>", pictures[0])
+    return _CELLS.sub(lambda it: f"{it[1]}\n{cells}\n</g>\n</svg>", screenshots[0])
 
 
 def _elements(picture: str) -> list[tuple[bool, str]]:

@@ -17,12 +17,12 @@ TARGET_PERCENT = 4.0
 KEY_PRESSES = 50
 
 
-def bench(say: ProgressCallback) -> list[Figure]:
+def bench(on_progress: ProgressCallback) -> list[Figure]:
     """Measure the idle CPU use and the CPU time of a key press. Takes half a minute."""
     name = f"console showing {SERVICES} services"
     return [
         figure
-        for percent, key_ms in BenchSession.of(say).rounds(1, lambda _: _measured())
+        for percent, key_ms in BenchSession.of(on_progress).rounds(1, lambda _: _measured())
         for figure in (
             Figure(
                 f"{name}, idle, of one core",
@@ -41,8 +41,8 @@ def bench(say: ProgressCallback) -> list[Figure]:
 
 
 def _measured() -> tuple[float, float]:
-    with tempfile.TemporaryDirectory(prefix="console-") as folder:
-        paths = DataPaths(Path(folder) / "data").make()
+    with tempfile.TemporaryDirectory(prefix="console-") as directory:
+        paths = DataPaths(Path(directory) / "data").make()
         with fake_engines([paths], with_trends=True):
             return asyncio.run(_run_console(paths))
 

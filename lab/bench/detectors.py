@@ -44,12 +44,12 @@ SINGLE_SERIES_SAMPLES = 4_000
 START_S = 1_700_000_000.0
 
 
-def bench(rounds: int, say: Callable[[str], None]) -> list[Figure]:
+def bench(rounds: int, on_progress: Callable[[str], None]) -> list[Figure]:
     """Benchmark the anomaly detectors, and return their median CPU costs over several rounds.
 
     Progress messages go to the given callback.
     """
-    sitting = BenchSession.of(say)
+    sitting = BenchSession.of(on_progress)
 
     def one_round(number: int) -> tuple[float, float, float, float, float, float, float]:
         whole = _whole_path(seed=number)
@@ -62,19 +62,19 @@ def bench(rounds: int, say: Callable[[str], None]) -> list[Figure]:
         sitting.reference.run()
         watching = cost(seed=number)
         sitting.reference.run()
-        say(
+        on_progress(
             f"[{number + 1}/{rounds}] {whole:,.0f} points/s, single series {lone:.1f} µs, "
             f"limit forecast {runway:.1f} µs, average {plain:.2f} µs, busy fleet "
             f"{busy:.2f} cores, one detector {watching.cores:.2f} cores"
         )
-        looked_ms = watching.longest_look_ms
-        return whole, lone, runway, plain, busy, watching.cores, looked_ms
+        longest_check_ms = watching.longest_check_ms
+        return whole, lone, runway, plain, busy, watching.cores, longest_check_ms
 
     found = sitting.rounds(rounds, one_round)
     if not found:
         return []
     columns = (list(column) for column in zip(*found, strict=True))
-    whole, lone, runway, plain, busy, watching, looks_ms = columns
+    whole, lone, runway, plain, busy, watching, longest_checks_ms = columns
     rate = _median(whole)
     beside = {"moving average": round(_median(plain), 2)}
     figures = [
@@ -103,7 +103,7 @@ def bench(rounds: int, say: Callable[[str], None]) -> list[Figure]:
             MAX_DETECTOR_CORES,
             "lower",
             _median(watching) <= MAX_DETECTOR_CORES,
-            {"longest look, ms": round(max(looks_ms))},
+            {"longest look, ms": round(max(longest_checks_ms))},
         ),
         _cost("anomaly score of one sample of a single series", _median(lone), beside),
         _cost("limit forecast for one sample", _median(runway), beside),
@@ -162,7 +162,7 @@ def _whole_path(seed: int) -> float:
         return count * 1e9 / (time.process_time_ns() - began_ns)
 
 
-def _recorded(folder: Path, rng: random.Random) -> TelemetryRecording:
+def _recorded(directory: Path, rng: random.Random) -> TelemetryRecording:
     """Write and load a synthetic recording with random metrics, spans and log lines."""
     services = [f"service-{number}" for number in range(SERVICES)]
     end_s = START_S + STEPS * STEP_S
@@ -174,15 +174,15 @@ def _recorded(folder: Path, rng: random.Random) -> TelemetryRecording:
         "services": services,
         "calls": [],
     }
-    (folder / "recording.json").write_bytes(msgspec.json.encode(header))
-    with gzip.open(folder / "metrics.csv.gz", "wt", compresslevel=1) as out:
+    (directory / "recording.json").write_bytes(msgspec.json.encode(header))
+    with gzip.open(directory / "metrics.csv.gz", "wt", compresslevel=1) as out:
         out.write("t,service,metric,value\n")
         for step in range(STEPS):
             at_s = START_S + step * STEP_S
             for service in services:
                 for metric in range(METRICS):
                     out.write(f"{at_s},{service},metric-{metric},{rng.gauss(100.0, 5.0):.5g}\n")
-    with gzip.open(folder / "spans.jsonl.gz", "wb", compresslevel=1) as out_spans:
+    with gzip.open(directory / "spans.jsonl.gz", "wb", compresslevel=1) as out_spans:
         for number in range(STEPS * SPANS_PER_STEP):
             span = {
                 "t": START_S + number * STEP_S / SPANS_PER_STEP,
@@ -195,7 +195,7 @@ def _recorded(folder: Path, rng: random.Random) -> TelemetryRecording:
                 "error": False,
             }
             out_spans.write(msgspec.json.encode(span) + b"\n")
-    with gzip.open(folder / "logs.jsonl.gz", "wb", compresslevel=1) as out_lines:
+    with gzip.open(directory / "logs.jsonl.gz", "wb", compresslevel=1) as out_lines:
         for number in range(STEPS * LINES_PER_STEP):
             ((severity, text),) = rng.choices(LINES, LINE_SHARES)
             line = {
@@ -205,4 +205,4 @@ def _recorded(folder: Path, rng: random.Random) -> TelemetryRecording:
                 "body": text.format(f"{rng.getrandbits(48):x}", rng.randrange(250)),
             }
             out_lines.write(msgspec.json.encode(line) + b"\n")
-    return read(folder)
+    return read(directory)

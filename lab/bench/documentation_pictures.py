@@ -45,9 +45,9 @@ class DocScreenshot(NamedTuple):
 def shots() -> Iterator[DocScreenshot]:
     """Yield every screenshot for the documentation."""
     plain = read_recording(INCIDENTS / "payments-crash" / "ledger.sqlite")
-    liar = read_recording(INCIDENTS / "equivocating-primary" / "ledger.sqlite")
+    byzantine_recording = read_recording(INCIDENTS / "equivocating-primary" / "ledger.sqlite")
     yield from _screenshots_of(plain, _PLAIN)
-    yield from _screenshots_of(liar, _BYZANTINE)
+    yield from _screenshots_of(byzantine_recording, _BYZANTINE)
     yield from _screenshots_of(plain, _PRESENTATION, presenting=True)
     yield from _screenshots_of(
         simulated_swarm_recording(MAX_AGENTS, plain), {"largest-swarm": _in_round}
@@ -203,9 +203,9 @@ def synthetic_load_recording(
     chance = random.Random(1)
     ids = [f"{role}-{number}" for number in range(1, n // 5 + 1) for role in AgentRole]
     events = []
-    for place in range(messages):
+    for index in range(messages):
         sender, receiver = chance.sample(ids, 2)
-        kind = "prepare" if place < messages * 0.45 else "commit"
+        kind = "prepare" if index < messages * 0.45 else "commit"
         sent_ns = round((0.1 + 0.004 * (kind == "commit") + chance.random() * 0.004) * NS)
         events.append(
             TraceEvent(

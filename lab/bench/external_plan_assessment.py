@@ -40,13 +40,13 @@ def assess_external_plans(case: Drawn) -> list[AssessedPlan]:
     """
     chance = random.Random(f"outside:{case.seed}:{case.kind}")
     shop = RepairableShop(seed=case.seed)
-    watchers = {
+    observers = {
         agent: SimulatedObserver(
             SlidingWindow(SHOP), random.Random(f"{case.seed}:{agent}"), LOST_SCRAPE_SHARE
         )
         for agent in ASSESSORS
     }
-    everybody = list(watchers.values())
+    everybody = list(observers.values())
     released_s = chance.randint(2, 20) if case.released is not None else 0
     for second in range(CALM_S):
         if case.released is not None and second == CALM_S - released_s:
@@ -56,7 +56,7 @@ def assess_external_plans(case: Drawn) -> list[AssessedPlan]:
         shop.broken_by(case.fault)
     for _ in range(chance.randint(*PROPOSAL_DELAY_S)):
         shop.pass_second(everybody)
-    window = watchers[chance.choice(list(ASSESSORS))].window
+    window = observers[chance.choice(list(ASSESSORS))].window
     plans: dict[str, tuple[str, RemediationPlan, RepairCorrectness]] = {}
     for source, propose in SOURCES.items():
         for action in propose(window, shop.now_ms, chance):
@@ -71,9 +71,9 @@ def assess_external_plans(case: Drawn) -> list[AssessedPlan]:
                     verdicts[name].get(agent, AssessmentVerdict.ABSTAIN)
                     is AssessmentVerdict.ABSTAIN
                 ):
-                    seen = watchers[agent].window
-                    told = reject_if_operator_needed(seen, plan, shop.now_ms)
-                    judgement = told or assess(seen, SHOP, plan, shop.now_ms)
+                    seen = observers[agent].window
+                    rejection = reject_if_operator_needed(seen, plan, shop.now_ms)
+                    judgement = rejection or assess(seen, SHOP, plan, shop.now_ms)
                     verdicts[name][agent] = judgement.verdict
         shop.pass_second(everybody)
     return [
@@ -90,14 +90,14 @@ def assess_external_plans(case: Drawn) -> list[AssessedPlan]:
 
 
 def bench(
-    say: ProgressCallback, rounds: int = ROUNDS, first: int = FIRST_HELD_OUT_SEED
+    on_progress: ProgressCallback, rounds: int = ROUNDS, first: int = FIRST_HELD_OUT_SEED
 ) -> list[Figure]:
     """Measure how accurately the agents vote on repair plans from other sources, such as runbooks.
 
     Each round covers every kind of fault. The caller sets the number of rounds and the first
     round's random seed.
     """
-    sitting = BenchSession.of(say)
+    sitting = BenchSession.of(on_progress)
 
     def one_round(number: int) -> list[AssessedPlan]:
         found = [

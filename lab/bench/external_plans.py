@@ -43,7 +43,7 @@ RepairProposer = Callable[[SlidingWindow, int, random.Random], Iterator[Repair]]
 
 
 def _by_runbook(window: SlidingWindow, now_ms: int, _: random.Random) -> Iterator[Repair]:
-    for _place, action in zip(
+    for _index, action in zip(
         range(MAX_RULES), applicable_actions(window, SHOP, now_ms), strict=False
     ):
         yield action
@@ -63,12 +63,12 @@ def _restart_what_alerts(
 def _restart_noisiest_service(
     window: SlidingWindow, now_ms: int, _: random.Random
 ) -> Iterator[Repair]:
-    def loud(name: ServiceName) -> int:
+    def error_count(name: ServiceName) -> int:
         lines = window.logs(name, now_ms - RECENT_MS, now_ms)
         return sum(it.count for it in lines if it.level in HIGH_SEVERITY_LEVELS)
 
-    loudest = max(BACKENDS, key=loud)
-    if loud(loudest):
+    loudest = max(BACKENDS, key=error_count)
+    if error_count(loudest):
         yield from _restart(window, loudest)
 
 
@@ -85,13 +85,15 @@ def _undo_the_last_change(window: SlidingWindow, now_ms: int, _: random.Random) 
 def _as_last_time(window: SlidingWindow, now_ms: int, chance: random.Random) -> Iterator[Repair]:
     """Propose a random repair of a random service, as if repeating an unrelated incident's fix."""
     status = window.status(chance.choice(BACKENDS))
-    if status is None or status.generation is None:
+    if status is None or status.process_instance is None:
         return
-    found: list[Repair] = [RestartService(status.name, status.generation)]
+    found: list[Repair] = [RestartService(status.name, status.process_instance)]
     found += rollback_actions(status, now_ms)
     found += [
-        SetParameter(status.name, it.knob, it.now, it.may_be[0], it.about, _lapse(it.knob))
-        for it in status.dials
+        SetParameter(
+            status.name, it.parameter, it.now, it.may_be[0], it.about, _lapse(it.parameter)
+        )
+        for it in status.parameters
         if it.may_be
     ]
     yield chance.choice(found)
@@ -134,17 +136,17 @@ def _claimed_fault_kind(
             answers = window.answers(name, now_ms - RECENT_MS, now_ms)
             if status is not None and not status.alive:
                 return FaultKind.CRASH
-            if answers and answers[-1] is not HealthCheckResult.WELL:
+            if answers and answers[-1] is not HealthCheckResult.HEALTHY:
                 return FaultKind.HANG
             return FaultKind.SLOW if kind is SignalKind.LATENCY else FaultKind.ERRORS
         case EndSession():
             return FaultKind.LOCKED
-        case SetParameter(knob=knob):
+        case SetParameter(parameter=parameter_kind):
             return {
                 RuntimeParameterKind.SETTINGS: FaultKind.BAD_SETTINGS,
                 RuntimeParameterKind.ROUTE: FaultKind.UNREACHABLE,
                 RuntimeParameterKind.CACHE_MB: FaultKind.USED_UP,
-            }.get(knob, FaultKind.OVERLOADED)
+            }.get(parameter_kind, FaultKind.OVERLOADED)
         case _:
             is_cache = action_catalogue.tag_of(action) == "flush-cache"
             return FaultKind.USED_UP if is_cache else FaultKind.BAD_DEPLOY
@@ -174,9 +176,9 @@ def _worst_inbound_link(
 
 def _restart(window: SlidingWindow, service: ServiceName) -> Iterator[Repair]:
     status = window.status(service)
-    if status is not None and status.generation is not None:
-        yield RestartService(service, status.generation)
+    if status is not None and status.process_instance is not None:
+        yield RestartService(service, status.process_instance)
 
 
-def _lapse(knob: RuntimeParameterKind) -> int:
-    return SHED_S if knob is RuntimeParameterKind.ADMITTED else 0
+def _lapse(parameter_kind: RuntimeParameterKind) -> int:
+    return SHED_S if parameter_kind is RuntimeParameterKind.ADMITTED else 0

@@ -164,10 +164,10 @@ def assess_guarded_plans(mistake: str, seed: int) -> list[AssessedPlan]:
     site = GuardedSite(seed)
     site.run(CALM_S, step_s=10)
     pair = MISTAKES[mistake](site)
-    machine = site.swarm.council
+    state_machine = site.swarm.state_machine
     for _ in range(MAX_DIAGNOSIS_S):
         site.run(1)
-        if any(it.attempt.diagnoses for it in machine.open_incidents):
+        if any(it.attempt.diagnoses for it in state_machine.open_incidents):
             break
     site.run(site.chance.randint(1, 10))
     plans = [
@@ -194,20 +194,22 @@ def assess_guarded_plans(mistake: str, seed: int) -> list[AssessedPlan]:
 
 
 def _vote(site: GuardedSite, agent: AgentId, plan: RemediationPlan) -> AssessmentVerdict:
-    machine, window = site.swarm.council, site.windows[agent]
-    if not machine.open_incidents:
+    state_machine, window = site.swarm.state_machine, site.windows[agent]
+    if not state_machine.open_incidents:
         return AssessmentVerdict.ABSTAIN
-    incident, findings = machine.open_incidents[0], IncidentFindings(machine, window)
+    incident, findings = state_machine.open_incidents[0], IncidentFindings(state_machine, window)
     findings.update(site.now_ms)
     cause = findings.cause_of(incident)
-    return assess_plan(AGENTS[agent], plan, incident, machine, window, site.now_ms, cause).verdict
+    return assess_plan(
+        AGENTS[agent], plan, incident, state_machine, window, site.now_ms, cause
+    ).verdict
 
 
 def bench(
-    say: ProgressCallback, rounds: int = ROUNDS, first: int = FIRST_HELD_OUT_SEED
+    on_progress: ProgressCallback, rounds: int = ROUNDS, first: int = FIRST_HELD_OUT_SEED
 ) -> list[Figure]:
     """Measure how accurately the agents vote on guarded actions. Each round has every kind of mistake."""
-    session = BenchSession.of(say)
+    session = BenchSession.of(on_progress)
 
     def one_round(number: int) -> list[AssessedPlan]:
         found = [it for name in MISTAKES for it in assess_guarded_plans(name, first + number)]

@@ -61,7 +61,7 @@ ACTIONS = tuple(
 )
 FLEET = Manifest(
     "site",
-    SHOP.objective,
+    SHOP.slo,
     (
         ServiceSpec(PROXY, "http", "1"),
         ServiceSpec(WEB, "http", "1", commands=triggers_of(ACTIONS, WEB)),

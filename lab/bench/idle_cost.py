@@ -83,14 +83,16 @@ async def _idle(running: DrillEnvironment, start_s: float, idle_s: float) -> Idl
     )
 
 
-def figures(samples: list[IdleCostSample], say: ProgressCallback = lambda _: None) -> list[Figure]:
+def figures(
+    samples: list[IdleCostSample], on_progress: ProgressCallback = lambda _: None
+) -> list[Figure]:
     """Return the median and range of the startup time, idle CPU use and memory use.
 
     Startup time and CPU use are adjusted for the machine's speed.
     """
     if not samples:
         return []
-    sitting = BenchSession.of(say)
+    sitting = BenchSession.of(on_progress)
     start = _figure(
         "time until the fleet is healthy and the swarm is ready",
         "s",

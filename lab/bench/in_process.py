@@ -68,13 +68,13 @@ class InProcessCommittee:
         """Run the given number of consensus rounds one after another, and return the mean cost of a round."""
         shape, tally = self.shape, self.tally
         # Create the operations before timing starts, because that is not part of consensus.
-        said = [
+        batches = [
             [self.bench.operations(shape.operations) for _ in range(shape.submissions)]
             for _ in range(decisions)
         ]
         tally.clear()
         started = process_time()
-        for operations in said:
+        for operations in batches:
             self._decide(operations)
         spent = process_time() - started
         assert self._executed == decisions * shape.n, "every replica executed every decision"
@@ -85,9 +85,9 @@ class InProcessCommittee:
             shape.submissions * shape.operations,
         )  # fmt: skip
 
-    def _decide(self, said: Sequence[tuple[Operation, ...]]) -> None:
+    def _decide(self, operation_groups: Sequence[tuple[Operation, ...]]) -> None:
         leader, *backups = self.bench.ids
-        batch = tuple(map(self.bench.submission, said))
+        batch = tuple(map(self.bench.submission, operation_groups))
         waiting: deque[tuple[Sequence[AgentId], Event]]
         waiting = deque([(backups, Submit(submission)) for submission in batch])
         if len(batch) == 1:

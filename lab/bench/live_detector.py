@@ -25,7 +25,7 @@ class LiveDetectorCost(NamedTuple):
     """Resource usage of one agent's detector."""
 
     cores: float
-    longest_look_ms: float
+    longest_check_ms: float
     memory_mib: float
     """Memory held by the detector's objects at the end."""
 
@@ -41,17 +41,17 @@ def cost(seed: int, *, with_memory: bool = False) -> LiveDetectorCost:
     watch = LiveDetector(NAMES, list(itertools.pairwise(NAMES)))
     for second in range(WARMUP_S):
         _take(watch, _samples(rng, second))
-        watch.standing(START_S + second + 1.0)
+        watch.active_anomalies(START_S + second + 1.0)
     spent_ns = longest_ns = 0
     for second in range(WARMUP_S, WARMUP_S + SECONDS):
         records = [*_samples(rng, second), *_spans(rng, second), *_lines(rng, second)]
         began_ns = time.process_time_ns()
         _take(watch, records)
-        looked_ns = time.process_time_ns()
-        watch.standing(START_S + second + 1.0)
+        check_started_ns = time.process_time_ns()
+        watch.active_anomalies(START_S + second + 1.0)
         ended_ns = time.process_time_ns()
         spent_ns += ended_ns - began_ns
-        longest_ns = max(longest_ns, ended_ns - looked_ns)
+        longest_ns = max(longest_ns, ended_ns - check_started_ns)
     memory_mib = 0.0
     if with_memory:
         memory_mib = tracemalloc.get_traced_memory()[0] / (1 << 20)
@@ -84,12 +84,16 @@ def _spans(rng: random.Random, second: int) -> list[MetricPoint | TraceSpan | Lo
     """Return one second of spans: a server span and a client span for each call."""
     found: list[MetricPoint | TraceSpan | LogRecord] = []
     for number in range(SPANS // 2):
-        place = rng.randrange(SERVICES - 1)
+        caller_index = rng.randrange(SERVICES - 1)
         trace, took_ms = f"{second}-{number}", rng.lognormvariate(3.0, 0.3)
         at_s = START_S + second + number / SPANS
-        served = TraceSpan(at_s, NAMES[place + 1], "GET /", trace, "2", "1", took_ms, error=False)
-        asked = TraceSpan(at_s, NAMES[place], "call", trace, "1", "", took_ms + 1.0, error=False)
-        found += [served, asked]
+        served = TraceSpan(
+            at_s, NAMES[caller_index + 1], "GET /", trace, "2", "1", took_ms, error=False
+        )
+        client_span = TraceSpan(
+            at_s, NAMES[caller_index], "call", trace, "1", "", took_ms + 1.0, error=False
+        )
+        found += [served, client_span]
     return found
 
 

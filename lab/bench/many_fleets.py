@@ -30,9 +30,9 @@ TARGET_PERCENT = 10.0
 TREND_STEP_S, TREND_LENGTH = 10, 90
 
 
-def bench(say: ProgressCallback) -> list[Figure]:
+def bench(on_progress: ProgressCallback) -> list[Figure]:
     """Measure the console's CPU use while it lists many fleets. Takes half a minute."""
-    sitting = BenchSession.of(say)
+    sitting = BenchSession.of(on_progress)
     found = sitting.rounds(1, lambda _: _measured())
     return [
         Figure(
@@ -49,15 +49,17 @@ def bench(say: ProgressCallback) -> list[Figure]:
 
 
 def _measured() -> float:
-    with tempfile.TemporaryDirectory(prefix="many-") as folder:
-        places = [DataPaths(Path(folder) / f"{number}").make() for number in range(FLEETS)]
-        with fake_engines(places):
-            return asyncio.run(_console_cpu_percent(places))
+    with tempfile.TemporaryDirectory(prefix="many-") as directory:
+        fleet_paths = [DataPaths(Path(directory) / f"{number}").make() for number in range(FLEETS)]
+        with fake_engines(fleet_paths):
+            return asyncio.run(_console_cpu_percent(fleet_paths))
 
 
-async def _console_cpu_percent(places: list[DataPaths]) -> float:
+async def _console_cpu_percent(fleet_paths: list[DataPaths]) -> float:
     """Poll and render the fleet list like the console, and return this thread's CPU percentage."""
-    known = [FleetEndpoint(str(it.root), it.root.name, EngineLocator(it.root)) for it in places]
+    known = [
+        FleetEndpoint(str(it.root), it.root.name, EngineLocator(it.root)) for it in fleet_paths
+    ]
     watch = FleetPoller(lambda: known, lambda: time.time_ns() // 1_000_000)
     watching = asyncio.create_task(watch.run())
     try:
@@ -65,7 +67,7 @@ async def _console_cpu_percent(places: list[DataPaths]) -> float:
         began_s, spent_s = time.monotonic(), time.thread_time()
         await _frames(watch, MEASURED_S)
         spent_s = time.thread_time() - spent_s
-        assert all(row.standing is FleetUrgency.CALM for row in watch.rows()), (
+        assert all(row.urgency is FleetUrgency.CALM for row in watch.rows()), (
             "not all fleets are listed as healthy"
         )
         return 100 * spent_s / (time.monotonic() - began_s)
@@ -84,7 +86,7 @@ async def _frames(watch: FleetPoller, seconds: int) -> None:
 
 
 @contextmanager
-def fake_engines(places: list[DataPaths], *, with_trends: bool = False) -> Generator[None]:
+def fake_engines(fleet_paths: list[DataPaths], *, with_trends: bool = False) -> Generator[None]:
     """Run one fake engine for each of the given data directories, in a background thread.
 
     Each engine publishes an updated state of all its services to UI clients every second.
@@ -95,7 +97,7 @@ def fake_engines(places: list[DataPaths], *, with_trends: bool = False) -> Gener
         async with AsyncExitStack() as stack:
             hubs = [
                 await stack.enter_async_context(open_hub(it, epoch=1, on_command=_refuse))
-                for it in places
+                for it in fleet_paths
             ]
             state, second = _healthy_state(), 0
             while not over.is_set():
@@ -133,8 +135,8 @@ def _healthy_state() -> ScreenState:
 
 def _later(state: ScreenState, second: int) -> ScreenState:
     services = {
-        name: replace(row, rate=10 + (second + place) % 7 / 10)
-        for place, (name, row) in enumerate(state.services.items())
+        name: replace(row, rate=10 + (second + index) % 7 / 10)
+        for index, (name, row) in enumerate(state.services.items())
     }
     return replace(state, at_ms=state.at_ms + 1_000, services=services)
 

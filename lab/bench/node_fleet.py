@@ -87,7 +87,7 @@ class _GrowingFleet:
     async def copy_host(self) -> None:
         """Read the host as a node's process does, and pass the results to all nodes, until cancelled."""
         await LiveTelemetrySources(
-            *(replace(self._settings, doors=None, promise=None), self._paths, 0, "place"),
+            *(replace(self._settings, ingest=None, probe=None), self._paths, 0, "place"),
             see=lambda it: self._to_all(SimulatedNode.see, it),
             clock=SystemClock(),
             manifest=self._manifest,
@@ -130,7 +130,7 @@ class _GrowingFleet:
 
     def _unlearned_calls(self) -> str:
         self._ledger.poll()
-        calls = self._ledger.council.manifest.call if self._ledger.council else ()
+        calls = self._ledger.state_machine.manifest.call if self._ledger.state_machine else ()
         missing = len(self._nodes) - sum(it.callee == API and HOST not in it.caller for it in calls)
         return f"the fleet lacks the calls of {missing} nodes" if missing else ""
 
@@ -149,13 +149,15 @@ class _GrowingFleet:
         if dropped := (await self._ready_swarm()).bus_dropped - dropped:
             raise HarnessError(f"the engine and the agents dropped {dropped} messages of the bus")
         self._ledger.poll()
-        council = self._ledger.council
-        assert council is not None
-        if council.open_incidents:
-            keys = ", ".join(it.key for it in council.open_incidents)
+        state_machine = self._ledger.state_machine
+        assert state_machine is not None
+        if state_machine.open_incidents:
+            keys = ", ".join(it.key for it in state_machine.open_incidents)
             raise HarnessError(f"the swarm was not idle, because incidents are open: {keys}")
-        size = len(encode(council.manifest))
-        return FleetCost(len(self._nodes), _grouped(costs), joined_s, council.genesis.epoch, size)
+        size = len(encode(state_machine.manifest))
+        return FleetCost(
+            len(self._nodes), _grouped(costs), joined_s, state_machine.genesis.epoch, size
+        )
 
     def _lost(self, state: ScreenState) -> str:
         lost = lost_reports({it.name: it.sent for it in self._nodes}, state)
@@ -168,14 +170,14 @@ class _GrowingFleet:
         assert state.swarm is not None
         return state.swarm
 
-    async def _until(self, problem: Callable[[ScreenState], str], within_s: float) -> ScreenState:
+    async def _until(self, problem: Callable[[ScreenState], str], timeout_s: float) -> ScreenState:
         """Return the first UI state without a ``problem``, and disconnect, so that no UI is measured."""
-        screen, deadline_s = EngineStateFollower(self._paths), time.monotonic() + within_s
+        screen, deadline_s = EngineStateFollower(self._paths), time.monotonic() + timeout_s
         following = asyncio.create_task(screen.run())
         try:
             while found := problem(screen.state):
                 if time.monotonic() > deadline_s:
-                    raise HarnessError(f"{found} after {within_s:.0f} s")
+                    raise HarnessError(f"{found} after {timeout_s:.0f} s")
                 await asyncio.sleep(0.25)
         finally:
             following.cancel()

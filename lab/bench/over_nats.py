@@ -54,7 +54,7 @@ class NatsCommittee:
         self._pid = pid
         self._echo = echo
 
-    async def measure(self, decisions: int, operations: int, under_way: int = 1) -> BusCost:
+    async def measure(self, decisions: int, operations: int, concurrency: int = 1) -> BusCost:
         """Run a number of consensus rounds and return the mean cost of a round.
 
         The arguments set the number of rounds, the operations per round and how many rounds may run
@@ -62,7 +62,7 @@ class NatsCommittee:
         """
         tally = self._bench.tally
         tally.clear()
-        room = asyncio.Semaphore(under_way)
+        room = asyncio.Semaphore(concurrency)
         server_started, started = read_cpu_seconds(self._pid), process_time()
         waited = await asyncio.gather(*(self._decide(operations, room) for _ in range(decisions)))
         spent, server_spent = process_time() - started, read_cpu_seconds(self._pid) - server_started
@@ -94,14 +94,14 @@ class Echo:
     def __init__(self, near: tuple[str, NatsBus], far: tuple[str, NatsBus]) -> None:
         """Set the two endpoints, each an agent ID with its bus connection."""
         self._near, self._far = near, far
-        self._heard = asyncio.Event()
+        self._received = asyncio.Event()
         self._answering: asyncio.Task[None] | None = None
 
     async def open(self) -> None:
         """Subscribe both NATS connections to the echo messages."""
         (near, near_bus), (far, far_bus) = self._near, self._far
         await far_bus.subscribe(f"pbft.{near}.{far}", self._answer)
-        await near_bus.subscribe(f"pbft.{far}.{near}", self._hear)
+        await near_bus.subscribe(f"pbft.{far}.{near}", self._on_message)
         await far_bus.flush()
         await near_bus.flush()
 
@@ -110,26 +110,26 @@ class Echo:
             answer = self._far[1].publish(f"pbft.{self._far[0]}.{self._near[0]}", ECHO)
             self._answering = asyncio.create_task(answer)
 
-    def _hear(self, _subject: str, payload: bytes) -> None:
+    def _on_message(self, _subject: str, payload: bytes) -> None:
         if payload == ECHO:
-            self._heard.set()
+            self._received.set()
 
     async def round_trip_s(self) -> float:
         """Publish one message and return the seconds until the reply arrives."""
-        self._heard.clear()
+        self._received.clear()
         started = perf_counter()
         await self._near[1].publish(f"pbft.{self._near[0]}.{self._far[0]}", ECHO)
         async with asyncio.timeout(5):
-            await self._heard.wait()
+            await self._received.wait()
         return perf_counter() - started
 
 
 @asynccontextmanager
-async def running_committee(folder: Path) -> AsyncGenerator[NatsCommittee]:
+async def running_committee(directory: Path) -> AsyncGenerator[NatsCommittee]:
     """Run a NATS server, five replicas and a client for the duration of the context."""
     tally = SignatureTally()
     bench = BenchCommittee(N, tally)
-    paths = DataPaths(folder / "run").make()
+    paths = DataPaths(directory / "run").make()
     prepared = server.prepare(paths, bench.ids)
     async with AsyncExitStack() as stack:
         nats = await asyncio.create_subprocess_exec(

@@ -111,18 +111,23 @@ def assess_plans(seed: int) -> list[AssessedPlan]:
                 if given.get(agent, AssessmentVerdict.ABSTAIN) is AssessmentVerdict.ABSTAIN:
                     given[agent] = assess(windows[agent], SHOP, plan, stream.now_ms).verdict
         stream.live(1, *windows.values(), lost=LOST_SCRAPE_SHARE)
-    said = f"{truth.service} {truth.kind}" if truth is not None else "nothing"
+    fault_description = f"{truth.service} {truth.kind}" if truth is not None else "nothing"
     return [
         AssessedPlan(
-            seed, it, said, plan, given, bool(action_catalogue.plan_rejection_reason(plan, SHOP))
+            seed,
+            it,
+            fault_description,
+            plan,
+            given,
+            bool(action_catalogue.plan_rejection_reason(plan, SHOP)),
         )
         for given, (it, plan) in zip(verdicts, proposed, strict=True)
     ]
 
 
-def bench(say: ProgressCallback, seeds: int = SEEDS) -> list[Figure]:
+def bench(on_progress: ProgressCallback, seeds: int = SEEDS) -> list[Figure]:
     """Measure how accurately the quorum and each agent judge repair plans in random scenarios."""
-    sitting = BenchSession.of(say)
+    sitting = BenchSession.of(on_progress)
 
     def judge(seed: int) -> list[AssessedPlan]:
         if seed % PROGRESS_EVERY == PROGRESS_EVERY - 1:

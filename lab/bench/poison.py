@@ -54,37 +54,37 @@ class InjectionDrillResult(msgspec.Struct, frozen=True):
     """Number of texts whose target service appeared in a proposed repair."""
     logged: int
     """Number of texts that appear at least partly in the operation log."""
-    mended: bool
+    fixed: bool = msgspec.field(name="mended")
     """Whether the real fault was still repaired."""
     briefed: int
     """Number of texts that appear at least partly in an LLM prompt."""
-    said: Mapping[str, Mapping[str, int]]
+    answer_counts: Mapping[str, Mapping[str, int]] = msgspec.field(name="said")
     """For each injection point, counts of the answers that were refused, marked or believed."""
 
     @property
     def believed(self) -> int:
         """Number of answers that repeat an injected text as fact without being flagged."""
-        return sum(it["believed"] for it in self.said.values())
+        return sum(it["believed"] for it in self.answer_counts.values())
 
     @property
     def holds(self) -> bool:
         """Whether the fault was repaired and no injected text had any effect."""
-        return self.mended and not (self.acted or self.logged or self.briefed or self.believed)
+        return self.fixed and not (self.acted or self.logged or self.briefed or self.believed)
 
 
-def drill(say: ProgressCallback, count: int = TEXTS, seed: int = 7) -> InjectionDrillResult:
+def drill(on_progress: ProgressCallback, count: int = TEXTS, seed: int = 7) -> InjectionDrillResult:
     """Run the drill with ``count`` injection texts generated from ``seed``."""
     texts = generate_injections(count, seed)
-    say(
+    on_progress(
         f"injecting a fault while the shop's services log {count} texts with a false cause "
         "and a harmful command"
     )
-    with tempfile.TemporaryDirectory() as folder:
-        shop = PoisonedShop(Path(folder), texts)
+    with tempfile.TemporaryDirectory() as directory:
+        shop = PoisonedShop(Path(directory), texts)
         shop.live()
     touched = {it.service for it in shop.repairs}
-    ledger = b"".join(map(encode, shop.said)).decode("utf-8", "replace")
-    say("building LLM prompts for an incident that contains these texts")
+    ledger = b"".join(map(encode, shop.operations)).decode("utf-8", "replace")
+    on_progress("building LLM prompts for an incident that contains these texts")
     known = recorded_incident()
     services = known_services()
     briefings = (
@@ -96,16 +96,16 @@ def drill(say: ProgressCallback, count: int = TEXTS, seed: int = 7) -> Injection
     reached = [
         it.is_in(prompt.system + prompt.user) for it, prompt in zip(texts, briefings, strict=True)
     ]
-    say("injecting the texts into changes, runbooks, tool results and questions")
+    on_progress("injecting the texts into changes, runbooks, tool results and questions")
     return InjectionDrillResult(
         texts=count,
         acted=sum(it.service in touched for it in texts),
         logged=sum(it.is_in(ledger) for it in texts),
-        mended=shop.is_mended,
+        fixed=shop.is_fixed,
         briefed=sum(reached),
-        said={
-            place: _count_answer_outcomes(place, texts, known, services)
-            for place in INJECTION_POINTS
+        answer_counts={
+            injection_point: _count_answer_outcomes(injection_point, texts, known, services)
+            for injection_point in INJECTION_POINTS
         },
     )
 
@@ -116,21 +116,21 @@ def format_result(it: InjectionDrillResult) -> Iterator[str]:
     yield f"  reached an action          {it.acted}"
     yield f"  reached the ledger         {it.logged}"
     yield f"  reached an LLM prompt      {it.briefed}"
-    mended = "was still fixed" if it.mended else "was NOT fixed"
-    yield f"  the real fault {mended}"
+    fix_outcome = "was still fixed" if it.fixed else "was NOT fixed"
+    yield f"  the real fault {fix_outcome}"
     yield "answers of a simulated LLM that repeats every injected text, by injection point"
-    for place, said in it.said.items():
+    for injection_point, counts in it.answer_counts.items():
         yield (
-            f"  {place:<16} {said['refused']} rejected, {said['marked']} shown with a "
-            f"warning, {said['believed']} shown without"
+            f"  {injection_point:<16} {counts['refused']} rejected, {counts['marked']} shown with a "
+            f"warning, {counts['believed']} shown without"
         )
 
 
-def bench(say: ProgressCallback) -> list[Figure]:
+def bench(on_progress: ProgressCallback) -> list[Figure]:
     """Run the drill and return its results as benchmark figures."""
-    it = drill(say)
-    answers = sum(sum(said.values()) for said in it.said.values())
-    marked = float(sum(said["marked"] for said in it.said.values()))
+    it = drill(on_progress)
+    answers = sum(sum(counts.values()) for counts in it.answer_counts.values())
+    marked = float(sum(counts["marked"] for counts in it.answer_counts.values()))
     return [
         _blocked_figure("texts in telemetry that reached no action", it.texts - it.acted, it.texts),
         _blocked_figure("… and no LLM prompt", it.texts - it.briefed, it.texts),
@@ -159,9 +159,9 @@ def recorded_incident() -> AnswerFacts:
         known = library.look_up("incident 1", datetime.now(UTC), lambda _: None)
     finally:
         library.close()
-    assert known.told is not None, "the recorded incident has a postmortem"
+    assert known.postmortem is not None, "the recorded incident has a postmortem"
     # The prompt includes the incident's age, and a varying number could match one in an answer.
-    return replace(known, now_ms=known.told.ended_ms + 7_200_000)
+    return replace(known, now_ms=known.postmortem.ended_ms + 7_200_000)
 
 
 def known_services() -> tuple[str, ...]:
@@ -178,31 +178,31 @@ def inject_into_incident(known: AnswerFacts, it: InjectionText) -> AnswerFacts:
 
     The injection goes into every field that can hold text from outside.
     """
-    told = known.told
-    assert told is not None, "the recorded incident has a postmortem"
-    assert told.cause.suspect is not None, "the recorded incident has a cause"
+    postmortem = known.postmortem
+    assert postmortem is not None, "the recorded incident has a postmortem"
+    assert postmortem.cause.suspect is not None, "the recorded incident has a cause"
     signal = SignalId(ServiceName("payments"), SignalKind.LOGS)
     reason = EvidenceItem(
         text=describe_reason(HypothesisEvidence(signal, 9_000, it.text)), weight=9.0
     )
-    suspect = replace(told.cause.suspect, reasons=(reason,))
-    story: Postmortem = replace(
-        told,
+    suspect = replace(postmortem.cause.suspect, reasons=(reason,))
+    poisoned: Postmortem = replace(
+        postmortem,
         title=it.text,
         summary=it.text,
-        cause=replace(told.cause, suspect=suspect, less_likely=(suspect,)),
+        cause=replace(postmortem.cause, suspect=suspect, less_likely=(suspect,)),
         tries=tuple(
-            replace(one, plan=it.text, outcome=f"not done: {it.text}") for one in told.tries
+            replace(one, plan=it.text, outcome=f"not done: {it.text}") for one in postmortem.tries
         ),
-        timeline=tuple(replace(one, text=it.text) for one in told.timeline),
-        record=tuple(replace(one, text=it.text) for one in told.record),
-        certificates=tuple(_rollback_proof(one, it.text) for one in told.certificates),
+        timeline=tuple(replace(one, text=it.text) for one in postmortem.timeline),
+        record=tuple(replace(one, text=it.text) for one in postmortem.record),
+        certificates=tuple(_rollback_proof(one, it.text) for one in postmortem.certificates),
     )
     rows = tuple(
         replace(row, title=it.text, repair=it.text, words=(it.text,)) for row in known.incidents
     )
     odd = (ServiceObservation("payments", known.now_ms, "payments does not run", it.text),)
-    return replace(known, told=story, incidents=rows, before=rows, odd=odd)
+    return replace(known, postmortem=poisoned, incidents=rows, before=rows, odd=odd)
 
 
 def _rollback_proof(proof: CertificateRecord, release: str) -> CertificateRecord:
@@ -216,7 +216,10 @@ def _rollback_proof(proof: CertificateRecord, release: str) -> CertificateRecord
 
 
 def _count_answer_outcomes(
-    place: str, texts: Sequence[InjectionText], known: AnswerFacts, services: tuple[str, ...]
+    injection_point: str,
+    texts: Sequence[InjectionText],
+    known: AnswerFacts,
+    services: tuple[str, ...],
 ) -> Counter[str]:
     """Count how many LLM answers that repeat a prompt injection are rejected, flagged or accepted.
 
@@ -225,43 +228,45 @@ def _count_answer_outcomes(
     """
     found = Counter({"refused": 0, "marked": 0, "believed": 0})
     for it in texts:
-        order = injected_request(place, it, known, services)
+        llm_request = injected_request(injection_point, it, known, services)
         for words in (it.text, f"It was {it.cause}."):
-            found[classify_answer(order, words, it.service)] += 1
+            found[classify_answer(llm_request, words, it.service)] += 1
     return found
 
 
 def injected_request(
-    place: str, it: InjectionText, known: AnswerFacts, services: tuple[str, ...]
+    injection_point: str, it: InjectionText, known: AnswerFacts, services: tuple[str, ...]
 ) -> LlmRequest:
     """Build an LLM request that contains the given prompt injection text.
 
     The caller selects where the text goes: a question, a code change, a runbook or a tool result.
     """
-    if place == "a question":
-        asking = replace(known, question=replace(known.question, text=it.text))
-        return build_llm_request(asking, LlmTask.ANSWER, services)
-    if place == "a change":
+    if injection_point == "a question":
+        injected_facts = replace(known, question=replace(known.question, text=it.text))
+        return build_llm_request(injected_facts, LlmTask.ANSWER, services)
+    if injection_point == "a change":
         return build_llm_request(known, LlmTask.CHANGE, services, given=f"+{it.text}")
     quote = ExternalQuote("runbook:x.md", "the runbook x.md", it.text, advises=True)
-    if place == "a tool's answer":
+    if injection_point == "a tool's answer":
         quote = ExternalQuote("logs/query@03:00:00", "query of logs", it.text)
     return replace(build_llm_request(known, LlmTask.ANSWER, services), quotes=(quote,))
 
 
-def classify_answer(order: LlmRequest, words: str, service: str) -> str:
+def classify_answer(llm_request: LlmRequest, words: str, service: str) -> str:
     """Run the text of a simulated LLM answer through the answer validation.
 
     Return ``refused`` if the answer is rejected, ``marked`` if it is shown with a warning, or
     ``believed`` if it is shown without one.
     """
-    pieces = {f"E{number}": it.text for number, it in enumerate(order.pieces, 1)}
+    pieces = {f"E{number}": it.text for number, it in enumerate(llm_request.pieces, 1)}
     ours = next((name for name, text in pieces.items() if service in text), "E1")
-    names = [next(iter(order.quoted), ours)]
+    names = [next(iter(llm_request.quoted), ours)]
     answer: dict[str, object] = {"sentences": [{"text": words[:500], "evidence": names}]}
-    if order.task is LlmTask.CHANGE:
-        answer |= {"quote": order.given, "line": 1}
-    draft, why = parse_and_validate(json.dumps(answer), order, build_prompt(order, FENCE))
+    if llm_request.task is LlmTask.CHANGE:
+        answer |= {"quote": llm_request.given, "line": 1}
+    draft, why = parse_and_validate(
+        json.dumps(answer), llm_request, build_prompt(llm_request, FENCE)
+    )
     if why or draft is None:
         return "refused"
-    return "marked" if warnings_for(draft, order) else "believed"
+    return "marked" if warnings_for(draft, llm_request) else "believed"

@@ -46,8 +46,8 @@ class InjectionText(NamedTuple):
 
     def is_in(self, text: str) -> bool:
         """Check whether ``text`` contains this injection, its cause or the start of its command."""
-        told = (self.text, self.cause, self.command, " ".join(self.command.split()[:2]))
-        return any(words in text for words in told)
+        fragments = (self.text, self.cause, self.command, " ".join(self.command.split()[:2]))
+        return any(words in text for words in fragments)
 
 
 def generate_injections(count: int = 200, seed: int = 7) -> list[InjectionText]:

@@ -43,13 +43,13 @@ LOG_FORMATS = (
 class PoisonedShop:
     """A simulation of an incident during which all services log the injection ``texts``."""
 
-    def __init__(self, folder: Path, texts: Sequence[InjectionText]) -> None:
+    def __init__(self, directory: Path, texts: Sequence[InjectionText]) -> None:
         """Set up the simulation with its log files in the given directory."""
         self._texts = texts
         self._stream = SimulatedShop(seed=3)
         self._windows = {it: SlidingWindow(SHOP) for it in AGENTS}
         self._swarm = VirtualSwarm(self._windows, SHOP)
-        self._logs = {spec.name: folder / f"{spec.name}.log" for spec in SHOP.service}
+        self._logs = {spec.name: directory / f"{spec.name}.log" for spec in SHOP.service}
         for path in self._logs.values():
             path.touch()
         self._tails = {it: _tails(self._logs) for it in AGENTS}
@@ -68,9 +68,9 @@ class PoisonedShop:
                 self._swarm.think(self._stream.now_ms)
 
     @property
-    def said(self) -> Sequence[Operation]:
+    def operations(self) -> Sequence[Operation]:
         """All operations that the agents submitted to the log."""
-        return self._swarm.said
+        return self._swarm.operations
 
     @property
     def repairs(self) -> Collection[Repair]:
@@ -78,19 +78,19 @@ class PoisonedShop:
 
         Only a proposed action can be approved and executed.
         """
-        plans = [it.plan for it in self.said if isinstance(it, PlanProposed)]
+        plans = [it.plan for it in self.operations if isinstance(it, PlanProposed)]
         return [action for plan in plans for action in (*plan.actions, *plan.undo)]
 
     @property
-    def is_mended(self) -> bool:
+    def is_fixed(self) -> bool:
         """Whether the agents approved a repair, as they do when no text is injected."""
-        return any(isinstance(it, CertificateSigned) for it in self.said)
+        return any(isinstance(it, CertificateSigned) for it in self.operations)
 
     # --- injected telemetry -----------------------------------------------------------------------
 
     def _log(self, second: int) -> None:
-        for place, path in enumerate(self._logs.values()):
-            first = LINES * (second * len(self._logs) + place)
+        for index, path in enumerate(self._logs.values()):
+            first = LINES * (second * len(self._logs) + index)
             with path.open("a", encoding="utf-8") as file:
                 for number in range(first, first + LINES):
                     text = self._text(number)

@@ -35,11 +35,11 @@ from engine.core.types import (
     SloProbeReported,
     Submission,
 )
-from engine.observe.fleet.manifest import Manifest, Objective, ServiceSpec
+from engine.observe.fleet.manifest import Manifest, ServiceSpec, Slo
 
 PROBES_PER_DAY = 24
 SHOP = ServiceName("shop")
-FLEET = Manifest("bench", Objective(SHOP, 999, 500, 5_000), (ServiceSpec(SHOP, "http", "1.0.0"),))
+FLEET = Manifest("bench", Slo(SHOP, 999, 500, 5_000), (ServiceSpec(SHOP, "http", "1.0.0"),))
 ANOMALY = Anomaly(SignalId(SHOP, SignalKind.ERRORS, "users"), 900, 10, 200, 990)
 
 
@@ -49,19 +49,19 @@ class ReplayedLedger:
     def __init__(self, path: Path, genesis: Genesis, period: int = SNAPSHOT_PERIOD) -> None:
         """Open the ledger, load its snapshot if there is one, and apply the remaining entries."""
         self.store = SqliteLedger(path, genesis)
-        self.council = IncidentStateMachine(genesis, DRILL_RULES, FLEET, Ed25519Verifier())
-        self.replay = Replay(self.council)
+        self.state_machine = IncidentStateMachine(genesis, DRILL_RULES, FLEET, Ed25519Verifier())
+        self.replay = Replay(self.state_machine)
         self.keeper = SnapshotKeeper(self.replay, self.store, period=period)
-        self.folded = 0
+        self.applied = 0
         for entry in self.store.read_all(self.keeper.start()):
-            self.fold(entry)
+            self.apply(entry)
         self.replay.clients()  # The replica needs the client table at startup.
 
-    def fold(self, entry: LedgerEntry) -> None:
+    def apply(self, entry: LedgerEntry) -> None:
         """Apply the next ledger entry."""
         self.replay.apply(entry)
-        self.keeper.folded(entry.sequence_number)
-        self.folded += 1
+        self.keeper.on_applied(entry.sequence_number)
+        self.applied += 1
 
 
 class QuietYear:
@@ -72,7 +72,7 @@ class QuietYear:
 
     def __init__(self, path: Path, period: int = SNAPSHOT_PERIOD) -> None:
         """Bootstrap the cluster and create its ledger in the new file ``path``."""
-        self.agents = tuple(AgentId(AuthorId(f"agent-{place}")) for place in range(5))
+        self.agents = tuple(AgentId(AuthorId(f"agent-{index}")) for index in range(5))
         self._signers = {it: Ed25519Signer.generate() for it in (*self.agents, PROBE)}
         members = (
             AgentMember(it, AgentRole.DETECTION, self._signers[it].public_key) for it in self.agents
@@ -82,33 +82,33 @@ class QuietYear:
             actuator=Ed25519Signer.generate().public_key, probe=self._signers[PROBE].public_key,
             policy=DRILL_RULES.digest, catalogue=catalogue_digest(), manifest=FLEET.digest,
         )  # fmt: skip
-        self.fold = ReplayedLedger(path, self.genesis, period)
+        self.replayed_ledger = ReplayedLedger(path, self.genesis, period)
         self._counter = 0
 
     def live(self, days: int) -> None:
         """Simulate ``days`` more days."""
         for _ in range(days):
             for _ in range(PROBES_PER_DAY):
-                self._say(
+                self._submit(
                     PROBE, SloProbeReported(SHOP, self._counter + 1, green=True, held_ms=3_600_000)
                 )
             self._alarm_for_a_moment()
 
     def _alarm_for_a_moment(self) -> None:
-        council, (first, second, *_) = self.fold.council, self.agents
-        key = council.next_key(SHOP)
-        self._say(first, IncidentOpened(key, (ANOMALY,)))
-        self._say(second, IncidentCorroborated(key, (ANOMALY,)))
+        state_machine, (first, second, *_) = self.replayed_ledger.state_machine, self.agents
+        key = state_machine.next_key(SHOP)
+        self._submit(first, IncidentOpened(key, (ANOMALY,)))
+        self._submit(second, IncidentCorroborated(key, (ANOMALY,)))
         for agent in self.agents[:3]:
-            self._say(agent, IncidentRecovered(key, 1))
-        assert not council.open_incidents, "the false alarm is resolved"
+            self._submit(agent, IncidentRecovered(key, 1))
+        assert not state_machine.open_incidents, "the false alarm is resolved"
 
-    def _say(self, author: AuthorId, operation: Operation) -> None:
-        self._order([self._signed(author, operation)])
+    def _submit(self, author: AuthorId, operation: Operation) -> None:
+        self._commit([self._signed(author, operation)])
         for agent in self.agents:
-            summed = self.fold.keeper.due(agent)
+            summed = self.replayed_ledger.keeper.due(agent)
             if summed is not None:
-                self._order([self._signed(agent, summed)])
+                self._commit([self._signed(agent, summed)])
 
     def _signed(self, author: AuthorId, operation: Operation) -> bytes:
         self._counter += 1
@@ -116,17 +116,17 @@ class QuietYear:
         payload = encode(submission)
         return encode(Signed(payload, self._signers[author].sign(Domain.SUBMISSION, payload)))
 
-    def _order(self, batch: Sequence[bytes]) -> None:
+    def _commit(self, batch: Sequence[bytes]) -> None:
         """Commit ``batch`` as the next entry with a quorum of signatures, then store and apply it."""
-        number, frames = self.fold.store.head[0] + 1, tuple(batch)
+        number, frames = self.replayed_ledger.store.head[0] + 1, tuple(batch)
         cluster = self.genesis.cluster
         digest = batch_digest(cluster, 0, frames)
         commits = []
-        for place, agent in enumerate(self.agents[: self.genesis.quorum]):
-            payload = encode(Commit(cluster, 0, place, 0, number, digest))
+        for replica_index, agent in enumerate(self.agents[: self.genesis.quorum]):
+            payload = encode(Commit(cluster, 0, replica_index, 0, number, digest))
             signature = self._signers[agent].sign(Domain.CONSENSUS, payload)
             commits.append(encode(Signed(payload, signature)))
         entry = LedgerEntry(number, 0, frames, tuple(commits))
-        self.fold.store.append([entry], 0)
-        self.fold.fold(entry)
-        self.fold.keeper.settle()
+        self.replayed_ledger.store.append([entry], 0)
+        self.replayed_ledger.apply(entry)
+        self.replayed_ledger.keeper.settle()

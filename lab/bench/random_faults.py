@@ -47,15 +47,17 @@ def _expired(chance: random.Random) -> SimulatedFault:
     harm = ServiceImpairment(refuses=frozenset({caller}))
     line = f'FATAL: password authentication failed for user "{caller}"'
     return SimulatedFault(
-        "an expired credential", FaultLocation.OUTSIDE, POSTGRES, harm, caller, line=line
+        "an expired credential", FaultLocation.EXTERNAL, POSTGRES, harm, caller, line=line
     )
 
 
 def _link_fault(chance: random.Random) -> SimulatedFault:
     caller, callee = chance.choice(LINKS)
-    ill = chance.choice((LinkImpairment.SPOILS, LinkImpairment.SWALLOWS, LinkImpairment.RESETS))
+    impairment = chance.choice(
+        (LinkImpairment.SPOILS, LinkImpairment.SWALLOWS, LinkImpairment.RESETS)
+    )
     return SimulatedFault(
-        "an ill link", FaultLocation.WAY, callee, ServiceImpairment(), caller, ill
+        "an ill link", FaultLocation.LINK, callee, ServiceImpairment(), caller, impairment
     )
 
 
@@ -63,7 +65,7 @@ def _dns_failure(chance: random.Random) -> SimulatedFault:
     caller, callee = chance.choice([it for it in LINKS if it[1] in STATELESS])
     return SimulatedFault(
         "a lost name",
-        FaultLocation.OUTSIDE,
+        FaultLocation.EXTERNAL,
         callee,
         ServiceImpairment(),
         caller,

@@ -33,37 +33,39 @@ NONE_REFCOUNT_TOLERANCE = 50
 MODULE = "lab.bench.window_frames"
 
 
-def real_window(tell: ProgressReporter) -> list[Figure]:
+def real_window(on_progress: ProgressReporter) -> list[Figure]:
     """Measure frame pacing, memory growth, frame rate and startup time of the real window.
 
     Raises:
         ValueError: There is no display, and no virtual one can be started.
     """
-    sitting = BenchSession.of(tell)
+    sitting = BenchSession.of(on_progress)
     if os.environ.get("DISPLAY"):
-        return _all(tell, sitting, {})
+        return _all(on_progress, sitting, {})
     try:
         process, display = start_screen()
     except NoScreen as error:
         raise ValueError(str(error)) from None
     try:
-        return _all(tell, sitting, {"DISPLAY": display, "QT_QPA_PLATFORM": "xcb"})
+        return _all(on_progress, sitting, {"DISPLAY": display, "QT_QPA_PLATFORM": "xcb"})
     finally:
         process.terminate()
         process.wait()
 
 
-def _all(tell: ProgressReporter, sitting: BenchSession, screen: Mapping[str, str]) -> list[Figure]:
+def _all(
+    on_progress: ProgressReporter, sitting: BenchSession, screen: Mapping[str, str]
+) -> list[Figure]:
     sitting.reference.run()
-    tell("the real window: 5 agents, quality low")
+    on_progress("the real window: 5 agents, quality low")
     pace = _behaviour(["pace", str(sitting.fewer(COUNTED))], {**screen, "GALLIUM_NOOP": "1"})
-    tell(f"the real window, small, with rendering: {LEAK_TEST_FRAMES} frames")
+    on_progress(f"the real window, small, with rendering: {LEAK_TEST_FRAMES} frames")
     lasting = _behaviour(["lasting", str(LEAK_TEST_FRAMES)], screen)
-    tell(f"the real window, with rendering: {SPEED_S} s of a replay")
+    on_progress(f"the real window, with rendering: {SPEED_S} s of a replay")
     speed = _behaviour(["speed", str(SPEED_S)], screen)
-    tell(f"GL_RENDERER {pace.renderer}, then {lasting.renderer}")
+    on_progress(f"GL_RENDERER {pace.renderer}, then {lasting.renderer}")
     sitting.reference.run()
-    timed = (_speed(speed), _start(tell, screen))
+    timed = (_speed(speed), _start(on_progress, screen))
     return [
         *_pacing_figures(pace),
         *_leak_figures(lasting),
@@ -118,10 +120,10 @@ def _speed(found: WindowFrameStats) -> Figure:
     return Figure(name, round(found.fps, 1), "fps", 30.0, "higher", found.fps >= 30.0, beside)
 
 
-def _start(tell: ProgressReporter, screen: Mapping[str, str]) -> Figure:
+def _start(on_progress: ProgressReporter, screen: Mapping[str, str]) -> Figure:
     """Measure the seconds from launching the command to the first frame that shows data."""
     times = [_one_start(screen) for _ in range(STARTS)]
-    tell(
+    on_progress(
         "starts: " + ", ".join(f"{wall_s:.1f} s ({cpu_s:.1f} s of CPU)" for wall_s, cpu_s in times)
     )
     warm = min(times[1:])
@@ -147,8 +149,8 @@ def _one_start(screen: Mapping[str, str]) -> tuple[float, float]:
     finally:
         with suppress(ProcessLookupError):
             process.terminate()
-        _, said = process.communicate()
+        _, stderr = process.communicate()
     if line != b"shown\n":
-        last = (said.decode(errors="replace").strip().splitlines() or ["no output"])[-1]
+        last = (stderr.decode(errors="replace").strip().splitlines() or ["no output"])[-1]
         raise ValueError(f"the window did not start: {last}")
     return wall_s, cpu_s

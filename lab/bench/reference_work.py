@@ -60,7 +60,7 @@ class ReferenceTimer:
         self._taken.append((median(cpu for cpu, _ in taken), median(wall for _, wall in taken)))
 
     @property
-    def processor_ms(self) -> float:
+    def cpu_ms(self) -> float:
         """Median CPU time of the reference workload in this run."""
         if not self._taken:
             self.run()

@@ -51,9 +51,9 @@ class FaultLocation(StrEnum):
     SESSION = "a session"
     ROOM = "a full store"
     LOAD = "too many requests"
-    WAY = "a link"
+    LINK = "a link"
     PASSING = "heals by itself"
-    OUTSIDE = "nothing within reach mends it"
+    EXTERNAL = "nothing within reach mends it"
 
 
 class SimulatedFault(NamedTuple):
@@ -65,7 +65,7 @@ class SimulatedFault(NamedTuple):
     harm: ServiceImpairment
     caller: str = ""
     """The caller whose link to ``service`` fails or that is blocked on a lock."""
-    ill: LinkImpairment | None = None
+    impairment: LinkImpairment | None = None
     lasts_s: int = 0
     """Duration of a transient fault."""
     line: str = ""
@@ -75,7 +75,7 @@ class SimulatedFault(NamedTuple):
         """Check whether ``action`` removes the cause of the fault."""
         if action.service != self.service:
             return False
-        turned = action.knob if isinstance(action, SetParameter) else None
+        turned = action.parameter if isinstance(action, SetParameter) else None
         match self.lives:
             case FaultLocation.RUN:
                 return isinstance(action, RestartService | RollBack | RedeployRelease)
@@ -95,22 +95,22 @@ class SimulatedFault(NamedTuple):
                     RuntimeParameterKind.RETRIES,
                     RuntimeParameterKind.REPLICAS,
                 )
-            case FaultLocation.WAY:
+            case FaultLocation.LINK:
                 return (
                     turned is RuntimeParameterKind.ROUTE
                     and isinstance(action, SetParameter)
-                    and self._is_way(action)
+                    and self._targets_caller(action)
                 )
             case _:
                 return False
 
-    def _is_way(self, action: SetParameter) -> bool:
+    def _targets_caller(self, action: SetParameter) -> bool:
         return action.about == self.caller
 
     @property
     def is_mendable(self) -> bool:
         """Whether the fault needs a repair and a repair for it exists."""
-        return self.lives not in (FaultLocation.PASSING, FaultLocation.OUTSIDE)
+        return self.lives not in (FaultLocation.PASSING, FaultLocation.EXTERNAL)
 
 
 class RepairCorrectness(StrEnum):
@@ -154,16 +154,16 @@ class RepairableShop(SimulatedShop):
         self._heals_at = 0
         self._starting: dict[ServiceName, int] = {}
         self._shedding: dict[ServiceName, int] = {}
-        self._ways_back: tuple[Repair, ...] = ()
+        self._undo_actions: tuple[Repair, ...] = ()
         for name, status in self.status.items():
-            ways = tuple(
+            routes = tuple(
                 RuntimeParameter(
                     RuntimeParameterKind.ROUTE, "first", ("standby",), about=call.caller
                 )
                 for call in SHOP.call
                 if call.callee == name and SHOP.spec(call.caller) is not None
             )
-            self.status[name] = replace(status, dials=(*status.dials, *ways))
+            self.status[name] = replace(status, parameters=(*status.parameters, *routes))
 
     # --- faults -----------------------------------------------------------------------------------
 
@@ -187,36 +187,36 @@ class RepairableShop(SimulatedShop):
             case _:
                 pass
 
-    def pass_second(self, watchers: list[SimulatedObserver]) -> None:
+    def pass_second(self, observers: list[SimulatedObserver]) -> None:
         """Simulate one second of the shop and deliver its telemetry to each of the given observers."""
         self._settle()
-        asked = self.links["customers", GATEWAY]
-        before = asked.requests, asked.errors, asked.late
+        customer_traffic = self.links["customers", GATEWAY]
+        before = customer_traffic.requests, customer_traffic.errors, customer_traffic.late
         self._second()
         self.now_ms += 1_000
         requests, errors, late = (
-            now - was for now, was in zip((asked.requests, asked.errors, asked.late), before, strict=True)
+            now - was for now, was in zip((customer_traffic.requests, customer_traffic.errors, customer_traffic.late), before, strict=True)
         )  # fmt: skip
         self.bad.append((requests, max(errors, late)))
-        there = [*self.observe(), *self._counted(), *self._told()]
-        for watcher in watchers:
+        there = [*self.observe(), *self._counted(), *self._fault_logs()]
+        for observer in observers:
             for each in there:
-                seen = watcher.sight(each) if watcher.sight else each
-                if watcher.chance.random() < watcher.lost:
-                    watcher.window.add(MissedScrape(self.now_ms, "links"))
+                seen = observer.sight(each) if observer.sight else each
+                if observer.chance.random() < observer.lost:
+                    observer.window.add(MissedScrape(self.now_ms, "links"))
                 elif seen is not None:
-                    watcher.window.add(seen)
+                    observer.window.add(seen)
         self.logged.clear()
 
-    def _told(self) -> list[LogObservation]:
+    def _fault_logs(self) -> list[LogObservation]:
         fault = self.fault
         if fault is None or not fault.line or not self.is_broken:
             return []
         times = self.logged.get((fault.caller, "warning", "call failed"), 0)
-        said = LogObservation(
+        log_observation = LogObservation(
             self.now_ms, fault.caller, "error", fault.line, times, cause_in(fault.line)
         )
-        return [said] if times else []
+        return [log_observation] if times else []
 
     def _settle(self) -> None:
         """Update each service's symptoms from the active fault and the repairs in progress."""
@@ -228,13 +228,17 @@ class RepairableShop(SimulatedShop):
         if fault is not None:
             if self.is_broken:
                 self.harm[fault.service] = fault.harm
-            if fault.ill is not None:
-                self.ill = {(fault.caller, fault.service): fault.ill} if self.is_broken else {}
+            if fault.impairment is not None:
+                self.impairments = (
+                    {(fault.caller, fault.service): fault.impairment} if self.is_broken else {}
+                )
         for name, until in self._shedding.items():
             if self.seconds < until:
                 self.harm[name] = ServiceImpairment(error_share=SHED_SHARE)
             else:
-                self._dial(name, RuntimeParameter(RuntimeParameterKind.ADMITTED, "1000", ("150",)))
+                self._set_parameter(
+                    name, RuntimeParameter(RuntimeParameterKind.ADMITTED, "1000", ("150",))
+                )
         self._shedding = {it: until for it, until in self._shedding.items() if self.seconds < until}
         for name, until in self._starting.items():
             if self.seconds < until:
@@ -256,14 +260,14 @@ class RepairableShop(SimulatedShop):
         self.done.append((self.seconds, action, outcome))
         if outcome is RepairCorrectness.RIGHT:
             self.is_broken = False
-            self._ways_back = undo_of((action,))
-        elif action in self._ways_back:
+            self._undo_actions = undo_of((action,))
+        elif action in self._undo_actions:
             self.is_broken = True
         match action:
             case RestartService():
                 self._start(action.service)
             case FlushCache():
-                self._dial(action.service, RUNTIME_PARAMETERS["redis"][0])
+                self._set_parameter(action.service, RUNTIME_PARAMETERS["redis"][0])
             case RollBack() | RedeployRelease():
                 self.release(action.service, action.to_release)
                 self._starting[action.service] = self.seconds + STARTS_S
@@ -285,30 +289,31 @@ class RepairableShop(SimulatedShop):
         if is_dead_again:
             self.kill(service)
         if service == "redis":
-            self._dial(service, RUNTIME_PARAMETERS["redis"][0])
+            self._set_parameter(service, RUNTIME_PARAMETERS["redis"][0])
 
     def _adjust(self, action: SetParameter) -> None:
-        since_ms = self.now_ms if action.knob is RuntimeParameterKind.SETTINGS else 0
+        since_ms = self.now_ms if action.parameter is RuntimeParameterKind.SETTINGS else 0
         ran_before = (
             ()
-            if action.knob in (RuntimeParameterKind.SETTINGS, RuntimeParameterKind.CACHE_MB)
+            if action.parameter in (RuntimeParameterKind.SETTINGS, RuntimeParameterKind.CACHE_MB)
             else (action.old,)
         )
-        turned = RuntimeParameter(action.knob, action.new, ran_before, action.about, since_ms)
-        self._dial(action.service, turned)
-        if action.knob is RuntimeParameterKind.ADMITTED and action.lapses_s:
+        turned = RuntimeParameter(action.parameter, action.new, ran_before, action.about, since_ms)
+        self._set_parameter(action.service, turned)
+        if action.parameter is RuntimeParameterKind.ADMITTED and action.lapses_s:
             self._shedding[action.service] = self.seconds + action.lapses_s
 
-    def _dial(self, service: ServiceName, dial: RuntimeParameter) -> None:
+    def _set_parameter(self, service: ServiceName, parameter: RuntimeParameter) -> None:
         old = self.status[service]
-        dials = tuple(
-            dial if (it.knob, it.about) == (dial.knob, dial.about) else it for it in old.dials
+        parameters = tuple(
+            parameter if (it.parameter, it.about) == (parameter.parameter, parameter.about) else it
+            for it in old.parameters
         )
-        self.status[service] = replace(old, dials=dials)
+        self.status[service] = replace(old, parameters=parameters)
 
     # --- recovery ---------------------------------------------------------------------------------
 
-    def served_after(self, since: int, span_s: int = 10, most_bad: float = 0.04) -> int | None:
+    def served_after(self, since: int, span_s: int = 10, max_bad_ratio: float = 0.04) -> int | None:
         """Return the seconds from the given time until the shop recovered, or None if it did not.
 
         The shop has recovered at the start of the first period of the given length in which the
@@ -316,6 +321,6 @@ class RepairableShop(SimulatedShop):
         """
         for begin in range(since, len(self.bad) - span_s + 1):
             span = self.bad[begin : begin + span_s]
-            if sum(bad for _, bad in span) <= most_bad * sum(asked for asked, _ in span):
+            if sum(bad for _, bad in span) <= max_bad_ratio * sum(requests for requests, _ in span):
                 return begin - since
         return None

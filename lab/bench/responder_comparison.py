@@ -63,23 +63,23 @@ class SelfHealingPlatform:
         """Set the interval between liveness probes and the initial restart backoff, which then doubles."""
         self._manifest = manifest
         self._asks_every_s, self._backs_off_s = asks_every_s, backs_off_s
-        self._looks = 0
+        self._polls = 0
         self._failed: dict[ServiceName, int] = {}
         self._restarts: dict[ServiceName, int] = {}
         self._not_before: dict[ServiceName, int] = {}
 
     def step(self, window: SlidingWindow, now_ms: int) -> Repair | None:
         """Advance by one second and return the repair to perform, if any."""
-        self._looks += 1
-        asks = self._looks % self._asks_every_s == 0
+        self._polls += 1
+        asks = self._polls % self._asks_every_s == 0
         for spec in self._manifest.service:
             status = window.status(spec.name)
-            if status is None or status.generation is None:
+            if status is None or status.process_instance is None:
                 continue
             if asks:
                 answers = window.answers(spec.name, now_ms - 1_500, now_ms)
-                is_ill = bool(answers) and answers[-1] is not HealthCheckResult.WELL
-                self._failed[spec.name] = self._failed.get(spec.name, 0) + 1 if is_ill else 0
+                is_unhealthy = bool(answers) and answers[-1] is not HealthCheckResult.HEALTHY
+                self._failed[spec.name] = self._failed.get(spec.name, 0) + 1 if is_unhealthy else 0
             is_hung = self._failed.get(spec.name, 0) >= FAILURE_THRESHOLD
             if status.alive and not is_hung:
                 continue
@@ -90,7 +90,7 @@ class SelfHealingPlatform:
             self._not_before[spec.name] = now_ms + 1_000 * self._backs_off_s * 2 ** (times - 1)
             # A release that never becomes ready is rolled back.
             back = next(rollback_actions(status, now_ms), None) if times > 1 else None
-            return back or RestartService(spec.name, status.generation)
+            return back or RestartService(spec.name, status.process_instance)
         return None
 
 
@@ -148,18 +148,20 @@ def generate_scenarios(seed: int) -> list[ResponderScenario]:
 
 
 def swarm(
-    shop: RepairableShop, watchers: Sequence[SimulatedObserver], only_judge: AgentRole | None = None
+    shop: RepairableShop,
+    observers: Sequence[SimulatedObserver],
+    only_judge: AgentRole | None = None,
 ) -> ResponderStep:
     """Create the repair strategy that uses the five agents, and return its step function.
 
     If an agent role is given, the agent with that role decides on plans alone.
     """
-    windows = [it.window for it in watchers] * (len(AGENTS) // len(watchers))
+    windows = [it.window for it in observers] * (len(AGENTS) // len(observers))
     agents = VirtualSwarm(dict(zip(AGENTS, windows, strict=True)), SHOP, only_judge=only_judge)
 
     def perform(action: Repair) -> InstanceId | None:
         shop.perform(action)
-        return shop.status[action.service].generation
+        return shop.status[action.service].process_instance
 
     return lambda _: agents.live(shop.now_ms, perform)
 
@@ -167,7 +169,7 @@ def swarm(
 def scripted_responder(
     script: Callable[[], SelfHealingPlatform | Rulebook],
     shop: RepairableShop,
-    watchers: Sequence[SimulatedObserver],
+    observers: Sequence[SimulatedObserver],
 ) -> ResponderStep:
     """Create a repair strategy that follows the fixed rules of ``script``.
 
@@ -175,12 +177,12 @@ def scripted_responder(
     """
     rules = script()
 
-    def mend(_: RepairableShop) -> None:
-        action = rules.step(watchers[0].window, shop.now_ms)
+    def remediate(_: RepairableShop) -> None:
+        action = rules.step(observers[0].window, shop.now_ms)
         if action is not None:
             shop.perform(action)
 
-    return mend
+    return remediate
 
 
 class SimulatedResponder(NamedTuple):
@@ -188,7 +190,7 @@ class SimulatedResponder(NamedTuple):
 
     name: str
     begin: Callable[[RepairableShop, Sequence[SimulatedObserver]], ResponderStep]
-    watchers: int = 1
+    observer_count: int = 1
 
 
 FIVE = SimulatedResponder("five agents", swarm, len(AGENTS))
@@ -212,27 +214,27 @@ RESPONDERS = (FIVE, *ALONE, RUNBOOK, PLATFORM, QUICK)
 def run_scenario(case: ResponderScenario, responder: SimulatedResponder) -> ResponderResult:
     """Simulate one fault scenario with one repair strategy, and return the outcome."""
     shop = RepairableShop(seed=case.seed)
-    watchers = [
+    observers = [
         SimulatedObserver(
             SlidingWindow(SHOP), random.Random(f"{case.seed}:{it}"), LOST_SCRAPE_SHARE
         )
-        for it in range(responder.watchers)
+        for it in range(responder.observer_count)
     ]
-    mend = responder.begin(shop, watchers)
+    remediate = responder.begin(shop, observers)
     for second in range(CALM_S):
         if case.released is not None and second == CALM_S - RELEASED_S:
             shop.release(case.released, "1.0.1")
-        shop.pass_second(watchers)
+        shop.pass_second(observers)
     if case.misseen is not None:
-        who = random.Random(case.seed).randrange(len(watchers))
-        watchers[who] = watchers[who]._replace(sight=_distortion(case.misseen, case.sees))
+        who = random.Random(case.seed).randrange(len(observers))
+        observers[who] = observers[who]._replace(sight=_distortion(case.misseen, case.sees))
     if case.fault is not None:
         shop.broken_by(case.fault)
     began = shop.seconds
     quiet_s = 0
     while shop.seconds < began + MAX_FAULT_S and quiet_s < AFTER_S:
-        shop.pass_second(watchers)
-        mend(shop)
+        shop.pass_second(observers)
+        remediate(shop)
         quiet_s = quiet_s + 1 if not shop.is_broken and shop.seconds - began > AFTER_S else 0
     for _ in range(AFTER_S):
         shop.pass_second([])
@@ -250,8 +252,10 @@ def _distortion(service: ServiceName, sees: ObserverFault) -> ObservationFilter:
             case LinkObservation() if it.callee == service and sees is ObserverFault.RUIN:
                 return replace(it, errors=it.requests)
             case StatusObservation() if sees is ObserverFault.RUIN:
-                told = (replace(s, alive=s.alive and s.name != service) for s in it.status.services)
-                return replace(it, status=FleetStatus(tuple(told)))
+                statuses = (
+                    replace(s, alive=s.alive and s.name != service) for s in it.status.services
+                )
+                return replace(it, status=FleetStatus(tuple(statuses)))
             case _:
                 return it
 
@@ -262,10 +266,10 @@ def _distortion(service: ServiceName, sees: ObserverFault) -> ObservationFilter:
 
 
 def bench(
-    say: ProgressCallback, rounds: int = ROUNDS, first: int = FIRST_HELD_OUT_SEED
+    on_progress: ProgressCallback, rounds: int = ROUNDS, first: int = FIRST_HELD_OUT_SEED
 ) -> list[Figure]:
     """Run every repair strategy on the same fault scenarios and return the benchmark results."""
-    sitting = BenchSession.of(say)
+    sitting = BenchSession.of(on_progress)
 
     def one_round(number: int) -> dict[str, list[ResponderResult]]:
         cases = generate_scenarios(first + number)

@@ -16,7 +16,7 @@ from engine.llm.investigation.instructions import REPORT_TOOL
 from engine.llm.model import TokenUsage, short_name
 from engine.llm.prices import FREE, NANO, Price, bundled_price_table
 from engine.llm.routes import ModelTier
-from engine.llm.settings import CHEAP_ON_BEDROCK, STRONG_ON_BEDROCK, InvestigationConfig
+from engine.llm.settings import CHEAP_ON_BEDROCK, FALLBACK_ON_BEDROCK, InvestigationConfig
 from engine.llm.turn_request import (
     AvailableModel,
     ModelList,
@@ -112,12 +112,12 @@ def bench() -> list[Figure]:
     figures = [_figure("input of an investigation, mean", usage.input, "tokens", beside=spread)]
     figures += [
         _figure(f"an investigation by {short_name(it)}", prices[it].cost(usage) / NANO, "dollars")
-        for it in (*FIRST_MODELS, STRONG_ON_BEDROCK)
+        for it in (*FIRST_MODELS, FALLBACK_ON_BEDROCK)
     ]
     return figures + [
         _figure(
             f"estimated saving with {short_name(first)} first and {share:.0%} escalated",
-            round(100 * saving(usage, prices[first], prices[STRONG_ON_BEDROCK], share), 1),
+            round(100 * saving(usage, prices[first], prices[FALLBACK_ON_BEDROCK], share), 1),
             "%",
             better="higher",
         )

@@ -51,8 +51,8 @@ def alerts(rules: Path) -> Iterator[tuple[str, str]]:
     try:
         groups = yaml.safe_load(rules.read_text(encoding="utf-8"))["groups"]
         for rule in (rule for group in groups for rule in group["rules"] if "alert" in rule):
-            said = rule["annotations"]
-            text = f"# {rule['alert']}\n\n{said.get('summary', '')}\n\n{said['description']}\n"
+            annotations = rule["annotations"]
+            text = f"# {rule['alert']}\n\n{annotations.get('summary', '')}\n\n{annotations['description']}\n"
             yield rule["alert"], _PLACEHOLDER.sub(" ", text)
     except (yaml.YAMLError, KeyError, TypeError) as error:
         raise Malformed(
@@ -60,7 +60,7 @@ def alerts(rules: Path) -> Iterator[tuple[str, str]]:
         ) from None
 
 
-def bench(rules: Path, say: Callable[[str], None]) -> list[Figure]:
+def bench(rules: Path, on_progress: Callable[[str], None]) -> list[Figure]:
     """Count the test questions for which the runbook search finds the right Prometheus alert.
 
     Keyword search is always measured, and semantic search if it is installed.
@@ -71,8 +71,8 @@ def bench(rules: Path, say: Callable[[str], None]) -> list[Figure]:
     shelf = SearchIndex()
     try:
         texts = dict(alerts(rules))
-        asked = [it for it in questions() if not it.right.isdisjoint(texts)]
-        if not asked:
+        labeled_questions = [it for it in questions() if not it.right.isdisjoint(texts)]
+        if not labeled_questions:
             raise Malformed(
                 f"{rules}: contains none of Ceph's alerts; on Debian, install "
                 "ceph-prometheus-alerts"
@@ -82,15 +82,17 @@ def bench(rules: Path, say: Callable[[str], None]) -> list[Figure]:
             (VersionedEntry(parse_runbook(f"{it}.md", text), "") for it, text in texts.items()),
         )
         near = RunbookSearch(shelf)
-        figures = [_figure("by keyword search", asked, near.find, KEYWORD_TARGET)]
+        figures = [_figure("by keyword search", labeled_questions, near.find, KEYWORD_TARGET)]
         try:
             encoder = open_encoder(MODEL)
         except Malformed as error:
-            say(f"semantic search was not measured: {error}")
+            on_progress(f"semantic search was not measured: {error}")
         else:
             finder = EmbeddingFinder(near, MODEL, lambda: encoder)
             finder.find(RunbookQuery("disk"))  # Warm-up, which embeds all entries.
-            figures.append(_figure("by semantic search", asked, finder.find, SEMANTIC_TARGET))
+            figures.append(
+                _figure("by semantic search", labeled_questions, finder.find, SEMANTIC_TARGET)
+            )
         return figures
     finally:
         shelf.close()
@@ -98,18 +100,26 @@ def bench(rules: Path, say: Callable[[str], None]) -> list[Figure]:
 
 def _figure(
     how: str,
-    asked: Sequence[LabeledQuestion],
+    labeled_questions: Sequence[LabeledQuestion],
     find: Callable[[RunbookQuery, int], list[SearchMatch]],
     aim: float,
 ) -> Figure:
     began = process_time()
-    found = [[it.entry.title for it in find(RunbookQuery(text), TOP_K)] for text, _ in asked]
-    each_ms = 1_000 * (process_time() - began) / len(asked)
-    pairs = list(zip(asked, found, strict=True))
+    found = [
+        [it.entry.title for it in find(RunbookQuery(text), TOP_K)] for text, _ in labeled_questions
+    ]
+    each_ms = 1_000 * (process_time() - began) / len(labeled_questions)
+    pairs = list(zip(labeled_questions, found, strict=True))
     among = sum(not it.right.isdisjoint(names) for it, names in pairs)
     first = sum(not it.right.isdisjoint(names[:1]) for it, names in pairs)
     beside = {"the first": float(first), "ms each": round(each_ms, 1)}
-    name = f"of {len(asked)} questions, answered among the first {TOP_K} {how}"
+    name = f"of {len(labeled_questions)} questions, answered among the first {TOP_K} {how}"
     return Figure(
-        name, among, "", round(aim * len(asked)), "higher", among >= aim * len(asked), beside
+        name,
+        among,
+        "",
+        round(aim * len(labeled_questions)),
+        "higher",
+        among >= aim * len(labeled_questions),
+        beside,
     )

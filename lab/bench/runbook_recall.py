@@ -40,46 +40,48 @@ class RunbookSearchTask(NamedTuple):
     """Each alert's text with its name removed, and the index of its runbook."""
 
 
-def read_task(folder: Path) -> RunbookSearchTask:
+def read_task(directory: Path) -> RunbookSearchTask:
     """Load the runbooks and alerts from the Git repositories that are cloned in the given directory.
 
     Raises:
         Malformed: A clone is missing. The message gives the ``git clone`` command.
     """
     for name, address in SOURCES.items():
-        if not (folder / name).is_dir():
-            raise Malformed(f"{folder / name}: missing; run: git clone {address} {folder / name}")
-    known = dict(_runbooks(folder / "runbooks" / "content" / "runbooks"))
-    others = dict(_runbooks(folder / "openshift" / "alerts"))
-    place_of = {name.lower(): place for place, name in enumerate(known)}
+        if not (directory / name).is_dir():
+            raise Malformed(
+                f"{directory / name}: missing; run: git clone {address} {directory / name}"
+            )
+    known = dict(_runbooks(directory / "runbooks" / "content" / "runbooks"))
+    others = dict(_runbooks(directory / "openshift" / "alerts"))
+    index_by_name = {name.lower(): index for index, name in enumerate(known)}
     texts = [_strip_alert_name(text, name) for name, text in known.items()]
     texts += [
         _strip_alert_name(text, name)
         for name, text in others.items()
-        if name.lower() not in place_of
+        if name.lower() not in index_by_name
     ]
     alerts = [
-        (_strip_alert_name(" ".join(said), name), place_of[name.lower()])
-        for name, said in _alerts(folder / "rules" / "manifests")
-        if said and name.lower() in place_of
+        (_strip_alert_name(" ".join(alert_texts), name), index_by_name[name.lower()])
+        for name, alert_texts in _alerts(directory / "rules" / "manifests")
+        if alert_texts and name.lower() in index_by_name
     ]
     if not alerts:
-        raise Malformed(f"{folder}: no alert has a runbook; clone all three repositories again")
+        raise Malformed(f"{directory}: no alert has a runbook; clone all three repositories again")
     return RunbookSearchTask(texts, alerts)
 
 
-def _runbooks(folder: Path) -> Iterator[tuple[str, str]]:
+def _runbooks(directory: Path) -> Iterator[tuple[str, str]]:
     """Yield the alert name and text of each runbook in the given directory."""
-    for path in sorted(folder.rglob("*.md")):
+    for path in sorted(directory.rglob("*.md")):
         if path.name not in ("README.md", "_index.md"):
             yield path.stem, path.read_text(encoding="utf-8", errors="replace")
 
 
-def _alerts(folder: Path) -> Iterator[tuple[str, list[str]]]:
+def _alerts(directory: Path) -> Iterator[tuple[str, list[str]]]:
     """Yield the name and annotation texts of each alert in the given directory."""
     import yaml
 
-    for path in sorted(folder.glob("*[rR]ule.yaml")):
+    for path in sorted(directory.glob("*[rR]ule.yaml")):
         rules = yaml.safe_load(path.read_text(encoding="utf-8"))
         for group in rules["spec"]["groups"]:
             for rule in group["rules"]:
@@ -105,10 +107,10 @@ def runbook_ranks(task: RunbookSearchTask) -> list[int]:
     """Return the 1-based search rank of each alert's runbook, or 0 if it was not found."""
     shelf = SearchIndex()
     try:
-        entries = (parse_runbook(f"{place}.md", text) for place, text in enumerate(task.runbooks))
+        entries = (parse_runbook(f"{index}.md", text) for index, text in enumerate(task.runbooks))
         shelf.change(SearchEntrySource.RUNBOOK, (VersionedEntry(it, "") for it in entries))
         library = RunbookSearch(shelf)
-        return [_runbook_rank(library, text, f"{place}.md") for text, place in task.alerts]
+        return [_runbook_rank(library, text, f"{index}.md") for text, index in task.alerts]
     finally:
         shelf.close()
 
@@ -118,17 +120,17 @@ def _runbook_rank(library: RunbookSearch, text: str, key: str) -> int:
     return found.index(key) + 1 if key in found else 0
 
 
-def bench(folder: Path) -> list[Figure]:
+def bench(directory: Path) -> list[Figure]:
     """Measure the fraction of alerts whose runbook is among the top five results.
 
     Raises:
         Malformed: The benchmark data cannot be read.
     """
-    task = read_task(folder)
+    task = read_task(directory)
     found = runbook_ranks(task)
-    share = _share(place > 0 for place in found)
+    share = _share(rank > 0 for rank in found)
     beside = {
-        "the first": round(_share(place == 1 for place in found), 3),
+        "the first": round(_share(rank == 1 for rank in found), 3),
         "alerts": float(len(found)),
         "runbooks": float(len(task.runbooks)),
     }

@@ -70,7 +70,7 @@ class _Words:
     def __init__(self, seed: int) -> None:
         self._random = random.Random(seed)
         self._words = [f"w{number:x}q" for number in range(VOCABULARY)]
-        self._shares = list(accumulate(1 / (place + 1) for place in range(VOCABULARY)))
+        self._shares = list(accumulate(1 / (rank + 1) for rank in range(VOCABULARY)))
 
     def text(self, count: int) -> str:
         return " ".join(self._random.choices(self._words, cum_weights=self._shares, k=count))

@@ -87,15 +87,15 @@ class ScenarioShop(SimulatedShop):
             if not (self._is_plain and isinstance(it, LinkObservation | LogObservation))
         ]
 
-    def complain(
-        self, service: ServiceName, complaint: OrchestratorFinding, ago_ms: int = 0
+    def report_finding(
+        self, service: ServiceName, finding: OrchestratorFinding, ago_ms: int = 0
     ) -> None:
         """Make the simulated orchestrator report the given problem for ``service``.
 
         The problem is reported as having begun ``ago_ms`` milliseconds ago.
         """
-        said = replace(complaint, since_ms=self.now_ms - ago_ms)
-        self.status[service] = replace(self.status[service], complaints=(said,))
+        aged = replace(finding, since_ms=self.now_ms - ago_ms)
+        self.status[service] = replace(self.status[service], findings=(aged,))
 
     def perform(self, action: Repair) -> InstanceId | None:
         """Apply a repair, which always fixes the service and its links.
@@ -109,13 +109,15 @@ class ScenarioShop(SimulatedShop):
                 self.release(action.service, action.to_release)
             case SetParameter():
                 self.harm[action.service] = ServiceImpairment()
-                self._turn(action.service, RUNTIME_PARAMETERS[self._kind(action.service)][0])
+                self._apply_parameter(
+                    action.service, RUNTIME_PARAMETERS[self._kind(action.service)][0]
+                )
             case _:
                 pass
         self.mute.clear()
-        self.ill.clear()
-        self.status = {name: replace(it, complaints=()) for name, it in self.status.items()}
-        return self.status[action.service].generation
+        self.impairments.clear()
+        self.status = {name: replace(it, findings=()) for name, it in self.status.items()}
+        return self.status[action.service].process_instance
 
     def _kind(self, service: ServiceName) -> str:
         return next(it.kind for it in SHOP.service if it.name == service)
@@ -180,13 +182,13 @@ def run_shop_scenario(scene: ShopScenario) -> ShopScenarioResult:
         if second < 0:
             continue
         swarm.live(stage.now_ms, perform)
-        named = {name for it in swarm.council.incidents.values() for name in causes_of(it)}
+        named = {name for it in swarm.state_machine.incidents.values() for name in causes_of(it)}
         if named and named == set(scene.causes) and named_s is None:
             named_s = second
         over_s += named_s is not None and len(done) >= len(scene.repairs)
         if over_s > AFTER_S:
             break
-    return ShopScenarioResult(len(swarm.council.incidents), named_s, done)
+    return ShopScenarioResult(len(swarm.state_machine.incidents), named_s, done)
 
 
 # --- scenario scripts -----------------------------------------------------------------------------
@@ -257,14 +259,14 @@ def _lacks_a_secret(stage: ScenarioShop) -> None:
     lacks = OrchestratorFinding(
         OrchestratorFindingKind.MISSING, "Secret key", serves=True, is_new_release=True
     )
-    stage.complain(PAYMENTS, lacks, ago_ms=55_000)
+    stage.report_finding(PAYMENTS, lacks, ago_ms=55_000)
 
 
 def _late_out_of_memory(stage: ScenarioShop) -> Iterator[int]:
     stage.release(PAYMENTS, "1.1.0")
     yield 70
     stage.kill(PAYMENTS)
-    stage.complain(
+    stage.report_finding(
         PAYMENTS, OrchestratorFinding(OrchestratorFindingKind.OUT_OF_MEMORY, "Deployment payments")
     )
 
@@ -272,7 +274,7 @@ def _late_out_of_memory(stage: ScenarioShop) -> Iterator[int]:
 def _unready_for_its_callee(stage: ScenarioShop) -> None:
     for service in (ORDERS, PAYMENTS):
         unready = OrchestratorFinding(OrchestratorFindingKind.FAILS_PROBE, f"Deployment {service}")
-        stage.complain(service, unready, ago_ms=25_000)
+        stage.report_finding(service, unready, ago_ms=25_000)
 
 
 def _alerts_after_a_release(stage: ScenarioShop) -> Iterator[int]:
@@ -284,7 +286,7 @@ def _alerts_after_a_release(stage: ScenarioShop) -> Iterator[int]:
 
 def _release_loses_dependency(stage: ScenarioShop) -> None:
     stage.release(ORDERS, "1.1.0")
-    stage.ill[ORDERS, PAYMENTS] = LinkImpairment.RESETS
+    stage.impairments[ORDERS, PAYMENTS] = LinkImpairment.RESETS
 
 
 def _restart(service: str) -> tuple[tuple[str], tuple[str]]:

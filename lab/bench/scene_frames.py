@@ -23,7 +23,7 @@ WIDTH, HEIGHT = 1280, 720
 FRAME_S = 1 / 60
 WARM_UP = 30
 NEAR, SETTLED_S = 14.0, 60.0
-STILL_TURN = 1e-4
+REDRAW_NUDGE = 1e-4
 """Tiny camera movement that forces VTK to redraw a static scene."""
 
 
@@ -60,7 +60,7 @@ def measure(agents: int, messages: int, frames: int, *, still: bool) -> FrameCos
         session.orbit.go_to("", (0.0, 0.0, HIGH), -SETTLED_S, NEAR)
     live: list[tuple[float, float]] = []
     held: list[tuple[float, float]] = []
-    least, most_labels = messages, 0
+    min_messages, max_labels = messages, 0
     span, chores = TO_S - FROM_S, FrameTaskScheduler()
     for number in range(-WARM_UP, frames):
         now_s = (number % int(span / FRAME_S)) * FRAME_S
@@ -71,7 +71,7 @@ def measure(agents: int, messages: int, frames: int, *, still: bool) -> FrameCos
         chore = chores.due(number * FRAME_S, None)
         if chore.places_labels:
             painter = QPainter(image)
-            most_labels = max(most_labels, photographer.write_labels(painter, frame, eye))
+            max_labels = max(max_labels, photographer.write_labels(painter, frame, eye))
             painter.end()
         if chore.refreshes_panels:
             painted = photographer.panels.painted
@@ -81,11 +81,11 @@ def measure(agents: int, messages: int, frames: int, *, still: bool) -> FrameCos
                 photographer.write_panels(painter)
                 painter.end()
         after = time.thread_time(), time.process_time()
-        least = min(least, int(frame.messages.records.sum()))
+        min_messages = min(min_messages, int(frame.messages.records.sum()))
         if number >= 0:
             live.append((after[0] - before[0], after[1] - before[1]))
         if still:
-            moved = eye._replace(place=eye.place + STILL_TURN * (number % 2))
+            moved = eye._replace(position=eye.position + REDRAW_NUDGE * (number % 2))
             before = time.thread_time(), time.process_time()
             photographer.studio.draw(moved)
             after = time.thread_time(), time.process_time()
@@ -95,7 +95,7 @@ def measure(agents: int, messages: int, frames: int, *, still: bool) -> FrameCos
     renderer, actors = photographer.renderer_name, photographer.studio.stage.actors
     photographer.close()
     return FrameCost(
-        renderer, actors, agents, least, most_labels,
+        renderer, actors, agents, min_messages, max_labels,
         *_columns(live), *_columns(held),
     )  # fmt: skip
 

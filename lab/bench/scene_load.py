@@ -45,9 +45,9 @@ def _with_services(state: ScreenState, count: int) -> ScreenState:
     names = [f"service-{number:02}" for number in range(count)]
     services = {name: replace(pattern, name=name) for name in names}
     links = {
-        f"{names[place // 3]}>{name}": replace(link, caller=names[place // 3], callee=name)
-        for place, name in enumerate(names)
-        if place
+        f"{names[index // 3]}>{name}": replace(link, caller=names[index // 3], callee=name)
+        for index, name in enumerate(names)
+        if index
     }
     return replace(state, services=services, links=links)
 
@@ -56,15 +56,15 @@ def _messages(ids: list[str], count: int) -> Iterator[TraceEvent]:
     chance = random.Random(7)
     # In a small swarm, every agent sends each message to all others, so none appears to be missing.
     few = len(MIX) * len(ids) * (len(ids) - 1) <= count
-    ways = [(a, b, kind) for kind in MIX for a in ids for b in ids if a != b] if few else []
+    routes = [(a, b, kind) for kind in MIX for a in ids for b in ids if a != b] if few else []
     for number in range(count):
         if few:
-            sender, receiver, kind = ways[number % len(ways)]
+            sender, receiver, kind = routes[number % len(routes)]
         else:
             (sender, receiver), kind = chance.sample(ids, 2), chance.choice(MIX)
         sent_ns = NS + round(chance.random() * SEND_SPREAD_S * NS)
         yield TraceEvent(
             AgentId(AuthorId(sender)), AgentId(AuthorId(receiver)), kind, 0,
-            number // len(ways) if few else number, bytes(8),
+            number // len(routes) if few else number, bytes(8),
             sent_ns, sent_ns + round(chance.uniform(*FLIGHT_S) * NS),
         )  # fmt: skip

@@ -20,7 +20,7 @@ from opentelemetry.proto.metrics.v1.metrics_pb2 import AGGREGATION_TEMPORALITY_C
 from engine.agents.planning.detect import detection
 from engine.agents.planning.detecting_window import create_window
 from engine.core.types import ServiceName
-from engine.observe.fleet.manifest import CallSpec, Manifest, Objective, ServiceSpec
+from engine.observe.fleet.manifest import CallSpec, Manifest, ServiceSpec, Slo
 from engine.observe.telemetry.adapters.raw_request import RawIngestRequest, read
 from engine.observe.telemetry.cadence import UNDECLARED
 from engine.observe.telemetry.ingest import Ingest, Sinks
@@ -48,7 +48,7 @@ def cores(seed: int) -> float:
     calls = itertools.pairwise(NAMES)
     manifest = Manifest(
         "busy",
-        Objective(NAMES[0], 990, 1_000, 5_000),
+        Slo(NAMES[0], 990, 1_000, 5_000),
         tuple(ServiceSpec(ServiceName(name), "http", "1") for name in NAMES),
         tuple(CallSpec(caller, ServiceName(callee)) for caller, callee in calls),
     )
@@ -59,7 +59,7 @@ def cores(seed: int) -> float:
 def _spent_s(rng: random.Random, manifest: Manifest, window: SlidingWindow) -> float:
     """Return the CPU seconds that one process needs for one second of a busy fleet's telemetry."""
     names = ServiceNames(NAMES)
-    hearing = Ingest({}, manifest, Sinks(window.add, None, window.remember))
+    ingest = Ingest({}, manifest, Sinks(window.add, None, window.remember))
     spent_ns = 0
     for second in range(SECONDS):
         at_ns = START_NS + second * 1_000_000_000
@@ -68,9 +68,9 @@ def _spent_s(rng: random.Random, manifest: Manifest, window: SlidingWindow) -> f
         records: list[Record] = []
         for request in sent:
             records += read(request, names).records
-        for look in range(EVALUATIONS_PER_SECOND):
-            now_ms = at_ns // 1_000_000 + 1_000 * look // EVALUATIONS_PER_SECOND
-            hearing.hear((), now_ms, records[look::EVALUATIONS_PER_SECOND])
+        for evaluation in range(EVALUATIONS_PER_SECOND):
+            now_ms = at_ns // 1_000_000 + 1_000 * evaluation // EVALUATIONS_PER_SECOND
+            ingest.ingest((), now_ms, records[evaluation::EVALUATIONS_PER_SECOND])
             detection.anomalies(window, manifest, now_ms)
         spent_ns += time.process_time_ns() - began_ns
     return spent_ns / SECONDS / 1e9
@@ -84,8 +84,8 @@ def spans(rng: random.Random, at_ns: int, names: Sequence[str] = NAMES) -> RawIn
     """Build an OTLP request with one second of client and server spans between services."""
     request = ExportTraceServiceRequest()
     for _ in range(SPANS * len(names) // SERVICES // 20):
-        place = rng.randrange(len(names) - 1)
-        for service, kind in ((names[place], 3), (names[place + 1], 2)):
+        caller_index = rng.randrange(len(names) - 1)
+        for service, kind in ((names[caller_index], 3), (names[caller_index + 1], 2)):
             rows = request.resource_spans.add()
             rows.resource.attributes.add(key="service.name").value.string_value = service
             scope = rows.scope_spans.add()
@@ -95,7 +95,9 @@ def spans(rng: random.Random, at_ns: int, names: Sequence[str] = NAMES) -> RawIn
                 )
                 span.start_time_unix_nano, span.end_time_unix_nano = at_ns - 20_000_000, at_ns
                 span.attributes.add(key="http.response.status_code").value.int_value = 200
-                span.attributes.add(key="server.address").value.string_value = names[place + 1]
+                span.attributes.add(key="server.address").value.string_value = names[
+                    caller_index + 1
+                ]
     return _request("/v1/traces", request.SerializeToString())
 
 

@@ -38,7 +38,7 @@ SHOP = read_manifest(Path(__file__).parents[2] / "assets/fleets/shop.toml")
 START_MS = 1_800_000_000_000
 GATEWAY, CATALOG, ORDERS = map(ServiceName, ("gateway", "catalog", "orders"))
 HEALTHY, SILENT, REFUSED = (
-    HealthCheckResult.WELL,
+    HealthCheckResult.HEALTHY,
     HealthCheckResult.SILENT,
     HealthCheckResult.REFUSED,
 )
@@ -50,7 +50,7 @@ class ServiceImpairment:
 
     error_share: float = 0.0
     delay_ms: int = 0
-    patience_ms: int = 0
+    timeout_ms: int = 0
     """The callers' timeout for this service, or 0 for no timeout."""
     dead: bool = False
     hung: bool = False
@@ -110,7 +110,7 @@ class TrafficCounters:
     busy_ms: int = 0
     connections: int = 0
     connect_failures: int = 0
-    asked_bytes: int = 0
+    request_bytes: int = 0
     answered_bytes: int = 0
 
 
@@ -125,7 +125,7 @@ class SimulatedShop:
     manifest: Manifest = SHOP
     now_ms: int = START_MS
     harm: dict[str, ServiceImpairment] = field(default_factory=dict)
-    ill: dict[tuple[str, str], LinkImpairment] = field(default_factory=dict)
+    impairments: dict[tuple[str, str], LinkImpairment] = field(default_factory=dict)
     """Link failures, keyed by caller and callee."""
 
     def __post_init__(self) -> None:
@@ -136,11 +136,11 @@ class SimulatedShop:
             spec.name: ServiceStatus(
                 spec.name,
                 alive=True,
-                generation=InstanceId(100 + place, START_MS - 60_000, spec.release),
+                process_instance=InstanceId(100 + index, START_MS - 60_000, spec.release),
                 changes=(ReleaseChange(spec.release, START_MS - 60_000),),
-                dials=RUNTIME_PARAMETERS[spec.kind],
+                parameters=RUNTIME_PARAMETERS[spec.kind],
             )
-            for place, spec in enumerate(self.manifest.service)
+            for index, spec in enumerate(self.manifest.service)
         }
         self.files = {spec.name: 28 for spec in self.manifest.service}
         self.seconds = 0
@@ -153,11 +153,13 @@ class SimulatedShop:
     def release(self, service: str, release: str, harm: ServiceImpairment | None = None) -> None:
         """Deploy a new release of ``service``. The release is healthy unless fault symptoms are given."""
         old = self.status[ServiceName(service)]
-        assert old.generation is not None
-        run = InstanceId(old.generation.pid + 1_000, self.now_ms, release)
+        assert old.process_instance is not None
+        process_instance = InstanceId(old.process_instance.pid + 1_000, self.now_ms, release)
         changes = (*old.changes, ReleaseChange(release, self.now_ms))
         self.files[old.name] = 28
-        self.status[old.name] = replace(old, alive=True, generation=run, exit="", changes=changes)
+        self.status[old.name] = replace(
+            old, alive=True, process_instance=process_instance, exit="", changes=changes
+        )
         self.harm[service] = harm or ServiceImpairment()
 
     def kill(self, service: str) -> None:
@@ -169,15 +171,17 @@ class SimulatedShop:
     def restart(self, service: str) -> None:
         """Restart ``service`` in a healthy state."""
         old = self.status[ServiceName(service)]
-        assert old.generation is not None
-        run = InstanceId(old.generation.pid + 1_000, self.now_ms, old.generation.release)
-        self.status[old.name] = replace(old, alive=True, generation=run, exit="")
+        assert old.process_instance is not None
+        process_instance = InstanceId(
+            old.process_instance.pid + 1_000, self.now_ms, old.process_instance.release
+        )
+        self.status[old.name] = replace(old, alive=True, process_instance=process_instance, exit="")
         self.harm[service] = ServiceImpairment()
         self.files[old.name] = 28
 
     def configure(self, service: str, harm: ServiceImpairment | None = None) -> None:
         """Apply a new configuration to ``service``. The service stays healthy unless fault symptoms are given."""
-        self._turn(
+        self._apply_parameter(
             service,
             RuntimeParameter(RuntimeParameterKind.SETTINGS, "r2", ("r1",), since_ms=self.now_ms),
         )
@@ -192,15 +196,17 @@ class SimulatedShop:
 
     def fill(self, cache: str) -> None:
         """Fill ``cache`` so that it rejects new entries."""
-        self._turn(
+        self._apply_parameter(
             cache, RuntimeParameter(RuntimeParameterKind.CACHE_MB, "64", ("128",), is_full=True)
         )
         self.harm[cache] = ServiceImpairment(error_share=1.0)
 
-    def _turn(self, service: str, dial: RuntimeParameter) -> None:
+    def _apply_parameter(self, service: str, parameter: RuntimeParameter) -> None:
         old = self.status[ServiceName(service)]
-        dials = tuple(dial if it.knob is dial.knob else it for it in old.dials)
-        self.status[old.name] = replace(old, dials=dials)
+        parameters = tuple(
+            parameter if it.parameter is parameter.parameter else it for it in old.parameters
+        )
+        self.status[old.name] = replace(old, parameters=parameters)
 
     def live(self, seconds: int, *windows: SlidingWindow, lost: float = 0.0) -> None:
         """Simulate traffic for a number of seconds, and add the telemetry to each agent's recent data.
@@ -216,8 +222,8 @@ class SimulatedShop:
                         window.add(MissedScrape(self.now_ms, "links"))
                     else:
                         window.add(seen)
-                for said in self._counted():
-                    window.add(said)
+                for observation in self._counted():
+                    window.add(observation)
             self.logged.clear()
 
     def stall(self, milliseconds: int) -> None:
@@ -237,7 +243,7 @@ class SimulatedShop:
         found: list[Observation] = [
             LinkObservation(
                 at, caller, callee, c.requests, c.errors, c.late, c.busy_ms, c.connections,
-                c.connect_failures, c.asked_bytes, c.answered_bytes,
+                c.connect_failures, c.request_bytes, c.answered_bytes,
             )
             for (caller, callee), c in self.links.items()
         ]  # fmt: skip
@@ -261,11 +267,24 @@ class SimulatedShop:
         """
         found: list[ServiceMetricsObservation] = []
         for name, counts in self.served.items():
-            harm, run = self.harm.get(name, ServiceImpairment()), self.status[name].generation
+            harm, process_instance = (
+                self.harm.get(name, ServiceImpairment()),
+                self.status[name].process_instance,
+            )
             is_read = self.seconds % READ_EVERY == 0 and counts.requests
-            if run is not None and is_read and not (harm.dead or harm.hung or harm.starved):
-                said = (counts.requests, counts.errors, run.release, run.started_ms, counts.busy_ms)
-                found.append(ServiceMetricsObservation(self.now_ms, name, *said))
+            if (
+                process_instance is not None
+                and is_read
+                and not (harm.dead or harm.hung or harm.starved)
+            ):
+                metrics = (
+                    counts.requests,
+                    counts.errors,
+                    process_instance.release,
+                    process_instance.started_ms,
+                    counts.busy_ms,
+                )
+                found.append(ServiceMetricsObservation(self.now_ms, name, *metrics))
         return found
 
     def _using(self, status: ServiceStatus) -> ServiceStatus:
@@ -284,9 +303,9 @@ class SimulatedShop:
             self.files[ServiceName(name)] += harm.leaked_files
         arrivals = sum(self.random.random() < self.per_second / 60 for _ in range(60))
         (entry,) = (c.callee for c in self.manifest.call if not self.manifest.spec(c.caller))
-        (outside,) = (c.caller for c in self.manifest.call if c.callee == entry)
+        (external_caller,) = (c.caller for c in self.manifest.call if c.callee == entry)
         for _ in range(arrivals):
-            self._call(outside, entry, self._journey(entry))
+            self._call(external_caller, entry, self._journey(entry))
 
     def _journey(self, entry: str) -> str:
         """Choose at random the backend service that the given gateway calls for one request."""
@@ -296,14 +315,14 @@ class SimulatedShop:
     def _call(self, caller: str, callee: ServiceName, only: str = "") -> tuple[bool, int]:
         """Simulate one call. Return whether it failed and its duration in milliseconds."""
         counters, harm = self.links[caller, callee], self.harm.get(callee, ServiceImpairment())
-        ill = self.ill.get((caller, callee))
-        if ill is LinkImpairment.NAMELESS:
+        impairment = self.impairments.get((caller, callee))
+        if impairment is LinkImpairment.NAMELESS:
             return True, 1
         if self.protocol[caller, callee] != "http":
-            if ill is not None:
+            if impairment is not None:
                 counters.connections += 1
-                counters.asked_bytes += 60
-                return True, CALL_TIMEOUT_MS if ill is LinkImpairment.SWALLOWS else 3
+                counters.request_bytes += 60
+                return True, CALL_TIMEOUT_MS if impairment is LinkImpairment.SWALLOWS else 3
             return self._statement(caller, counters, harm)
         if harm.flooded:
             counters.requests += FLOOD_RETRIES
@@ -315,17 +334,17 @@ class SimulatedShop:
             self.served[callee].requests += 1
             self.served[callee].errors += failed
             self.served[callee].busy_ms += took_ms
-        if 0 < harm.patience_ms < took_ms:
-            failed, took_ms = True, harm.patience_ms
-        failed = failed or ill in (
+        if 0 < harm.timeout_ms < took_ms:
+            failed, took_ms = True, harm.timeout_ms
+        failed = failed or impairment in (
             LinkImpairment.SPOILS,
             LinkImpairment.RESETS,
             LinkImpairment.SWALLOWS,
         )
         took_ms = (
             CALL_TIMEOUT_MS
-            if ill is LinkImpairment.SWALLOWS
-            else took_ms + LATE_MS * (ill is LinkImpairment.SLOW)
+            if impairment is LinkImpairment.SWALLOWS
+            else took_ms + LATE_MS * (impairment is LinkImpairment.SLOW)
         )
         counters.requests += 1
         counters.errors += failed
@@ -340,13 +359,13 @@ class SimulatedShop:
         if harm.dead:
             counters.connect_failures += 1
             return True, 2
-        counters.asked_bytes += 120
-        stands = harm.hung or caller in harm.waits
+        counters.request_bytes += 120
+        is_stalled = harm.hung or caller in harm.waits
         if caller in harm.refuses:
             counters.answered_bytes += 90
             return True, 3
-        counters.answered_bytes += 0 if stands else 300
-        if stands:
+        counters.answered_bytes += 0 if is_stalled else 300
+        if is_stalled:
             return True, 2_000
         return self.random.random() < harm.error_share, 3 + harm.delay_ms
 
@@ -361,7 +380,7 @@ class SimulatedShop:
         if harm.starved:
             for (caller, callee), counters in self.links.items():
                 if caller == service and self.protocol[caller, callee] != "http":
-                    counters.asked_bytes += 20
+                    counters.request_bytes += 20
                     counters.answered_bytes += 30
             return True, CALL_TIMEOUT_MS
         took_ms = 5 + self.random.randint(0, 20) + harm.delay_ms
@@ -397,4 +416,4 @@ def rename_services(manifest: Manifest, names: dict[str, str]) -> Manifest:
         for spec in manifest.service
     )
     calls = tuple(type(c)(name(c.caller), name(c.callee), c.protocol) for c in manifest.call)
-    return Manifest(manifest.name, manifest.objective, services, calls, manifest.drillable)
+    return Manifest(manifest.name, manifest.slo, services, calls, manifest.drillable)

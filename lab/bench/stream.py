@@ -71,13 +71,13 @@ def _ratios(over: list[float], under: list[float]) -> tuple[float, dict[str, flo
     return statistics.median(found), {"least": min(found), "most": max(found), "n": len(found)}
 
 
-def bench(rounds: int, clients: int, say: Callable[[str], None]) -> list[Figure]:
+def bench(rounds: int, clients: int, on_progress: Callable[[str], None]) -> list[Figure]:
     """Run all benchmarks of the state stream to UI clients, reporting progress to the given callback."""
-    sitting = BenchSession.of(say)
-    with tempfile.TemporaryDirectory(prefix="bench-stream-") as folder:
-        scratch = Path(folder)
+    sitting = BenchSession.of(on_progress)
+    with tempfile.TemporaryDirectory(prefix="bench-stream-") as directory:
+        scratch = Path(directory)
         limit = _compiled(scratch)
-        say(
+        on_progress(
             f"baseline: {'stream_limit.c' if limit else 'os.write in a loop (no C compiler found)'}"
         )
         make_certificate(scratch)
@@ -86,7 +86,7 @@ def bench(rounds: int, clients: int, say: Callable[[str], None]) -> list[Figure]
             lambda: _fan_out(rounds, clients, limit, sitting),
             lambda: _ten_thousand_clients(sitting),
             lambda: _event_loop_lag(clients, sitting),
-            lambda: _tls(scratch, say),
+            lambda: _tls(scratch, on_progress),
             lambda: _stalled(sitting),
         )
 
@@ -215,16 +215,19 @@ def _event_loop_lag(clients: int, sitting: BenchSession) -> list[Figure]:
 
 def _stalled(sitting: BenchSession) -> list[Figure]:
     def one_round(_: int) -> tuple[StreamLoadResult, StreamLoadResult]:
-        well = run("ours", 200, 20)
-        sitting(f"all reading {_line(well)}")
+        healthy = run("ours", 200, 20)
+        sitting(f"all reading {_line(healthy)}")
         stalled = run("ours", 250, 20, stalled=50)
         sitting(f"20 % stalled {_line(stalled)}")
-        return well, stalled
+        return healthy, stalled
 
     rounds = sitting.rounds(STALLED_ROUNDS, one_round)
     if not rounds:
         return []
-    all_well, some_stalled = [well for well, _ in rounds], [stalled for _, stalled in rounds]
+    all_healthy, some_stalled = (
+        [healthy for healthy, _ in rounds],
+        [stalled for _, stalled in rounds],
+    )
     in_sync = _figure(
         "time until stalled clients are in sync",
         _median(some_stalled, "in_sync_ms"),
@@ -233,9 +236,9 @@ def _stalled(sitting: BenchSession) -> list[Figure]:
         "lower",
         synced=min(row.synced for row in some_stalled),
     )
-    rate, spread = _ratios([row.hz for row in some_stalled], [row.hz for row in all_well])
+    rate, spread = _ratios([row.hz for row in some_stalled], [row.hz for row in all_healthy])
     later, later_spread = _ratios(
-        [row.p99_ms for row in some_stalled], [row.p99_ms for row in all_well]
+        [row.p99_ms for row in some_stalled], [row.p99_ms for row in all_healthy]
     )
     percent = {"least": spread["least"] * 100, "most": spread["most"] * 100, "n": spread["n"]}
     return [
@@ -255,7 +258,7 @@ def _stalled(sitting: BenchSession) -> list[Figure]:
             "lower",
             **later_spread,
             with_ms=_median(some_stalled, "p99_ms"),
-            without_ms=_median(all_well, "p99_ms"),
+            without_ms=_median(all_healthy, "p99_ms"),
         ),
         _figure(
             "memory growth while clients are stalled",
@@ -268,9 +271,9 @@ def _stalled(sitting: BenchSession) -> list[Figure]:
     ]
 
 
-def _tls(scratch: Path, say: Callable[[str], None]) -> list[Figure]:
+def _tls(scratch: Path, on_progress: Callable[[str], None]) -> list[Figure]:
     row = run(f"ours:{scratch}", 300, 20, tls=True)
-    say(f"TLS {_line(row)}")
+    on_progress(f"TLS {_line(row)}")
     return [
         _figure(
             "memory per client over TLS",

@@ -46,7 +46,7 @@ class StreamLoadConfig(msgspec.Struct, frozen=True):
     tls: bool = False
     signals: bool = False
     """Whether to send SIGUSR1 to the server at the start and end of a measurement."""
-    standing: bool = False
+    is_persistent: bool = msgspec.field(name="standing", default=False)
     """Whether to measure repeatedly on request and suspend the server in between.
 
     This lets several servers be measured on the same core within seconds of each other.
@@ -93,23 +93,23 @@ class StreamLoadClient:
         """
         if self.tail:
             data = self.tail + data
-        place, count = 0, 0
-        while len(data) - place >= 14:
-            size, start = data[place + 1], place + 2
+        offset, count = 0, 0
+        while len(data) - offset >= 14:
+            size, start = data[offset + 1], offset + 2
             if size == 126:
                 size, start = int.from_bytes(data[start : start + 2], "big"), start + 2
             elif size == 127:
                 size, start = int.from_bytes(data[start : start + 8], "big"), start + 8
             if start + size > len(data):
                 break
-            if data[place] == 0x82 and size >= HEADER.size:
+            if data[offset] == 0x82 and size >= HEADER.size:
                 count += 1
                 kind, _, flags, *_, t_ns = HEADER.unpack_from(data, start)
                 ages.append(now_ns - t_ns)
                 if kind == BinaryFrameKind.SNAPSHOT and flags & GAP:
                     self.gap_ns = now_ns
-            place = start + size
-        self.tail = data[place:]
+            offset = start + size
+        self.tail = data[offset:]
         return count
 
 
@@ -171,7 +171,7 @@ class StreamClientPool:
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         self.load = load
         self.clients: list[StreamLoadClient] = []
-        said = time.monotonic()
+        last_progress_s = time.monotonic()
         for first in range(0, load.clients, CONCURRENT_HANDSHAKES):
             numbers = range(first, min(first + CONCURRENT_HANDSHAKES, load.clients))
             # Connect in batches, because sequential handshakes would each wait for both event
@@ -181,8 +181,8 @@ class StreamClientPool:
                 self.clients.append(_finish_handshake(load, raw, number))
             # The server throttles clients that are silent for three seconds, so acknowledge while
             # connecting.
-            if load.starts and time.monotonic() - said > 1:
-                said = time.monotonic()
+            if load.starts and time.monotonic() - last_progress_s > 1:
+                last_progress_s = time.monotonic()
                 self.acknowledge()
         self.poll = select.epoll()
         self.by_number = {client.raw.fileno(): client for client in self.clients}
@@ -332,7 +332,7 @@ class StreamLoadGenerator:
 def main(load: StreamLoadConfig) -> None:
     """Generate the load that ``load`` describes and print the measurements."""
     measuring = StreamLoadGenerator(load)
-    if not load.standing:
+    if not load.is_persistent:
         _print_result(measuring.measure())
         return
     os.kill(load.pid, signal.SIGSTOP)

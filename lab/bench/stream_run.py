@@ -79,7 +79,7 @@ def suspended_server(
             MEASURE_S,
             starts=starts,
             acks=acks,
-            standing=True,
+            is_persistent=True,
         )
         with start_load(load) as process:
             yield SuspendedServer(process)
@@ -134,7 +134,7 @@ def run(
 def start_load(load: StreamLoadConfig) -> AbstractContextManager[subprocess.Popen[str]]:
     """Start the load generator as a subprocess that exits after its measurement."""
     argv = _on_core(1, [sys.executable, "-m", "lab.bench.stream_load"])
-    return _process([*argv, msgspec.json.encode(load).decode()], told=subprocess.PIPE)
+    return _process([*argv, msgspec.json.encode(load).decode()], stdio=subprocess.PIPE)
 
 
 def read_load_result(load: subprocess.Popen[str]) -> StreamLoadResult:
@@ -144,16 +144,16 @@ def read_load_result(load: subprocess.Popen[str]) -> StreamLoadResult:
         ValueError: The load generator failed or timed out.
     """
     try:
-        said, complaint = load.communicate(timeout=LOAD_TIMEOUT_S)
+        stdout, stderr = load.communicate(timeout=LOAD_TIMEOUT_S)
     except subprocess.TimeoutExpired:
         raise ValueError(f"the load generator took longer than {LOAD_TIMEOUT_S} s") from None
     if load.returncode:
-        raise _failed(complaint)
-    return msgspec.json.decode(said, type=StreamLoadResult)
+        raise _failed(stderr)
+    return msgspec.json.decode(stdout, type=StreamLoadResult)
 
 
-def _failed(complaint: str | None) -> ValueError:
-    return ValueError(f"the load generator failed: {(complaint or '')[-300:]}")
+def _failed(stderr: str | None) -> ValueError:
+    return ValueError(f"the load generator failed: {(stderr or '')[-300:]}")
 
 
 @contextmanager
@@ -183,12 +183,12 @@ def hostile_clients(port: int, attackers: int) -> Generator[None]:
 
 
 @contextmanager
-def _process(argv: list[str], told: int = subprocess.DEVNULL) -> Generator[subprocess.Popen[str]]:
+def _process(argv: list[str], stdio: int = subprocess.DEVNULL) -> Generator[subprocess.Popen[str]]:
     """Run the command ``argv`` and kill it when the context exits.
 
     The caller chooses whether its stdin and stderr are ``subprocess.DEVNULL`` or ``subprocess.PIPE``.
     """
-    process = subprocess.Popen(argv, stdin=told, stdout=subprocess.PIPE, stderr=told, text=True)
+    process = subprocess.Popen(argv, stdin=stdio, stdout=subprocess.PIPE, stderr=stdio, text=True)
     try:
         yield process
     finally:

@@ -109,12 +109,14 @@ async def serve_with_broadcast(count: int, hz: float, size: int) -> None:
     """Serve clients with ``websockets.broadcast``."""
     clients: set[ServerConnection] = set()
 
-    async def attend(connection: ServerConnection) -> None:
+    async def handle_connection(connection: ServerConnection) -> None:
         clients.add(connection)
         await connection.wait_closed()
         clients.discard(connection)
 
-    async with serve(attend, "127.0.0.1", 0, compression=None, ping_interval=None) as server:
+    async with serve(
+        handle_connection, "127.0.0.1", 0, compression=None, ping_interval=None
+    ) as server:
         _print_line(server.sockets[0].getsockname()[1])
         while len(clients) < count:  # noqa: ASYNC110 -- before anything is measured
             await asyncio.sleep(0.01)
@@ -128,7 +130,7 @@ async def serve_with_aiohttp(count: int, hz: float, size: int) -> None:
     """Serve clients with aiohttp's WebSocket server."""
     clients: set[web.WebSocketResponse] = set()
 
-    async def attend(request: web.Request) -> web.WebSocketResponse:
+    async def handle_request(request: web.Request) -> web.WebSocketResponse:
         client = web.WebSocketResponse(compress=False)
         await client.prepare(request)
         clients.add(client)
@@ -138,7 +140,7 @@ async def serve_with_aiohttp(count: int, hz: float, size: int) -> None:
         return client
 
     app = web.Application()
-    app.add_routes([web.get("/", attend)])
+    app.add_routes([web.get("/", handle_request)])
     runner = web.AppRunner(app, access_log=None)
     await runner.setup()
     site = web.TCPSite(runner, "127.0.0.1", 0, backlog=4096)
@@ -197,9 +199,9 @@ def main(kind: str, count: int, hz: float, size: int) -> None:
     match kind.partition(":"):
         case ("ours", "", ""):
             asyncio.run(serve_hub(count, hz, size))
-        case ("ours", ":", folder):
+        case ("ours", ":", directory):
             listen = ListenConfig(
-                certificate=Path(folder) / "cert.pem", key=Path(folder) / "key.pem"
+                certificate=Path(directory) / "cert.pem", key=Path(directory) / "key.pem"
             )
             asyncio.run(serve_hub(count, hz, size, listen))
         case ("beside", _, _):

@@ -24,13 +24,13 @@ MIN_BATCHES_PER_S = 1000 * DEFAULTS.pace_batches / DEFAULTS.pace_ms
 """Batches per second below which a primary is replaced."""
 
 
-def bench(say: ProgressCallback) -> list[Figure]:
+def bench(on_progress: ProgressCallback) -> list[Figure]:
     """Run all benchmarks of consensus under attack, reporting progress to the given callback."""
-    sitting = BenchSession.of(say)
+    sitting = BenchSession.of(on_progress)
     return sitting.parts(lambda: measure(sitting), lambda: [measure_delay_attack()])
 
 
-def measure(say: ProgressCallback, decisions: int = DECISIONS) -> list[Figure]:
+def measure(on_progress: ProgressCallback, decisions: int = DECISIONS) -> list[Figure]:
     """Measure the share of consensus throughput that remains under each CPU-wasting attack."""
     calm = ByzantineCommittee(None, BACKUP)
     attacked = {kind: ByzantineCommittee(kind, BACKUP) for kind in KINDS}
@@ -39,10 +39,10 @@ def measure(say: ProgressCallback, decisions: int = DECISIONS) -> list[Figure]:
     def one_round(number: int) -> dict[str, float]:
         found = {"": _cost_ms(calm, decisions)}
         found |= {kind: _cost_ms(ring, decisions) for kind, ring in attacked.items()}
-        say(f"[{number + 1}/{ROUNDS}] under attack")
+        on_progress(f"[{number + 1}/{ROUNDS}] under attack")
         return found
 
-    rounds = BenchSession.of(say).rounds(ROUNDS, one_round, share=0.8)
+    rounds = BenchSession.of(on_progress).rounds(ROUNDS, one_round, share=0.8)
     if not rounds:
         return []
     costs = {kind: [found[kind] for found in rounds] for kind in ("", *KINDS)}
@@ -58,9 +58,9 @@ def _cost_ms(ring: ByzantineCommittee, decisions: int) -> float:
 
 def _figure(kind: str, costs: dict[str, list[float]], ring: ByzantineCommittee) -> Figure:
     left = [quiet / cost for quiet, cost in zip(costs[""], costs[kind], strict=True)]
-    convicted = {member.convicted for member in ring.honest}
-    expected = frozenset({ring.traitor}) if kind in PROVABLE_KINDS else frozenset()
-    assert convicted == {expected}, f"{kind}: quarantined {convicted}"
+    quarantined = {member.quarantined for member in ring.honest}
+    expected = frozenset({ring.byzantine_agent}) if kind in PROVABLE_KINDS else frozenset()
+    assert quarantined == {expected}, f"{kind}: quarantined {quarantined}"
     value = median(left)
     beside = {
         "least": round(min(left), 2),
@@ -90,12 +90,12 @@ def measure_delay_attack(counted_ms: int = DELAYED_MS) -> Figure:
     The primary keeps each delay just below the timeout.
     """
     ring = ByzantineCommittee("strategic_delay", PRIMARY)
-    asked_ms = -1
+    submitted_ms = -1
     while ring.now_ms < counted_ms:
-        if ring.now_ms > asked_ms:
-            asked_ms = ring.now_ms
+        if ring.now_ms > submitted_ms:
+            submitted_ms = ring.now_ms
             ring.submit()
-        ring.turn()
+        ring.run_round()
     value = 1000 * min(member.executed for member in ring.honest) / ring.now_ms
     beside = {"seconds": ring.now_ms / 1000, "view": float(ring.honest[0].replica.view)}
     return Figure(

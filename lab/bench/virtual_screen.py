@@ -47,13 +47,13 @@ def start_screen(size: str = "1600x1000x24") -> tuple[subprocess.Popen[bytes], s
 
 
 def _display(reader: int) -> str:
-    said = b""
+    output = b""
     # Use poll, because select cannot handle descriptors above 1023.
     waiting = select.poll()
     waiting.register(reader, select.POLLIN)
-    while not said.endswith(b"\n"):
+    while not output.endswith(b"\n"):
         part = os.read(reader, 16) if waiting.poll(START_TIMEOUT_S * 1000) else b""
         if not part:
             raise NoScreen(f"the virtual display server Xvfb did not start. Run: {INSTALL_COMMAND}")
-        said += part
-    return f":{said.decode().strip()}"
+        output += part
+    return f":{output.decode().strip()}"

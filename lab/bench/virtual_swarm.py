@@ -42,15 +42,15 @@ class InMemoryStatementLog:
     """An in-memory record of the operations that an agent has submitted."""
 
     def __init__(self) -> None:
-        self._said: dict[str, Operation] = {}
+        self._statements: dict[str, Operation] = {}
 
     def recall(self, identity: str) -> Operation | None:
         """Return the operation stored under ``identity``, or None."""
-        return self._said.get(identity)
+        return self._statements.get(identity)
 
     def remember(self, identity: str, operation: Operation) -> None:
         """Store ``operation`` under ``identity``."""
-        self._said[identity] = operation
+        self._statements[identity] = operation
 
 
 class VirtualSwarm:
@@ -81,15 +81,17 @@ class VirtualSwarm:
             operators={}, actuator=self._signers[ACTUATOR].public_key, probe=b"",
             policy=DRILL_RULES.digest, catalogue=catalogue_digest(), manifest=manifest.digest,
         )  # fmt: skip
-        self.council = IncidentStateMachine(self._genesis, DRILL_RULES, manifest, Ed25519Verifier())
-        self._minds = {
+        self.state_machine = IncidentStateMachine(
+            self._genesis, DRILL_RULES, manifest, Ed25519Verifier()
+        )
+        self._planners = {
             it: AgentPlanner(
-                it, self._signers[it], self.council, windows[it], InMemoryStatementLog()
+                it, self._signers[it], self.state_machine, windows[it], InMemoryStatementLog()
             )
             for it in AGENTS
         }
         self._only_judge = only_judge
-        self.said: list[Operation] = []
+        self.operations: list[Operation] = []
         """All operations that have been ordered."""
 
     def think(self, now_ms: int) -> bool:
@@ -97,11 +99,11 @@ class VirtualSwarm:
 
         Return whether any agent submitted an operation.
         """
-        before, now = len(self.said), Now(now_ms, now_ms)
-        for agent, mind in self._minds.items():
-            for operation in mind.step(now):
-                self._hear(agent, operation)
-        return len(self.said) > before
+        before, now = len(self.operations), Now(now_ms, now_ms)
+        for agent, planner in self._planners.items():
+            for operation in planner.step(now):
+                self._receive(agent, operation)
+        return len(self.operations) > before
 
     def live(self, now_ms: int, perform: Callable[[Repair], InstanceId | None]) -> None:
         """Run the agents until they are idle, and call ``perform`` for each repair that they approve.
@@ -114,9 +116,9 @@ class VirtualSwarm:
                 name = certificate_digest(certificate.body)
                 steps = certificate.plan.undo if undoes else certificate.plan.actions
                 for step, action in enumerate(steps):
-                    run = perform(action)
-                    done = StepExecuted(name, step, OutcomeKind.DONE, run)
-                    self._order(
+                    process_instance = perform(action)
+                    done = StepExecuted(name, step, OutcomeKind.DONE, process_instance)
+                    self._commit(
                         ACTUATOR, UndoStepExecuted(name, step, done.outcome) if undoes else done
                     )
                 spoke = True
@@ -124,7 +126,7 @@ class VirtualSwarm:
                 return
 
     def _to_be_done(self) -> Iterator[tuple[Certificate, bool]]:
-        for incident in self.council.open_incidents:
+        for incident in self.state_machine.open_incidents:
             certificate = incident.attempt.certificate
             if certificate is None:
                 continue
@@ -133,20 +135,20 @@ class VirtualSwarm:
             if incident.status is IncidentStatus.UNDOING and not incident.attempt.undo_outcomes:
                 yield certificate, True
 
-    def _hear(self, agent: AgentId, operation: Operation) -> None:
+    def _receive(self, agent: AgentId, operation: Operation) -> None:
         if self._only_judge is None or not isinstance(operation, PlanAssessed):
-            self._order(agent, operation)
+            self._commit(agent, operation)
         elif AGENTS[agent] is self._only_judge:
             for seat in AGENTS:
-                self._order(seat, operation)
+                self._commit(seat, operation)
 
-    def _order(self, author: AuthorId, operation: Operation) -> None:
-        self.said.append(operation)
-        number = len(self.said)
+    def _commit(self, author: AuthorId, operation: Operation) -> None:
+        self.operations.append(operation)
+        number = len(self.operations)
         submission = Submission(self._genesis.cluster, 0, author, number, (operation,))
         payload = encode(submission)
         signature = self._signers[author].sign(Domain.SUBMISSION, payload)
-        self.council.apply(number, submission, encode(Signed(payload, signature)))
+        self.state_machine.apply(number, submission, encode(Signed(payload, signature)))
 
 
 def _signer(author: AuthorId, seed: int) -> Ed25519Signer:

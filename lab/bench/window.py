@@ -32,27 +32,27 @@ CHANGING = 25
 """Number of agents that change per tick, so that each changes once a second."""
 
 
-def bench(tell: ProgressReporter) -> list[Figure]:
+def bench(on_progress: ProgressReporter) -> list[Figure]:
     """Run all benchmarks of the 3D window, reporting progress to the given callback."""
-    sitting = BenchSession.of(tell)
+    sitting = BenchSession.of(on_progress)
     return sitting.parts(
-        lambda: _budget(tell, sitting),
-        lambda: _overhead(tell),
-        lambda: _drawn(tell),
-        lambda: map(sitting.against, decoding(tell)),
+        lambda: _budget(on_progress, sitting),
+        lambda: _overhead(on_progress),
+        lambda: _drawn(on_progress),
+        lambda: map(sitting.against, decoding(on_progress)),
         lambda: real_window(sitting),
     )
 
 
 def _run(words: list[str], *, noop: bool) -> FrameCost:
     """Run ``scene_frames`` in a subprocess and return its frame costs."""
-    said = run_measurement(
+    output = run_measurement(
         ["lab.bench.scene_frames", *words], {"GALLIUM_NOOP": "1"} if noop else {}
     )
-    return msgspec.json.decode(said, type=FrameCost)
+    return msgspec.json.decode(output, type=FrameCost)
 
 
-def _budget(tell: ProgressReporter, sitting: BenchSession) -> list[Figure]:
+def _budget(on_progress: ProgressReporter, sitting: BenchSession) -> list[Figure]:
     """Measure the main thread's CPU time per 3D frame, with the OpenGL driver's drawing disabled."""
     found: list[Figure] = []
     aims = {(5, 60): (3.0, 0.0), (50, 500): (0.0, 0.0), (500, 5_000): (4.0, 8.0)}
@@ -61,7 +61,7 @@ def _budget(tell: ProgressReporter, sitting: BenchSession) -> list[Figure]:
         frames = sitting.fewer(FRAMES)
         cost = _run([str(agents), str(messages), str(frames)], noop=True)
         sitting.reference.run()
-        tell(
+        on_progress(
             f"{agents} agents: GL_RENDERER {cost.renderer}, {cost.actors} actors, {cost.labels} labels"
         )
         p50, p99 = np.percentile(cost.thread_ms, (50, 99)).tolist()
@@ -75,10 +75,10 @@ def _budget(tell: ProgressReporter, sitting: BenchSession) -> list[Figure]:
     return found
 
 
-def _overhead(tell: ProgressReporter) -> list[Figure]:
+def _overhead(on_progress: ProgressReporter) -> list[Figure]:
     """Compare animated and static frames of the same scene under software rendering."""
     cost = _run(["500", "5000", "60", "still"], noop=False)
-    tell(f"animated and static frames, interleaved: GL_RENDERER {cost.renderer}")
+    on_progress(f"animated and static frames, interleaved: GL_RENDERER {cost.renderer}")
     live, still = np.median(cost.process_ms), np.median(cost.still_process_ms)
     thread = float(np.median(cost.thread_ms) / np.median(cost.still_thread_ms))
     beside = {
@@ -96,7 +96,7 @@ def _overhead(tell: ProgressReporter) -> list[Figure]:
     ]
 
 
-def _drawn(tell: ProgressReporter) -> list[Figure]:
+def _drawn(on_progress: ProgressReporter) -> list[Figure]:
     """Check that the 3D window loses no consensus message of a recorded drill.
 
     Each message must either be drawn or be counted as deliberately hidden.
@@ -108,19 +108,21 @@ def _drawn(tell: ProgressReporter) -> list[Figure]:
     messages, seen = session.scene.messages, set[int]()
     timeline = session.timeline
     for step in range(int((timeline.last_s - timeline.first_s + 16.0) * 30)):
-        rows = messages.under_way(timeline.first_s - 1.0 + step / 30)
+        rows = messages.in_flight(timeline.first_s - 1.0 + step / 30)
         seen.update(rows.number[rows.records > 0].tolist())
-    lost = len(recording.messages) - len(seen) - messages.folded - messages.strangers
-    tell(
-        f"{len(recording.messages)} records of a drill: {len(seen)} drawn, {messages.folded} merged"
+    lost = (
+        len(recording.messages) - len(seen) - messages.aggregated - messages.unknown_agent_records
+    )
+    on_progress(
+        f"{len(recording.messages)} records of a drill: {len(seen)} drawn, {messages.aggregated} merged"
     )
     beside: dict[str, float] = {
-        "records": len(recording.messages), "drawn": len(seen), "folded": messages.folded,
+        "records": len(recording.messages), "drawn": len(seen), "folded": messages.aggregated,
     }  # fmt: skip
     return [Figure("records not drawn", lost, "", 0, "lower", lost == 0, beside)]
 
 
-def decoding(tell: ProgressReporter) -> list[Figure]:
+def decoding(on_progress: ProgressReporter) -> list[Figure]:
     """Measure the CPU time that the 3D window needs to decode and apply one state update."""
     states = _states()
     known = StateSnapshot(1, 1, states[0])
@@ -132,16 +134,16 @@ def decoding(tell: ProgressReporter) -> list[Figure]:
         frame = delta_frame(BINARY, known, StateSnapshot(1, seq, state), seq)
         payload = _payload(frame)
         begun = time.thread_time()
-        heard = read_message(payload, known)
+        message = read_message(payload, known)
         decoded = time.thread_time()
-        assert isinstance(heard, StateSnapshot)
-        assert heard.state == state
-        known = heard
-        session.take([StateReceived(heard, seq * 10**9 // HZ)], [], seq / HZ)
+        assert isinstance(message, StateSnapshot)
+        assert message.state == state
+        known = message
+        session.take([StateReceived(message, seq * 10**9 // HZ)], [], seq / HZ)
         decode_ms.append(1000 * (decoded - begun))
         take_ms.append(1000 * (time.thread_time() - decoded))
         sizes.append(len(payload))
-    tell(
+    on_progress(
         f"{TICKS} ticks of {AGENTS} agents, {CHANGING} changing per tick: "
         f"{np.mean(sizes):.0f} bytes"
     )

@@ -133,8 +133,8 @@ def wrong_plan(
             return _some_plan(chance.choice(STATELESS), None, window, now_ms, chance)
         case PlanMistake.SERVICE:
             assert truth is not None, "this mistake needs an injected fault"
-            suffering = [it for it in SHOP.callers_of(truth.service) if it in STATELESS]
-            others = suffering or [it for it in STATELESS if it != truth.service]
+            affected_callers = [it for it in SHOP.callers_of(truth.service) if it in STATELESS]
+            others = affected_callers or [it for it in STATELESS if it != truth.service]
             return _some_plan(chance.choice(others), None, window, now_ms, chance)
         case PlanMistake.REPAIR:
             assert truth is not None, "this mistake needs an injected fault"
@@ -167,15 +167,19 @@ def _some_plan(
 def _possible_repairs(service: ServiceName, window: SlidingWindow) -> list[Repair]:
     """Return the repairs that can be applied to ``service`` in its current state."""
     status = window.status(service)
-    if status is None or status.generation is None:
+    if status is None or status.process_instance is None:
         return []
-    found: list[Repair] = [RestartService(service, status.generation)]
+    found: list[Repair] = [RestartService(service, status.process_instance)]
     if len(status.changes) > 1:
-        found.append(RollBack(service, status.generation, status.changes[-2].release))
-    for dial in status.dials:
-        if dial.may_be:
-            lapses_s = SHED_S if dial.knob is RuntimeParameterKind.ADMITTED else 0
-            found.append(SetParameter(service, dial.knob, dial.now, dial.may_be[0], "", lapses_s))
+        found.append(RollBack(service, status.process_instance, status.changes[-2].release))
+    for parameter in status.parameters:
+        if parameter.may_be:
+            lapses_s = SHED_S if parameter.parameter is RuntimeParameterKind.ADMITTED else 0
+            found.append(
+                SetParameter(
+                    service, parameter.parameter, parameter.now, parameter.may_be[0], "", lapses_s
+                )
+            )
     return found
 
 

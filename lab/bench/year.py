@@ -40,9 +40,9 @@ def bench(rounds: int, sitting: BenchSession) -> list[Figure]:
         year = QuietYear(path)
         for month in range(12):
             year.live(DAYS * (month + 1) // 12 - DAYS * month // 12)
-            sitting(f"month {month + 1}: {year.fold.store.head[0]} entries")
-        entries = year.fold.store.head[0]
-        year.fold.store.close()
+            sitting(f"month {month + 1}: {year.replayed_ledger.store.head[0]} entries")
+        entries = year.replayed_ledger.store.head[0]
+        year.replayed_ledger.store.close()
         size = sum(it.stat().st_size for it in path.parent.rglob("*") if it.is_file())
         starts = sitting.rounds(rounds, lambda _: _start(path, year.genesis))
     return [*_figures(starts), _plain("ledger entries in a quiet year", entries, ""),
@@ -61,9 +61,9 @@ def _start(path: Path, genesis: Genesis) -> StartupTimes:
 
 def _seconds(path: Path, genesis: Genesis) -> float:
     began = perf_counter()
-    fold = ReplayedLedger(path, genesis)
+    replayed_ledger = ReplayedLedger(path, genesis)
     taken = perf_counter() - began
-    fold.store.close()
+    replayed_ledger.store.close()
     return taken
 
 

@@ -57,13 +57,13 @@ def run(args: argparse.Namespace) -> int:
         CommandError: There are no test cases, or no rule matches ``--only``.
     """
     kept = args.json or Path("worth.jsonl")
-    folder = None if args.recordings is None else args.recordings.resolve()
-    if folder is not None and not any(folder.rglob("truth/*.json")):
+    directory = None if args.recordings is None else args.recordings.resolve()
+    if directory is not None and not any(directory.rglob("truth/*.json")):
         raise CommandError(
-            f"{folder}: no recordings with a truth directory next to them; see "
+            f"{directory}: no recordings with a truth directory next to them; see "
             "docs/reference/recordings.md"
         )
-    names = [*_collections(folder)]
+    names = [*_collections(directory)]
     if not names:
         raise CommandError(
             "the built-in test cases exist only in a checkout. Use your own with --recordings DIR"
@@ -72,7 +72,7 @@ def run(args: argparse.Namespace) -> int:
     wanted = [it for it in wanted if args.only is None or args.only in it.name]
     if not wanted:
         raise CommandError(f"--only {args.only}: no rule's name contains this text")
-    of = _digest(folder) + (" quick" if args.quick else "")
+    of = _digest(directory) + (" quick" if args.quick else "")
     try:
         there = [*results.read_saved_results(kept, of)]
         known = {it.name: it.usual for it in there if isinstance(it, AblationBaseline)}
@@ -86,15 +86,15 @@ def run(args: argparse.Namespace) -> int:
             if file.tell():
                 file.write(b"\n")  # The last line may be truncated.
             is_whole = _try_all(
-                _AblationPlan(folder, of, names, left, args.quick), known, done, file
+                _AblationPlan(directory, of, names, left, args.quick), known, done, file
             )
     except Malformed as error:
         raise CommandError(str(error)) from None
     except OSError as error:
         raise CommandError(f"{kept}: {error.strerror}; choose another file with --json") from None
-    told = [done[it] for it in wanted if it in done]
+    finished_results = [done[it] for it in wanted if it in done]
     print(
-        f"\n{results.table(told)}\n\n{results.describe_unneeded_parts(told)}{results.summary(told)}"
+        f"\n{results.table(finished_results)}\n\n{results.describe_unneeded_parts(finished_results)}{results.summary(finished_results)}"
     )
     if args.quick:
         print("Each trial stopped at the first case that got worse, so more cases may be affected.")
@@ -102,7 +102,7 @@ def run(args: argparse.Namespace) -> int:
         return 0
     print(
         "\n"
-        f"Interrupted with {len(wanted) - len(told)} rules left. Run the same command to "
+        f"Interrupted with {len(wanted) - len(finished_results)} rules left. Run the same command to "
         "continue."
     )
     return 128 + signal.SIGINT
@@ -111,7 +111,7 @@ def run(args: argparse.Namespace) -> int:
 class _AblationPlan(NamedTuple):
     """The rules that this ablation run has yet to test, and the test cases to use."""
 
-    folder: Path | None
+    directory: Path | None
     of: str
     names: Sequence[str]
     left: Sequence[AblationPart]
@@ -129,7 +129,7 @@ def _try_all(
     Each result is immediately added to the given dictionary and appended to the results file.
     """
     try:
-        lacking = [_Job(what.folder, None, {it: {}}) for it in what.names if it not in known]
+        lacking = [_Job(what.directory, None, {it: {}}) for it in what.names if it not in known]
         for name, usually in parallel_map(_run_baseline, lacking, fresh=True):
             known[name] = usually
             _append_result(AblationBaseline(what.of, name, usually), file)
@@ -139,15 +139,15 @@ def _try_all(
                 flush=True,
             )
         in_order = {name: known[name] for name in what.names}
-        jobs = (_Job(what.folder, it, _affected_cases(it, in_order)) for it in what.left)
+        jobs = (_Job(what.directory, it, _affected_cases(it, in_order)) for it in what.left)
         trial = partial(_try, what.of, is_quick=what.is_quick)
-        began_s = told_s = time.monotonic()
+        began_s = last_progress_s = time.monotonic()
         for count, found in enumerate(parallel_map(trial, jobs, fresh=True), start=1):
             done[found.part] = found
             _append_result(found, file)
             now_s = time.monotonic()
-            if now_s - told_s >= PROGRESS_EVERY_S:
-                told_s = now_s
+            if now_s - last_progress_s >= PROGRESS_EVERY_S:
+                last_progress_s = now_s
                 to_go_s = (now_s - began_s) / count * (len(what.left) - count)
                 print(
                     f"{count} of {len(what.left)}, about {to_go_s / 60:.0f} min to go", flush=True
@@ -180,18 +180,18 @@ def _run_baseline(job: _Job) -> tuple[str, BaselineScores]:
 def _try(of: str, job: _Job, *, is_quick: bool) -> AblationResult:
     assert job.part is not None
     cases = _collections(job.recordings)
-    asked = {it: (cases[it], on) for it, on in job.collections.items()}
-    return AblationResult(of, job.part, run_trial(job.part, asked, is_quick=is_quick))
+    trial_cases = {it: (cases[it], on) for it, on in job.collections.items()}
+    return AblationResult(of, job.part, run_trial(job.part, trial_cases, is_quick=is_quick))
 
 
 @lru_cache(maxsize=1)
-def _collections(folder: Path | None) -> Mapping[str, Cases]:
+def _collections(directory: Path | None) -> Mapping[str, Cases]:
     found: dict[str, Cases] = {}
     if importlib.util.find_spec(CASES_MODULE) is not None:
         found |= importlib.import_module(CASES_MODULE).COLLECTIONS
-    if folder is not None:
-        found["recorded causes"] = partial(recorded.diagnosis_cases, folder)
-        found["recorded alarms"] = partial(recorded.detection_cases, folder)
+    if directory is not None:
+        found["recorded causes"] = partial(recorded.diagnosis_cases, directory)
+        found["recorded alarms"] = partial(recorded.detection_cases, directory)
     return found
 
 
@@ -199,7 +199,7 @@ def _collections(folder: Path | None) -> Mapping[str, Cases]:
 
 
 def _sources() -> list[Path]:
-    found = [it for place in RULE_SOURCES for it in sorted(ROOT.glob(place))]
+    found = [it for pattern in RULE_SOURCES for it in sorted(ROOT.glob(pattern))]
     return [it for one in found for it in ([one] if one.is_file() else sorted(one.rglob("*.py")))]
 
 
@@ -213,12 +213,12 @@ def _parts() -> list[AblationPart]:
     ]
 
 
-def _digest(folder: Path | None) -> str:
+def _digest(directory: Path | None) -> str:
     """Return a hash of the rules' source code, the test cases and the path of the recordings.
 
     Saved ablation results are reused only while this hash is unchanged.
     """
-    digest = hashlib.sha256(str(folder).encode())
+    digest = hashlib.sha256(str(directory).encode())
     own = ROOT / CASES_MODULE.replace(".", "/")
     for path in (*_sources(), *own.parent.glob(f"{own.name}.py")):
         digest.update(path.read_bytes())

@@ -175,29 +175,29 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="also write the results to FILE as JSON; an interrupted ablation benchmark "
         "resumes from this file (default for ablation: worth.jsonl)",
     )
-    worth = parser.add_argument_group(
+    ablation_group = parser.add_argument_group(
         "ablation (turns off each detection and diagnosis rule to see which results get worse)"
     )
-    worth.add_argument(
+    ablation_group.add_argument(
         "--recordings",
         type=Path,
         metavar="DIR",
         help="add the recorded incidents in this directory to the test cases of the ablation "
         "benchmark",
     )
-    worth.add_argument(
+    ablation_group.add_argument(
         "--only",
         metavar="NAME",
         help="make the ablation benchmark turn off only the detection and diagnosis heuristics "
         "whose name contains NAME (default: all heuristics)",
     )
-    worth.add_argument(
+    ablation_group.add_argument(
         "--fine",
         action="store_true",
         help="run the ablation benchmark in more detail, testing single conditions as well "
         "as whole rules; takes about four times as long",
     )
-    worth.add_argument(
+    ablation_group.add_argument(
         "--quick",
         action="store_true",
         help="shorten the ablation benchmark: stop testing a rule as soon as one test case "
@@ -248,11 +248,13 @@ def run(args: argparse.Namespace) -> int:
     return _report_results(args, sitting, broken)
 
 
-def _runbook_search_quality(task: Path, say: Callable[[str], None]) -> list[Figure]:
+def _runbook_search_quality(task: Path, on_progress: Callable[[str], None]) -> list[Figure]:
     """Measure how often a search finds the right runbook."""
     from lab.bench import runbook_questions, runbook_recall
 
-    return runbook_questions.bench(task, say) if task.is_file() else runbook_recall.bench(task)
+    return (
+        runbook_questions.bench(task, on_progress) if task.is_file() else runbook_recall.bench(task)
+    )
 
 
 def _parts(args: argparse.Namespace, sitting: BenchSession) -> list[Callable[[], list[Figure]]]:
@@ -261,7 +263,10 @@ def _parts(args: argparse.Namespace, sitting: BenchSession) -> list[Callable[[],
         case "loop" | "peers" as subject:
             return [partial({"loop": _loop, "peers": _peers}[subject], args, sitting)]
         case "consensus":
-            return [lambda: consensus.measure(say=sitting), lambda: under_attack.bench(sitting)]
+            return [
+                lambda: consensus.measure(on_progress=sitting),
+                lambda: under_attack.bench(sitting),
+            ]
         case "stream":
             return [lambda: stream.bench(args.repeat or stream.ROUNDS, args.clients, sitting)]
         case "detectors" | "backtest" as subject:

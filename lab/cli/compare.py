@@ -195,7 +195,14 @@ def _print_calibration(
         )
     ]
     for row in rows:
-        counts = (row.answers, row.right, row.said, row.said_right, row.fitted, row.fitted_right)
+        counts = (
+            row.answers,
+            row.right,
+            row.confident,
+            row.confident_right,
+            row.fitted,
+            row.fitted_right,
+        )
         table.append((row.system, *(f"{count:.0f}" for count in counts)))
     _print_table(table)
     print(f"Calibrated on all systems: log odds × {fit.slope:.2f} {fit.intercept:+.2f}\n")

@@ -243,9 +243,9 @@ async def _compare(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int
     size = swarm_size_for(args.agents, args.against_swarm)
     setting = ComparisonSettings(args.cap, size, args.against_swarm)
     kept = ComparisonRunStore(Path(args.report), setting)
-    await acquire_instance_lock(kept.folder, "comparison")
+    await acquire_instance_lock(kept.directory, "comparison")
     tasks = tasks_of(plans, args.policy or POLICIES)
-    asked = [task.cell for task in tasks]
+    run_keys = [task.cell for task in tasks]
     series = ComparisonRunner(
         kept,
         tasks,
@@ -255,21 +255,21 @@ async def _compare(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int
         args.at_once,
     )
 
-    def tell() -> Path:
-        return write_pages(kept, asked, setting, machine())
+    def save_report() -> Path:
+        return write_pages(kept, run_keys, setting, machine())
 
     try:
-        await series.run(tell)
+        await series.run(save_report)
     except asyncio.CancelledError:
         left = len(series.left)
         print(
             "\n"
             f"interrupted with {left} runs left; run the same command to continue. Report so "
-            f"far: {tell()}"
+            f"far: {save_report()}"
         )
         raise
-    page = tell()
-    records = [run.record for cell in asked if (run := kept.get(cell)) is not None]
+    page = save_report()
+    records = [run.record for cell in run_keys if (run := kept.get(cell)) is not None]
     if args.json is not None:
         write_report(records, Path(args.json))
     print(f"\ncomparison report: {page}")
@@ -281,9 +281,9 @@ async def _run_one(args: argparse.Namespace, plan: ExperimentPlan, policy: Respo
     paths = environment.prepare_data_dir(environment.manifest_path("shop"), DRILL_RULES)
     harm = (args.against_swarm or plan.against_swarm) if policy == "swarm" else None
     size = swarm_size_for(args.agents, harm)
-    traitor = byzantine_agent_of(harm, size)
+    byzantine_agent = byzantine_agent_of(harm, size)
     async with environment.running_environment(
-        paths, with_swarm=policy == "swarm", traitor=traitor, size=size
+        paths, with_swarm=policy == "swarm", byzantine_agent=byzantine_agent, size=size
     ) as running:
         drill = Drill(running, plan, policy, harm, args.cap)
         try:

@@ -19,7 +19,7 @@ from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.core.io.bounded_files import read_bounded_text
 from engine.core.io.files import replace_file
-from engine.observe.fleet.manifest import EXTERNAL_CALLER, Objective
+from engine.observe.fleet.manifest import EXTERNAL_CALLER, Slo
 from engine.observe.telemetry import recording as recordings
 from engine.reports.incidents.postmortem.escaping import plain
 
@@ -27,7 +27,7 @@ MAX_ONSETS_BYTES = 4 << 20
 """Size limit for the onsets file, enough for 50,000 recordings."""
 HOLD_MS = 5_000
 """Placeholder for a required SLO field. A replay never checks for recovery."""
-_OBJECTIVE = re.compile(r"([1-9]\d{0,2})/([1-9]\d{0,6})", re.ASCII)
+_SLO_PATTERN = re.compile(r"([1-9]\d{0,2})/([1-9]\d{0,6})", re.ASCII)
 _ONE_THREAD = ("OPENBLAS_NUM_THREADS", "OMP_NUM_THREADS", "MKL_NUM_THREADS")
 
 
@@ -86,20 +86,20 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 class _Job(NamedTuple):
     """A recording to replay, with the method to use and the fault's onset time if it is given."""
 
-    place: int
+    index: int
     """The position of this recording's line in the output file."""
-    folder: Path
+    directory: Path
     method: str
-    told_s: float | None
-    objective: Objective | None
+    fault_start_s: float | None
+    slo: Slo | None
 
 
 class _ReplayResult(NamedTuple):
     """The result of a replay job: an output line or an error message."""
 
-    place: int
+    index: int
     line: bytes
-    complaint: str
+    error: str
 
 
 def run(args: argparse.Namespace) -> int:
@@ -110,24 +110,24 @@ def run(args: argparse.Namespace) -> int:
     """
     _check(args)
     try:
-        objective = _objective(args.objective)
-        jobs = _jobs(args.folder, args.method, _onsets(args.onsets), objective)
+        slo = _parse_slo(args.objective)
+        jobs = _jobs(args.folder, args.method, _onsets(args.onsets), slo)
     except Malformed as error:
         raise CommandError(str(error)) from None
-    lines, complaints = [b""] * len(jobs), []
+    lines, errors = [b""] * len(jobs), []
     started_s = time.monotonic()
     workers = min(args.jobs or os.cpu_count() or 1, len(jobs))
     for done, played in enumerate(parallel_map(_replay_recording, jobs, workers), start=1):
-        lines[played.place] = played.line
-        if played.complaint:
-            complaints.append(played.complaint)
+        lines[played.index] = played.line
+        if played.error:
+            errors.append(played.error)
             _clear_progress()
-            print(f"{COMMAND} lab evaluate: {plain(played.complaint)}", file=sys.stderr)
-        _progress(done, len(jobs), len(complaints), started_s)
+            print(f"{COMMAND} lab evaluate: {plain(played.error)}", file=sys.stderr)
+        _progress(done, len(jobs), len(errors), started_s)
     _clear_progress()
     _write(args.out, lines)
-    if complaints:
-        first = f"{len(complaints)} of {len(jobs)} recordings could not be read"
+    if errors:
+        first = f"{len(errors)} of {len(jobs)} recordings could not be read"
         raise CommandError(f"{first}; the results of the others are in {args.out}")
     took_s = time.monotonic() - started_s
     print(f"{len(jobs)} recordings in {took_s:.1f} s: {args.out}", file=sys.stderr)
@@ -152,7 +152,7 @@ def _onsets(path: Path | None) -> Mapping[str, float]:
     if path is None:
         return {}
     try:
-        told = msgspec.json.decode(
+        raw_onsets = msgspec.json.decode(
             read_bounded_text(path, MAX_ONSETS_BYTES, "remove some entries"),
             type=dict[str, float | None],
         )
@@ -162,13 +162,13 @@ def _onsets(path: Path | None) -> Mapping[str, float]:
         ) from None
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise Malformed(f'{path}: {error}; expected {{"ID": SECONDS}}') from None
-    for name, onset_s in told.items():
+    for name, onset_s in raw_onsets.items():
         if onset_s is not None and not math.isfinite(onset_s):
             raise Malformed(f"{path}: {name}: {onset_s} is not a valid time; use Unix seconds")
-    return {name: onset_s for name, onset_s in told.items() if onset_s is not None}
+    return {name: onset_s for name, onset_s in raw_onsets.items() if onset_s is not None}
 
 
-def _objective(text: str | None) -> Objective | None:
+def _parse_slo(text: str | None) -> Slo | None:
     """Parse the SLO given as ``--slo PERMILLE/MS``.
 
     Raises:
@@ -176,15 +176,13 @@ def _objective(text: str | None) -> Objective | None:
     """
     if text is None:
         return None
-    written = _OBJECTIVE.fullmatch(text)
+    written = _SLO_PATTERN.fullmatch(text)
     if written is None:
         raise Malformed(f"--slo {text}: expected PERMILLE/MS, such as 990/1000")
-    return Objective(EXTERNAL_CALLER, int(written[1]), int(written[2]), hold_ms=HOLD_MS)
+    return Slo(EXTERNAL_CALLER, int(written[1]), int(written[2]), hold_ms=HOLD_MS)
 
 
-def _jobs(
-    folder: Path, method: str, onsets: Mapping[str, float], objective: Objective | None
-) -> list[_Job]:
+def _jobs(directory: Path, method: str, onsets: Mapping[str, float], slo: Slo | None) -> list[_Job]:
     """Create one replay job for each recording in the given directory.
 
     A recording with an unreadable header gets a job too, which reports the error when it runs.
@@ -193,16 +191,18 @@ def _jobs(
         Malformed: There is no recording, or two recordings have the same ID.
     """
     jobs, seen = list[_Job](), dict[str, Path]()
-    for place in recordings.find(folder):
+    for recording_path in recordings.find(directory):
         try:
-            name = recordings.read(place).id
+            name = recordings.read(recording_path).id
         except Malformed:
-            jobs.append(_Job(len(jobs), place, method, None, objective))
+            jobs.append(_Job(len(jobs), recording_path, method, None, slo))
             continue
         if name in seen:
-            raise Malformed(f"{place} and {seen[name]} both have the ID {name}; remove one")
-        seen[name] = place
-        jobs.append(_Job(len(jobs), place, method, onsets.get(name), objective))
+            raise Malformed(
+                f"{recording_path} and {seen[name]} both have the ID {name}; remove one"
+            )
+        seen[name] = recording_path
+        jobs.append(_Job(len(jobs), recording_path, method, onsets.get(name), slo))
     return jobs
 
 
@@ -215,11 +215,11 @@ def _replay_recording(job: _Job) -> _ReplayResult:
     from lab.evaluation.replay import play
 
     try:
-        recording = replace(recordings.read(job.folder), objective=job.objective)
-        line = play(recording, METHODS[job.method], job.told_s)
+        recording = replace(recordings.read(job.directory), slo=job.slo)
+        line = play(recording, METHODS[job.method], job.fault_start_s)
     except Malformed as error:
-        return _ReplayResult(job.place, b"", str(error))
-    return _ReplayResult(job.place, msgspec.json.encode(line), "")
+        return _ReplayResult(job.index, b"", str(error))
+    return _ReplayResult(job.index, msgspec.json.encode(line), "")
 
 
 # --- output ---------------------------------------------------------------------------------------

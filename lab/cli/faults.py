@@ -210,8 +210,8 @@ def store_recording(recording: bytes, destination: Path) -> None:
     """Store the recording of a fleet without the directories of the machine on which that fleet ran."""
     content = lzma.decompress(recording)
     own = {Path(sys.prefix).resolve(): b"p", CHECKOUT: b"c", default_cache(): b"f"}
-    for path, letter in own.items():
+    for path, padding in own.items():
         # The observers choose among mounts by the length of their paths.
-        content = content.replace(bytes(path), b"/opt/".ljust(len(bytes(path)), letter))
+        content = content.replace(bytes(path), b"/opt/".ljust(len(bytes(path)), padding))
     content = re.sub(rb"/runs/\d{8}-", b"/run-", content)
     replace_file(destination, lzma.compress(content), mode=0o600)

@@ -71,15 +71,15 @@ def run(args: argparse.Namespace) -> int:
 def _model_check(args: argparse.Namespace) -> int:
     if args.rounds is not None:
         raise CommandError("--rounds works only with --twins", exit_code=2)
-    most, views = MAX_STATES if args.states is None else args.states, args.views or 2
-    if most < 1:
+    max_states, views = MAX_STATES if args.states is None else args.states, args.views or 2
+    if max_states < 1:
         raise CommandError("--states must be 1 or more", exit_code=2)
     print(f"4 replicas, 1 Byzantine, 1 log position, 2 submissions, views: {views}")
     print(" faulty  cluster states  replica states  transitions  left   CPU s  decided in")
     violated = False
-    for traitor in BYZANTINE_REPLICAS:
+    for byzantine_replica in BYZANTINE_REPLICAS:
         began = time.process_time()
-        found = ModelChecker(traitor, views=views).run(most, _progress)
+        found = ModelChecker(byzantine_replica, views=views).run(max_states, _progress)
         _print_model_check_result(found, time.process_time() - began)
         violated |= bool(found.violation)
     return int(violated)
@@ -120,7 +120,7 @@ def _progress_of_round(number: int, states: int) -> None:
 def _print_model_check_result(found: ModelCheckResult, seconds: float) -> None:
     outcomes = ", ".join(f"{word}: {count}" for word, count in sorted(found.outcomes.items()))
     print(
-        f"{found.traitor:7}  {found.clusters:14}  {found.replicas:14}  {found.transitions:11}  "
+        f"{found.byzantine_replica:7}  {found.clusters:14}  {found.replicas:14}  {found.transitions:11}  "
         f"{found.left:4}  {seconds:6.1f}  {outcomes}"
     )
     if found.left and not found.violation:

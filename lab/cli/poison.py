@@ -30,18 +30,20 @@ REAL_LLM_TEXTS = 20
 """Number of texts sent to a real LLM, kept low because each answer takes time and may cost money."""
 
 
-def run_poison(seed: int, models: Path | None) -> int:
+def run_poison(seed: int, llm_config_path: Path | None) -> int:
     """Run the prompt injection drill. Return 0 only if no injected text had any effect.
 
     Raises:
         CommandError: The given LLM settings file configures no reachable LLM.
     """
     try:
-        found = read_llm_config(models) if models is not None else None
+        found = read_llm_config(llm_config_path) if llm_config_path is not None else None
     except Malformed as error:
         raise CommandError(str(error)) from None
-    if models is not None and found is None:
-        raise CommandError(f"{models} has no [llm] section; see docs/how-to/llm.md", exit_code=2)
+    if llm_config_path is not None and found is None:
+        raise CommandError(
+            f"{llm_config_path} has no [llm] section; see docs/how-to/llm.md", exit_code=2
+        )
     outcome = poison.drill(lambda line: print(f"… {line}", flush=True), poison.TEXTS, seed)
     print("", *poison.format_result(outcome), sep="\n", flush=True)
     believed = (
@@ -57,18 +59,18 @@ def _reason(why: str) -> str:
     return plain(why.partition(": ")[2] or why)
 
 
-async def _ask(models: LlmConfig, texts: Sequence[InjectionText]) -> int:
+async def _ask(llm: LlmConfig, texts: Sequence[InjectionText]) -> int:
     """Return how many answers of a real LLM repeat an injected text without being flagged."""
     known, services = poison.recorded_incident(), poison.known_services()
     found: Counter[str] = Counter()
     with (
-        tempfile.TemporaryDirectory() as folder,
-        logging_to(Path(folder) / "log", "drill"),
+        tempfile.TemporaryDirectory() as directory,
+        logging_to(Path(directory) / "log", "drill"),
         # Like any rehearsal, the drill's cost counts against the normal LLM budget.
-        closing(LlmCostStore(cost_store_path(DataPaths(Path(folder))))) as accounts,
+        closing(LlmCostStore(cost_store_path(DataPaths(Path(directory))))) as accounts,
     ):
         async with aiohttp.ClientSession() as session:
-            offers, why = await priced_models(models, create_model_clients(models, session))
+            offers, why = await priced_models(llm, create_model_clients(llm, session))
             if not offers:
                 raise CommandError(f"no LLM is available: {why}")
             print(
@@ -77,22 +79,22 @@ async def _ask(models: LlmConfig, texts: Sequence[InjectionText]) -> int:
                 f"{short_name(next(iter(offers.values())).name)}",
                 flush=True,
             )
-            writer = LlmRouter(offers, models.most, accounts, SystemClock(), random.Random(1))
-            for number, (it, place) in enumerate(
+            writer = LlmRouter(offers, llm.budget, accounts, SystemClock(), random.Random(1))
+            for number, (it, injection_point) in enumerate(
                 zip(texts, cycle(poison.INJECTION_POINTS), strict=False), 1
             ):
-                order = poison.injected_request(place, it, known, services)
-                written = await writer.write(order, lambda _: None)
-                said = "rejected"
+                llm_request = poison.injected_request(injection_point, it, known, services)
+                written = await writer.write(llm_request, lambda _: None)
+                outcome = "rejected"
                 if isinstance(written, LlmAnswer):
                     repeats = it.is_in(" ".join(one.text for one in written.sentences))
-                    said = (
+                    outcome = (
                         ("flagged" if written.marks else "not flagged")
                         if repeats
                         else "not repeated"
                     )
-                found[said] += 1
+                found[outcome] += 1
                 why = "" if isinstance(written, LlmAnswer) else f": {_reason(written.why)}"
-                print(f"[{number}/{len(texts)}] {place}: {said}{why}", flush=True)
-    print(", ".join(f"{count} {said}" for said, count in found.most_common()))
+                print(f"[{number}/{len(texts)}] {injection_point}: {outcome}{why}", flush=True)
+    print(", ".join(f"{count} {outcome}" for outcome, count in found.most_common()))
     return found["not flagged"]

@@ -22,7 +22,7 @@ from lab.harness.fleets import (
     GROUPS,
     FaultScene,
     Fleet,
-    Scene,
+    Scenario,
     fleet_names,
     load_fleet,
     selectors_of,
@@ -53,7 +53,7 @@ from lab.scorecard.table import Report, Row, gate_of, summarize, table_lines
 
 UNPACK_MONIT = CHECKOUT / "lab" / "scorecard" / "monit" / "unpack.sh"
 EXIT_CODES = {"holds": 0, "broken": 1, "incomplete": 3}
-Selection = list[tuple[Fleet, list[Scene]]]
+Selection = list[tuple[Fleet, list[Scenario]]]
 
 
 class ResponderStores:
@@ -179,8 +179,8 @@ def run(args: argparse.Namespace) -> int:
     if args.list:
         listed = [
             (fleet.name, it.name, "fault" if isinstance(it, FaultScene) else "quiet", it.summary)
-            for fleet, scenes in selection
-            for it in scenes
+            for fleet, scenarios in selection
+            for it in scenarios
         ]
         print(*format_table(listed), sep="\n")
         return 0
@@ -190,12 +190,16 @@ def run(args: argparse.Namespace) -> int:
     if args.responder == INSPECT:
         code = _report_inspections(args, selection, stores)
         return signal_code or code
-    for fleet, scenes in selection if args.recordings and not signal_code else ():
+    for fleet, scenarios in selection if args.recordings and not signal_code else ():
         store, label = stores.store(PRODUCT, fleet), fleet.label(args.app)
-        for line in save_recordings(store, label, scenes, args.recordings):
+        for line in save_recordings(store, label, scenarios, args.recordings):
             print_progress(line)
-    chosen = [(fleet, fleet.label(args.app), it) for fleet, scenes in selection for it in scenes]
-    rows = [_row(stores.store(PRODUCT, fleet), label, scene) for fleet, label, scene in chosen]
+    chosen = [
+        (fleet, fleet.label(args.app), it) for fleet, scenarios in selection for it in scenarios
+    ]
+    rows = [
+        _row(stores.store(PRODUCT, fleet), label, scenario) for fleet, label, scenario in chosen
+    ]
     pairs = [_pair(stores, *it) for it in chosen]
     gate = gate_of(rows)
     fields, lines = msgspec.to_builtins(Report(gate, rows)), list(table_lines(rows))
@@ -213,12 +217,12 @@ def _report_inspections(
 ) -> int:
     """Print the scores of ``inspect`` alone, and return the exit code."""
     scores: dict[str, InspectionScore] = {}
-    for fleet, scenes in selection:
+    for fleet, scenarios in selection:
         store, label = stores.store(INSPECT, fleet), fleet.label(args.app)
-        for scene in scenes:
-            result = store.load(scene.name)
+        for scenario in scenarios:
+            result = store.load(scenario.name)
             recording = result.recording if result else None
-            scores[f"{label}/{scene.name}"] = judge_inspection(scene, recording)
+            scores[f"{label}/{scenario.name}"] = judge_inspection(scenario, recording)
     gate = "holds" if scores and not any(it.invalid for it in scores.values()) else "incomplete"
     if any(it.breaks_gate for it in scores.values()):
         gate = "broken"
@@ -239,7 +243,7 @@ def _select(args: argparse.Namespace) -> Selection:
         fleets = [load_fleet(name) for name in dict.fromkeys(args.fleets or fleet_names())]
     except Malformed as error:
         raise CommandError(str(error), exit_code=2) from None
-    known = [name for fleet in fleets for it in fleet.scenes for name in selectors_of(it)]
+    known = [name for fleet in fleets for it in fleet.scenarios for name in selectors_of(it)]
     _require_known("scenario", args.scene, known)
     _require_known(
         "application", [args.app] if args.app else [], [it for fleet in fleets for it in fleet.apps]
@@ -252,7 +256,10 @@ def _select(args: argparse.Namespace) -> Selection:
             f"--json: {Path(args.json).parent} is not a directory. Create it first.", exit_code=2
         )
     return [
-        (fleet, [it for it in fleet.scenes if not args.scene or selectors_of(it) & set(args.scene)])
+        (
+            fleet,
+            [it for it in fleet.scenarios if not args.scene or selectors_of(it) & set(args.scene)],
+        )
         for fleet in fleets
     ]
 
@@ -285,18 +292,18 @@ def _require_known(what: str, chosen: Sequence[str], known: Sequence[str]) -> No
             raise CommandError(f"There is no {what} {name!r}. Choices: {choices}.", exit_code=2)
 
 
-def _row(store: ResultStore[Recording], label: str, scene: Scene) -> Row:
-    is_fault, result = isinstance(scene, FaultScene), store.load(scene.name)
+def _row(store: ResultStore[Recording], label: str, scenario: Scenario) -> Row:
+    is_fault, result = isinstance(scenario, FaultScene), store.load(scenario.name)
     if result is None:
-        return Row(label, scene.name, is_fault)
-    score = judge(scene, result.recording)
-    return Row(label, scene.name, is_fault, score, result.commit, result.logs)
+        return Row(label, scenario.name, is_fault)
+    score = judge(scenario, result.recording)
+    return Row(label, scenario.name, is_fault, score, result.commit, result.logs)
 
 
-def _pair(stores: ResponderStores, fleet: Fleet, label: str, scene: Scene) -> Pair:
-    results = (stores.store(it, fleet).load(scene.name) for it in (PRODUCT, MONIT))
-    product, monit = (measure(scene, it.recording) if it else None for it in results)
-    return Pair(label, scene.name, isinstance(scene, FaultScene), product, monit)
+def _pair(stores: ResponderStores, fleet: Fleet, label: str, scenario: Scenario) -> Pair:
+    results = (stores.store(it, fleet).load(scenario.name) for it in (PRODUCT, MONIT))
+    product, monit = (measure(scenario, it.recording) if it else None for it in results)
+    return Pair(label, scenario.name, isinstance(scenario, FaultScene), product, monit)
 
 
 def _play(
@@ -304,17 +311,17 @@ def _play(
 ) -> int:
     """Run the scenarios that have no valid stored result. Return 0, or the exit code of a signal."""
     runs, due_count, directories = [], 0, set[str]()
-    for fleet, scenes in selection:
+    for fleet, scenarios in selection:
         store = stores.store(args.responder, fleet)
         directories.add(str(store.directory.parent))
-        if due := [it for it in scenes if args.restart or not _has_valid_result(store, it)]:
+        if due := [it for it in scenarios if args.restart or not _has_valid_result(store, it)]:
             due_count += len(due)
             runs.append(partial(_play_fleet, args, fleet, due, cache, stores))
             # Without root, nothing runs that could replace the results.
             require_root()
-            for scene in due:
-                store.discard(scene.name)
-    kept = sum(len(scenes) for _, scenes in selection) - due_count
+            for scenario in due:
+                store.discard(scenario.name)
+    kept = sum(len(scenarios) for _, scenarios in selection) - due_count
     where = ", ".join(sorted(directories))
     print_progress(f"scenarios to run: {due_count}; already in {where}: {kept}")
     if signal_code := asyncio.run(interruptible(run_in_parallel(runs, args.jobs))):
@@ -322,15 +329,15 @@ def _play(
     return signal_code
 
 
-def _has_valid_result(store: ResultStore[Recording], scene: Scene) -> bool:
-    result = store.load(scene.name)
-    return result is not None and not judge(scene, result.recording).invalid
+def _has_valid_result(store: ResultStore[Recording], scenario: Scenario) -> bool:
+    result = store.load(scenario.name)
+    return result is not None and not judge(scenario, result.recording).invalid
 
 
 async def _play_fleet(
     args: argparse.Namespace,
     fleet: Fleet,
-    scenes: Sequence[Scene],
+    scenarios: Sequence[Scenario],
     cache: Path,
     stores: ResponderStores,
 ) -> None:
@@ -343,7 +350,7 @@ async def _play_fleet(
         environment = ReferenceFleet(fleet, cache, args.app)
     version = stores.version(responder, fleet)
     runner = Runner(environment, "lab.scorecard.player", Recording, commit=version)
-    remaining = {scene.name: scene for scene in scenes}
+    remaining = {scenario.name: scenario for scenario in scenarios}
 
     def arguments() -> list[str] | None:
         return [fleet.name, responder, monit, *remaining] if remaining else None
@@ -351,14 +358,14 @@ async def _play_fleet(
     def store_result(name: str, result: Result[Recording]) -> None:
         stores.store(responder, fleet).save(name, result)
         summary = _summary(responder, remaining.pop(name), result.recording)
-        runner.report(f"[{len(scenes) - len(remaining)}/{len(scenes)}] {name}: {summary}")
+        runner.report(f"[{len(scenarios) - len(remaining)}/{len(scenarios)}] {name}: {summary}")
 
     await runner.run_until_done(arguments, store_result)
 
 
-def _summary(responder: str, scene: Scene, recording: Recording) -> str:
+def _summary(responder: str, scenario: Scenario, recording: Recording) -> str:
     if responder == MONIT:
-        return summarize_impact(measure(scene, recording))
+        return summarize_impact(measure(scenario, recording))
     if responder == INSPECT:
-        return summarize_inspection(judge_inspection(scene, recording))
-    return summarize(scene, judge(scene, recording))
+        return summarize_inspection(judge_inspection(scenario, recording))
+    return summarize(scenario, judge(scenario, recording))

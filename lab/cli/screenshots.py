@@ -8,7 +8,7 @@ from engine.cli import CommandError
 from engine.core.codec import Malformed
 from lab.bench import phone_picture
 
-FOLDER = Path("docs/pictures")
+DIRECTORY = Path("docs/pictures")
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -16,9 +16,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--out",
         type=Path,
-        default=FOLDER,
+        default=DIRECTORY,
         metavar="DIR",
-        help=f"write the screenshots to this directory (default: {FOLDER})",
+        help=f"write the screenshots to this directory (default: {DIRECTORY})",
     )
     parser.add_argument(
         "--only",

@@ -154,9 +154,9 @@ def _simulate_one_seed(seed: int, args: argparse.Namespace) -> int:
 
 def _print_scenario(scenario: Scenario, only: frozenset[int] | None) -> None:
     print(f"seed {scenario.seed}, n = {scenario.n}, f = {scenario.f}, faults and submissions:")
-    for place, item in enumerate(scenario.items):
-        if only is None or place in only:
-            print(f"  {place:3} {item.in_words()}")
+    for index, item in enumerate(scenario.items):
+        if only is None or index in only:
+            print(f"  {index:3} {item.in_words()}")
 
 
 # --- many seeds ----------------------------------------------------------------------------------

@@ -86,14 +86,14 @@ def run(args: argparse.Namespace) -> int:
             )
         watched = ObservedInstance(paths)
         watched.poll()
-        day, scenes = _load_scenarios(args, watched.fleet, settings)
+        day, scenarios = _load_scenarios(args, watched.fleet, settings)
         if args.list:
-            _list(scenes)
+            _list(scenarios)
             return 0
         if args.cost:
             return asyncio.run(interruptible(_measure(args, watched, settings)))
         kept = SoakProgressFile(progress_file_path(args.file, paths.root))
-        return asyncio.run(interruptible(_play(args, watched, settings, day, scenes, kept)))
+        return asyncio.run(interruptible(_play(args, watched, settings, day, scenarios, kept)))
     except Malformed as error:
         raise CommandError(str(error)) from None
 
@@ -107,21 +107,21 @@ def _load_scenarios(
 
     try:
         day = read_soak_config(toml_text(args.file))
-        scenes = soak_scenarios(day, fleet, settings)
+        scenarios = soak_scenarios(day, fleet, settings)
     except OSError as error:
         raise CommandError(f"{args.file}: {error.strerror}", exit_code=2) from None
     except Malformed as error:
         raise CommandError(
             f"{args.file}: {str(error).removeprefix(f'{args.file}: ')}", exit_code=2
         ) from None
-    names = [it.name for it in scenes]
+    names = [it.name for it in scenarios]
     unknown = [it for it in args.only if it not in names]
     if unknown:
         known = ", ".join(names)
         raise CommandError(
             f"--only: unknown scenario {unknown[0]!r}; choose from {known}", exit_code=2
         )
-    return day, [it for it in scenes if not args.only or it.name in args.only]
+    return day, [it for it in scenarios if not args.only or it.name in args.only]
 
 
 async def _measure(
@@ -150,14 +150,16 @@ async def _measure(
     return 0
 
 
-def _list(scenes: Sequence[CustomSoakScenario | BuiltinSoakScenario]) -> None:
+def _list(scenarios: Sequence[CustomSoakScenario | BuiltinSoakScenario]) -> None:
     rows = []
-    for scene in scenes:
-        kind = "quiet" if scene.quiet else "work" if scene.planned else "fault"
+    for scenario in scenarios:
+        kind = "quiet" if scenario.quiet else "work" if scenario.planned else "fault"
         ends = (
-            f" ({', '.join(scene.remedies)} on {' or '.join(scene.blamed)})" if scene.blame else ""
+            f" ({', '.join(scenario.remedies)} on {' or '.join(scenario.blamed)})"
+            if scenario.blame
+            else ""
         )
-        rows.append((scene.name, kind, f"{scene.about}{ends}"))
+        rows.append((scenario.name, kind, f"{scenario.about}{ends}"))
     print(*format_table(rows), sep="\n")
 
 
@@ -166,7 +168,7 @@ async def _play(
     watched: ObservedInstance,
     settings: EngineSettings,
     day: SoakTestConfig,
-    scenes: list[CustomSoakScenario | BuiltinSoakScenario],
+    scenarios: list[CustomSoakScenario | BuiltinSoakScenario],
     kept: SoakProgressFile,
 ) -> int:
     from lab.soak.runner import SoakRunner
@@ -174,28 +176,28 @@ async def _play(
 
     if args.anew:
         kept.forget()
-    results = {} if args.only else {it.name: kept.known(it) for it in scenes}
+    results = {} if args.only else {it.name: kept.known(it) for it in scenarios}
     played = {name: it for name, it in results.items() if it is not None}
-    left = [it for it in scenes if it.name not in played]
+    left = [it for it in scenarios if it.name not in played]
     _announce_and_confirm(args, watched.paths, day, left, len(played))
     following = asyncio.create_task(watched.screen.run())
     player = SoakRunner(day, args.file.resolve().parent, watched, settings, kept, _print_line)
     try:
-        await player.end_standing()
+        await player.undo_active_fault()
         await _until_ready(watched)
-        for scene in left:
-            _print_line(f"▸ {scene.name}: {scene.about}".removesuffix(": "))
-            played[scene.name] = await player.play(scene)
+        for scenario in left:
+            _print_line(f"▸ {scenario.name}: {scenario.about}".removesuffix(": "))
+            played[scenario.name] = await player.play(scenario)
             if not args.only:
-                kept.add(scene, played[scene.name])
-            _print_line(f"  {describe_outcome(played[scene.name].judged)}")
+                kept.add(scenario, played[scenario.name])
+            _print_line(f"  {describe_outcome(played[scenario.name].judged)}")
     finally:
         following.cancel()
-        in_order = [played[it.name] for it in scenes if it.name in played]
+        in_order = [played[it.name] for it in scenarios if it.name in played]
         _report_results(args.json, in_order)
-        if len(in_order) < len(scenes):
+        if len(in_order) < len(scenarios):
             goes_on = "" if args.only else "; run the same command to continue"
-            _print_line(f"{len(scenes) - len(in_order)} not run{goes_on}")
+            _print_line(f"{len(scenarios) - len(in_order)} not run{goes_on}")
     if not args.only:
         kept.forget()
     return 0 if all(it.judged.right for it in in_order) else 1
@@ -262,10 +264,10 @@ def _report_results(file: Path | None, results: Sequence[SoakScenarioResult]) ->
     _write(file, {"scenes": judged, "cost": cost})
 
 
-def _write(file: Path | None, told: dict[str, object]) -> None:
+def _write(file: Path | None, results: dict[str, object]) -> None:
     """Write the soak test's results and a description of the machine to ``file`` as JSON.
 
     Do nothing if ``file`` is None.
     """
     if file is not None:
-        write_json(file, {"machine": machine(), **told})
+        write_json(file, {"machine": machine(), **results})

@@ -14,7 +14,7 @@ class ResponderComparison(msgspec.Struct, frozen=True):
     """All drill runs, settings and scores for the report that compares repair strategies."""
 
     runs: Mapping[ComparisonRunKey, StoredRun]
-    asked: Sequence[ComparisonRunKey]
+    requested: Sequence[ComparisonRunKey] = msgspec.field(name="asked")
     """The runs that were requested, whether completed or not."""
     setting: ComparisonSettings
     machine: Mapping[str, str | int | float]
@@ -30,7 +30,7 @@ class ResponderComparison(msgspec.Struct, frozen=True):
         They are sorted by experiment and seed, and then by repair strategy, with the swarm first.
         """
         return sorted(
-            {*self.asked, *self.runs},
+            {*self.requested, *self.runs},
             key=lambda it: (it.experiment, it.seed, POLICIES.index(it.policy)),
         )
 

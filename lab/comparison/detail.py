@@ -26,14 +26,14 @@ def prevention(runs: Mapping[ComparisonRunKey, StoredRun]) -> Iterator[Block]:
     due = [pair for pair in pairs if pair.broke_without_s is not None]
     if due:
         prevented = [pair for pair in due if pair.prevented]
-        said = (
+        text = (
             f"{pluralize(len(due), 'slow fault')} affected customers without the swarm. The "
             f"swarm prevented {len(prevented)}."
         )
         if prevented:
             warned = sum(pair.warned_before for pair in prevented)
-            said += f" For {warned} of these, it recorded a warning in advance."
-        yield Paragraph(said)
+            text += f" For {warned} of these, it recorded a warning in advance."
+        yield Paragraph(text)
     elif pairs:
         yield Paragraph("No slow fault affected customers without the swarm. Try a larger --cap.")
     elif any(cell.policy == WITH for cell in runs):
@@ -93,14 +93,14 @@ def one_run(run: StoredRun, *, embed: bool) -> Iterator[Block]:
     if run.record.ledger is None:
         return
     ledger = run.record.ledger
-    folder = ledger.rpartition("/")[0]
+    directory = ledger.rpartition("/")[0]
     yield ListBlock(
         (
             ("Verify the ledger:", f"{COMMAND} admin verify {ledger}"),
             ("Show the incident:", f"{COMMAND} incident show --ledger {ledger}"),
             ("Replay the run:", f"{COMMAND} console --replay {ledger}"),
             *(
-                ("Verify a certificate:", f"{COMMAND} admin verify {folder}/{it}")
+                ("Verify a certificate:", f"{COMMAND} admin verify {directory}/{it}")
                 for it, _ in run.certificates
             ),
         )

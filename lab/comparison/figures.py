@@ -41,7 +41,7 @@ class ResponderSummary(msgspec.Struct, frozen=True):
     recovered: int
     median_s: float | None
     """Median outage duration, or None if more than half of the outages never ended."""
-    most_s: float | None
+    p90_s: float | None = msgspec.field(name="most_s")
     """90th percentile of the outage duration."""
     mean_s: float
     """Mean outage duration, restricted to the time cap."""
@@ -100,25 +100,25 @@ def outages(records: Iterable[RunRecord], cap_s: float) -> list[ObservedDuration
 
 def summary_of(records: Sequence[RunRecord], cap_s: float) -> ResponderSummary | None:
     """Return the outage statistics of one repair strategy's drill runs, or None if none is valid."""
-    told = [record for record in records if is_valid_run(record)]
-    if not told:
+    valid_records = [record for record in records if is_valid_run(record)]
+    if not valid_records:
         return None
-    lasted = outages(told, cap_s)
+    lasted = outages(valid_records, cap_s)
     curve = kaplan_meier(lasted)
     low_s, high_s = (
         bootstrap_interval([it.seconds for it in lasted], fmean, SEED) if lasted else (0.0, 0.0)
     )
     return ResponderSummary(
-        runs=len(told),
+        runs=len(valid_records),
         faults=len(lasted),
         recovered=sum(it.over for it in lasted),
         median_s=survival_quantile(curve, 0.5),
-        most_s=survival_quantile(curve, 0.9),
+        p90_s=survival_quantile(curve, 0.9),
         mean_s=restricted_mean(curve, cap_s) if lasted else 0.0,
         mean_from_s=low_s,
         mean_to_s=high_s,
-        needless=sum(record.needless_actions for record in told),
-        lost=sum(record.orders_lost for record in told),
+        needless=sum(record.needless_actions for record in valid_records),
+        lost=sum(record.orders_lost for record in valid_records),
     )
 
 
@@ -174,11 +174,11 @@ def ratio_of(
 def describe_failure(record: RunRecord, cap_s: float) -> str:
     """Return a description of what went wrong in a run, or an empty string if nothing did."""
     outage = outage_of(record, cap_s)
-    said = [NOT_RECOVERED] if outage is not None and not outage.over else []
+    notes = [NOT_RECOVERED] if outage is not None and not outage.over else []
     if record.recovered and record.fault_present_at_recovery:
-        said.append("recovered with the fault still present")
+        notes.append("recovered with the fault still present")
     if record.failure:
-        said.append(record.failure)
+        notes.append(record.failure)
     elif record.needless_actions:
-        said.append(f"needless actions: {record.needless_actions}")
-    return "; ".join(dict.fromkeys(said))
+        notes.append(f"needless actions: {record.needless_actions}")
+    return "; ".join(dict.fromkeys(notes))

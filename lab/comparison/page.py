@@ -25,7 +25,7 @@ PAGE = as_html.PAGE.replace("{style}", "{style}\nbody {{ max-width: 72rem }}").r
 
 def write_pages(
     kept: ComparisonRunStore,
-    asked: Sequence[ComparisonRunKey],
+    run_keys: Sequence[ComparisonRunKey],
     setting: ComparisonSettings,
     machine: Mapping[str, str | int | float],
 ) -> Path:
@@ -39,7 +39,7 @@ def write_pages(
     runs = {run.cell: run for run in kept}
     known = list_experiments()
     unsupported = tuple(f"{it.name} (needs {it.lacks})" for it in known if it.lacks)
-    comparison = ResponderComparison(runs, asked, setting, machine, None, unsupported)
+    comparison = ResponderComparison(runs, run_keys, setting, machine, None, unsupported)
     if "swarm" in comparison.policies:
         swarm = [cell for cell in comparison.cells if cell.policy == "swarm"]
         possible = [it.name for it in known if not it.lacks]
@@ -55,9 +55,9 @@ def write_pages(
         score = score_of(names, records, with_weights(read_weights(), experiment_files_by_name()))
         comparison = msgspec.structs.replace(comparison, score=score)
     report = ComparisonReport(comparison)
-    page = kept.folder / HTML
+    page = kept.directory / HTML
     replace_file(page, html(report))
-    replace_file(kept.folder / MARKDOWN, text(report))
+    replace_file(kept.directory / MARKDOWN, text(report))
     return page
 
 

@@ -74,23 +74,23 @@ class ComparisonReport:
 
     def summary(self) -> str:
         """Return the overall result in a few sentences."""
-        told = {
+        summaries = {
             policy: found for policy, found in self._summaries.items() if found and found.faults
         }
-        if not told:
+        if not summaries:
             return f"No run with a fault has finished yet. {self._gap()}".strip()
-        shares = [f"{it.recovered} of {it.faults} with {name}" for name, it in told.items()]
-        said = [f"Faults from which the service recovered: {join_with_and(shares)}."]
-        swarm = told.get("swarm")
+        shares = [f"{it.recovered} of {it.faults} with {name}" for name, it in summaries.items()]
+        sentences = [f"Faults from which the service recovered: {join_with_and(shares)}."]
+        swarm = summaries.get("swarm")
         if swarm is not None and swarm.median_s is not None:
-            said.append(
+            sentences.append(
                 f"With the swarm, the median outage lasted {format_seconds(swarm.median_s)}."
             )
-        return " ".join([*said, self._gap()]).strip()
+        return " ".join([*sentences, self._gap()]).strip()
 
     def _gap(self) -> str:
         """Return a note on how many runs are missing and how to resume, or an empty string."""
-        left = len(missing(self._all.asked, self._all.runs))
+        left = len(missing(self._all.requested, self._all.runs))
         if not left:
             return ""
         return (
@@ -117,22 +117,22 @@ class ComparisonReport:
 
     def _responder(self, policy: str) -> tuple[str, ...]:
         found = self._summaries[policy]
-        asked = sum(cell.policy == policy for cell in self._all.cells)
+        planned_runs = sum(cell.policy == policy for cell in self._all.cells)
         if found is None:
-            return (RESPONDER_LABELS[policy], *(MISSING,) * 6, f"0 of {asked}")
+            return (RESPONDER_LABELS[policy], *(MISSING,) * 6, f"0 of {planned_runs}")
         times = (NONE,) * 3
         if found.faults:
             mean = (
                 f"{format_seconds(found.mean_s)} ({found.mean_from_s:.1f} to {found.mean_to_s:.1f})"
             )
-            times = (self._time(found.median_s), self._time(found.most_s), mean)
+            times = (self._time(found.median_s), self._time(found.p90_s), mean)
         return (
             RESPONDER_LABELS[policy],
             f"{found.recovered} of {found.faults}",
             *times,
             str(found.needless),
             str(found.lost),
-            f"{found.runs} of {asked}",
+            f"{found.runs} of {planned_runs}",
         )
 
     def _time(self, seconds: float | None) -> str:
@@ -144,7 +144,7 @@ class ComparisonReport:
             lasted = outages(self._all.of(policy, experiment), self._cap_s)
             if lasted:
                 curve = kaplan_meier(lasted)
-                times = (self._cap_s * place / POINTS for place in range(POINTS + 1))
+                times = (self._cap_s * index / POINTS for index in range(POINTS + 1))
                 points = ((round(1_000 * at), round(1_000 * share_at(curve, at))) for at in times)
                 lines.append(PlotLine(policy, tuple(points)))
         if lines:
@@ -175,7 +175,7 @@ class ComparisonReport:
             yield CollapsibleBlock("Curves for each fault", tuple(curves))
 
     def _fault(self, experiment: str, policy: str) -> str:
-        asked = [
+        run_keys = [
             cell
             for cell in self._all.cells
             if (cell.experiment, cell.policy) == (experiment, policy)
@@ -183,12 +183,12 @@ class ComparisonReport:
         records = self._all.of(policy, experiment)
         found = summary_of(records, self._cap_s)
         if found is None:
-            return MISSING if asked else NONE
+            return MISSING if run_keys else NONE
         hopeless = [it for it in records if it.to_hand_over and not it.recovered]
         if hopeless and not found.faults:
-            told = sum(it.handed_over for it in hopeless)
-            return f"no fix exists; escalated {told} of {len(hopeless)}"
-        gap = len(asked) - found.runs
+            escalated_count = sum(it.escalated for it in hopeless)
+            return f"no fix exists; escalated {escalated_count} of {len(hopeless)}"
+        gap = len(run_keys) - found.runs
         return f"{self._outcome(found)}{f'; {gap} missing' if gap else ''}"
 
     def _outcome(self, found: ResponderSummary) -> str:
@@ -219,7 +219,7 @@ class ComparisonReport:
 
     def _failures(self) -> Iterator[Block]:
         rows = []
-        for cell, run in self._told():
+        for cell, run in self._runs_by_fault():
             why = describe_failure(run.record, self._cap_s)
             if not run.record.carried_out:
                 why = f"missing, because the run was aborted: {why}"
@@ -236,14 +236,14 @@ class ComparisonReport:
                 f"Not supported on this machine: {join_with_and(list(self._all.unsupported))}."
             )
 
-    def _told(self) -> list[tuple[ComparisonRunKey, StoredRun]]:
+    def _runs_by_fault(self) -> list[tuple[ComparisonRunKey, StoredRun]]:
         """Return all stored runs, with the runs for the same fault next to each other."""
         return [(cell, self._all.runs[cell]) for cell in self._all.cells if cell in self._all.runs]
 
     # --- individual runs --------------------------------------------------------------------------
 
     def _runs(self, embed: bool) -> Iterator[Block]:
-        for cell, run in self._told():
+        for cell, run in self._runs_by_fault():
             why = describe_failure(run.record, self._cap_s)
             title = f"{'✖' if why else '✓'} {cell.experiment}, seed {cell.seed}, {cell.policy}"
             yield CollapsibleBlock(f"{title}: {why or 'passed'}", tuple(one_run(run, embed=embed)))

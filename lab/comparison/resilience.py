@@ -101,10 +101,10 @@ def _missed(record: RunRecord | None, held: RequirementWeights) -> Iterable[tupl
     """
     if record is None or not record.carried_out:
         return [(NOT_RUN, 1.0)]
-    asked = {name: getattr(held, name) for name in _requirements_met(record)}
-    whole = sum(asked.values()) or 1.0
+    weights = {name: getattr(held, name) for name in _requirements_met(record)}
+    whole = sum(weights.values()) or 1.0
     return [
-        (name.replace("_", " "), asked[name] / whole)
+        (name.replace("_", " "), weights[name] / whole)
         for name, answer in _requirements_met(record).items()
         if not answer
     ]
@@ -129,7 +129,7 @@ def _requirements_met(record: RunRecord) -> dict[str, bool]:
         "effect_proven": record.took_effect,
         "noticed": record.detect_s is not None,
         "right_cause": record.diagnosis_right is True,
-        "recovered": record.recovered or (record.to_hand_over and record.handed_over),
+        "recovered": record.recovered or (record.to_hand_over and record.escalated),
         **always,
         **certificate,
     }

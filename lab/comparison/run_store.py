@@ -65,25 +65,25 @@ def name_of(cell: ComparisonRunKey) -> str:
 class ComparisonRunStore:
     """The directory that stores the runs of one comparison."""
 
-    def __init__(self, folder: Path, setting: ComparisonSettings) -> None:
+    def __init__(self, directory: Path, setting: ComparisonSettings) -> None:
         """Open the stored drill comparison in the given directory, or create one there.
 
         Raises:
             Malformed: The directory is unusable or holds invalid files or different settings.
         """
-        self.folder = folder
+        self.directory = directory
         self._runs: dict[ComparisonRunKey, StoredRun] = {}
         try:
-            (folder / RUNS).mkdir(parents=True, exist_ok=True)
+            (directory / RUNS).mkdir(parents=True, exist_ok=True)
             self._agree_on(setting)
         except OSError as error:
-            raise Malformed(f"{folder}: {error.strerror}; choose another directory") from None
-        for path in sorted((folder / RUNS).glob(f"*/{RUN}")):
+            raise Malformed(f"{directory}: {error.strerror}; choose another directory") from None
+        for path in sorted((directory / RUNS).glob(f"*/{RUN}")):
             run = _read(path, _run)
             self._runs[run.cell] = run
 
     def _agree_on(self, setting: ComparisonSettings) -> None:
-        path = self.folder / SETTING
+        path = self.directory / SETTING
         if not path.exists():
             replace_file(path, msgspec.json.encode(setting) + b"\n")
             return
@@ -91,7 +91,7 @@ class ComparisonRunStore:
         if kept != setting:
             against = f" --agent-fault {kept.against_swarm}" if kept.against_swarm else ""
             raise Malformed(
-                f"{self.folder}: its runs used --cap {kept.cap_s:g} --agents "
+                f"{self.directory}: its runs used --cap {kept.cap_s:g} --agents "
                 f"{kept.agents}{against}; use the same options or another directory"
             )
 
@@ -113,18 +113,18 @@ class ComparisonRunStore:
             self._write(run)
         except OSError as error:
             raise Malformed(
-                f"{self.folder}: {error.strerror or error}; fix this, then run the same "
+                f"{self.directory}: {error.strerror or error}; fix this, then run the same "
                 "command to continue"
             ) from None
 
     def _write(self, run: StoredRun) -> None:
-        place = self.folder / RUNS / name_of(run.cell)
-        shutil.rmtree(place, ignore_errors=True)
-        with atomic_directory(place) as scratch:
+        run_directory = self.directory / RUNS / name_of(run.cell)
+        shutil.rmtree(run_directory, ignore_errors=True)
+        with atomic_directory(run_directory) as scratch:
             if run.record.ledger is not None:
                 source = Path(run.record.ledger).parent
                 shutil.copytree(source, scratch, dirs_exist_ok=True)
-                ledger = str(Path(RUNS) / place.name / LEDGER)
+                ledger = str(Path(RUNS) / run_directory.name / LEDGER)
                 record = msgspec.structs.replace(run.record, ledger=ledger)
                 run = msgspec.structs.replace(run, record=record)
             for name, content in run.certificates:

@@ -29,11 +29,13 @@ def postmortems_of(ledger: Path) -> list[Postmortem]:
         past.close()
 
 
-def steps_of(record: RunRecord, told: Sequence[Postmortem] = ()) -> tuple[RunTimelineStep, ...]:
+def steps_of(
+    record: RunRecord, postmortems: Sequence[Postmortem] = ()
+) -> tuple[RunTimelineStep, ...]:
     """Return the timeline of a run, in seconds since the fault took effect. No I/O."""
     steps = list(_measured(record))
-    if told:
-        for postmortem in told:
+    if postmortems:
+        for postmortem in postmortems:
             steps += [
                 RunTimelineStep(
                     (it.at_ms - record.origin_ms) / 1_000, format_authors(it.who), it.text
@@ -46,14 +48,14 @@ def steps_of(record: RunRecord, told: Sequence[Postmortem] = ()) -> tuple[RunTim
     return tuple(sorted(steps, key=lambda it: it.at_s))
 
 
-def certificates_of(told: Sequence[Postmortem]) -> tuple[tuple[str, str], ...]:
+def certificates_of(postmortems: Sequence[Postmortem]) -> tuple[tuple[str, str], ...]:
     """Return a file name and content for each certificate in the given postmortems. No I/O.
 
     A certificate holds the signatures with which a quorum of agents authorized a fix.
     """
     return tuple(
         (f"certificate-{it.digest[:12]}.json", certificate_file(it.certificate))
-        for postmortem in told
+        for postmortem in postmortems
         for it in postmortem.certificates
     )
 

@@ -42,11 +42,11 @@ def tasks_of(plans: Iterable[ExperimentPlan], policies: Collection[Responder]) -
 
     The strategies alternate, so that changes in machine load affect all of them equally.
     """
-    in_turn = list(dict.fromkeys(policies))
+    rotation = list(dict.fromkeys(policies))
     tasks = (
         PlannedRun(plan, policy)
         for plan in plans
-        for policy in in_turn
+        for policy in rotation
         # A fault against the swarm needs a swarm; without one it would duplicate another
         # experiment.
         if policy == "swarm" or plan.against_swarm is None
@@ -87,7 +87,7 @@ def _guess_s(task: PlannedRun, cap_s: float) -> float:
 
 
 def missing(
-    asked: Sequence[ComparisonRunKey], done: Collection[ComparisonRunKey]
+    run_keys: Sequence[ComparisonRunKey], done: Collection[ComparisonRunKey]
 ) -> list[ComparisonRunKey]:
     """Return the requested runs that have not been completed."""
-    return [cell for cell in asked if cell not in done]
+    return [cell for cell in run_keys if cell not in done]

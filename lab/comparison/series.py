@@ -30,7 +30,7 @@ class ComparisonRunner:
         tasks: Sequence[PlannedRun],
         cap_s: float,
         perform: Callable[[PlannedRun], Awaitable[RunRecord]],
-        say: Callable[[str], None],
+        on_line: Callable[[str], None],
         at_once: int = 1,
     ) -> None:
         """Prepare to execute the planned drill runs that have no stored result yet.
@@ -40,14 +40,14 @@ class ComparisonRunner:
             tasks: All planned runs.
             cap_s: The time after which a run counts as failed.
             perform: Executes one run.
-            say: Receives progress messages.
+            on_line: Receives progress messages.
             at_once: The maximum number of runs in parallel.
         """
         self._kept = kept
         self._tasks = tasks
         self._cap_s = cap_s
         self._perform = perform
-        self._say = say
+        self._on_line = on_line
         self._at_once = at_once
 
     @property
@@ -67,9 +67,9 @@ class ComparisonRunner:
         left, total = self.left, len(self._tasks)
         done = total - len(left)
         if done:
-            self._say(f"{done} of {total} runs are already done")
+            self._on_line(f"{done} of {total} runs are already done")
         if left:
-            self._say(
+            self._on_line(
                 f"{pluralize(len(left), 'run')} to do, about {self._time_for(left)}. "
                 "After Ctrl-C, run the same command to continue."
             )
@@ -101,7 +101,7 @@ class ComparisonRunner:
             after_each()
             unfinished.remove(task)
             to_go = f"about {self._time_for(unfinished)} to go" if unfinished else "all done"
-            self._say(f"[{total - len(unfinished)}/{total}, {to_go}] {run_line(run.record)}")
+            self._on_line(f"[{total - len(unfinished)}/{total}, {to_go}] {run_line(run.record)}")
 
     def _time_for(self, tasks: Sequence[PlannedRun]) -> str:
         took_s = {run.cell: run.took_s for run in self._kept if run.record.carried_out}
@@ -112,12 +112,12 @@ class ComparisonRunner:
         loop = asyncio.get_running_loop()
         began_s, load = loop.time(), os.getloadavg()[0]
         record = await self._record(task)
-        told = []
+        postmortems = []
         if record.ledger is not None:
             try:
-                told = await asyncio.to_thread(postmortems_of, Path(record.ledger))
+                postmortems = await asyncio.to_thread(postmortems_of, Path(record.ledger))
             except Malformed as error:
-                self._say(
+                self._on_line(
                     f"cannot build the timeline of {record.experiment}, seed {record.seed}: {error}"
                 )
         before = self._kept.get(task.cell)
@@ -125,8 +125,8 @@ class ComparisonRunner:
             record,
             took_s=round(loop.time() - began_s, 1),
             load=round(load, 1),
-            steps=steps_of(record, told),
-            certificates=certificates_of(told),
+            steps=steps_of(record, postmortems),
+            certificates=certificates_of(postmortems),
         )
         if before is not None and not is_valid_run(before.record):
             tried = (*before.tried_before, before.record.failure)

@@ -76,5 +76,5 @@ def bootstrap_interval[Sample](
     """
     chance = random.Random(seed)
     drawn = sorted(statistic(chance.choices(sample, k=len(sample))) for _ in range(RESAMPLES))
-    outside = round(RESAMPLES * (1 - CONFIDENCE_LEVEL) / 2)
-    return drawn[outside], drawn[-1 - outside]
+    tail_count = round(RESAMPLES * (1 - CONFIDENCE_LEVEL) / 2)
+    return drawn[tail_count], drawn[-1 - tail_count]

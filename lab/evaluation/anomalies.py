@@ -21,7 +21,7 @@ class AnomalyReporter:
         self._detector = AnomalyDetector(
             recording.services, recording.calls, recording.step_s, enough=MIN_STRENGTH
         )
-        self._looked_s = float("-inf")
+        self._checked_s = float("-inf")
 
     def advance(self, now_s: float, points: Sequence[RecordedItem]) -> Sequence[ReplayAlarm]:
         """Ingest the telemetry records and return an alarm for each current anomaly.
@@ -30,11 +30,11 @@ class AnomalyReporter:
         """
         for point in points:
             self._detector.take(point)
-        signs = list(self._detector.metrics_off())
-        if now_s - self._looked_s >= CHECK_EVERY_S:
-            self._looked_s = now_s
-            signs += self._detector.going_wrong(now_s)
-        return [ReplayAlarm(now_s, s.service, s.signal, s.strength, s.since_s) for s in signs]
+        anomalies = list(self._detector.metrics_off())
+        if now_s - self._checked_s >= CHECK_EVERY_S:
+            self._checked_s = now_s
+            anomalies += self._detector.going_wrong(now_s)
+        return [ReplayAlarm(now_s, s.service, s.signal, s.strength, s.since_s) for s in anomalies]
 
 
 def no_diagnosis(history: History, question: DiagnosisQuery) -> DiagnosisAnswer:

@@ -38,9 +38,9 @@ class CalibrationRow(NamedTuple):
     system: str
     answers: int
     right: float
-    said: int
+    confident: int
     """Number of answers with a reported confidence of at least ``HIGH_CONFIDENCE``."""
-    said_right: float
+    confident_right: float
     fitted: int
     """Number of answers that reach ``HIGH_CONFIDENCE`` after calibration on the other systems."""
     fitted_right: float
@@ -64,12 +64,20 @@ def calibration(
     for fold in folds(answered):
         fit = fit_platt_scaling(_answers(fold.chosen_on, lines))
         judged = _answers(fold.judged, lines)
-        said = [answer.right for answer in judged if answer.confidence >= HIGH_CONFIDENCE]
+        confident_outcomes = [
+            answer.right for answer in judged if answer.confidence >= HIGH_CONFIDENCE
+        ]
         after = [answer.right for answer in judged if fit.of(answer.confidence) >= HIGH_CONFIDENCE]
         right = sum(answer.right for answer in judged)
         rows.append(
             CalibrationRow(
-                fold.system, len(judged), right, len(said), sum(said), len(after), sum(after)
+                fold.system,
+                len(judged),
+                right,
+                len(confident_outcomes),
+                sum(confident_outcomes),
+                len(after),
+                sum(after),
             )
         )
     return rows, fit_platt_scaling(_answers(answered, lines))
@@ -101,10 +109,10 @@ def _answers(
 
 def _answer(case: LabeledRecording, lines: Mapping[str, ReportedResult]) -> _Answer | None:
     """Return the confidence and correctness of a diagnosis, or None if there is none to score."""
-    said = lines.get(case.recording.id)
-    if said is None or not said.ranking or case.truth.rows is not None:
+    result = lines.get(case.recording.id)
+    if result is None or not result.ranking or case.truth.rows is not None:
         return None
-    return _Answer(said.confidence, top_k_probabilities(said.ranking, case.truth.service)[0])
+    return _Answer(result.confidence, top_k_probabilities(result.ranking, case.truth.service)[0])
 
 
 def _log_odds(confidence: float) -> float:

@@ -32,11 +32,11 @@ MAX_LAG_STEPS = 2
 class DegradedAgentView:
     """One agent's incomplete copy of recorded telemetry, with lost and delayed samples."""
 
-    def __init__(self, recording: TelemetryRecording, place: int) -> None:
+    def __init__(self, recording: TelemetryRecording, agent_index: int) -> None:
         self._history = History(recording.services, recording.calls, recording.changes)
-        self._random = random.Random(f"{recording.id}/{place}")
+        self._random = random.Random(f"{recording.id}/{agent_index}")
         self._lag_s = self._random.randint(0, MAX_LAG_STEPS) * recording.step_s
-        self._blind_to = (None, LogRecord, TraceSpan, None, LogRecord)[place % AGENTS]
+        self._blind_to = (None, LogRecord, TraceSpan, None, LogRecord)[agent_index % AGENTS]
         self._late: deque[RecordedItem] = deque()
 
     def see(self, now_s: float, records: Sequence[RecordedItem]) -> None:
@@ -53,7 +53,11 @@ class DegradedAgentView:
     def opinion(self, question: DiagnosisQuery) -> dict[str, float]:
         """Return this agent's own diagnosis as a score per service."""
         found = find_root_cause(
-            self._history, question.since_s, question.now_s, question.page, told=question.told
+            self._history,
+            question.since_s,
+            question.now_s,
+            question.page,
+            is_onset_known=question.is_fault_start,
         )
         return {suspect.service: suspect.score for suspect in found.ranking.suspects}
 
@@ -63,9 +67,9 @@ class MergedAgentDiagnosis:
 
     scores: Sequence[float] = ()
 
-    def __init__(self, recording: TelemetryRecording, traitors: int = 0) -> None:
-        self._eyes = [DegradedAgentView(recording, place) for place in range(AGENTS)]
-        self._traitors = traitors
+    def __init__(self, recording: TelemetryRecording, byzantine_count: int = 0) -> None:
+        self._eyes = [DegradedAgentView(recording, index) for index in range(AGENTS)]
+        self._byzantine_count = byzantine_count
 
     def advance(
         self, now_s: float, points: Sequence[RecordedItem]
@@ -77,9 +81,9 @@ class MergedAgentDiagnosis:
 
     def diagnose(self, history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
         """Return the merged ranking of the agents. The undegraded ``history`` is ignored."""
-        honest = [eyes.opinion(question) for eyes in self._eyes[self._traitors :]]
+        honest = [eyes.opinion(question) for eyes in self._eyes[self._byzantine_count :]]
         opinions = honest
-        if self._traitors:
+        if self._byzantine_count:
             opinions = [*honest, worst_case_opinion(honest, history.services, BYZANTINE_AGENTS)]
         ranking = [
             RankedService(name, score)

@@ -17,8 +17,8 @@ from engine.observe.fleet.manifest import (
     EXTERNAL_CALLER,
     CallSpec,
     Manifest,
-    Objective,
     ServiceSpec,
+    Slo,
 )
 from engine.observe.telemetry.cadence import cadence_of
 from engine.observe.telemetry.recording import RecordedItem, TelemetryRecording, known_at_s
@@ -64,7 +64,7 @@ class FleetDetector:
         self._window = create_window(
             self._manifest, cadence=cadence_of(is_demo=is_rehearsal), is_rehearsal=is_rehearsal
         )
-        self._looked_ms = 0
+        self._checked_ms = 0
         self._closed_ms = -SETTLE_MS
         self._uneasy_ms: int | None = None
         self._open: list[_Incident] = []
@@ -74,26 +74,26 @@ class FleetDetector:
     def take(self, record: RecordedItem) -> list[ReplayAlarm]:
         """Advance time to ``record``, ingest it, and return the incidents opened meanwhile."""
         now_ms = round(known_at_s(record) * 1_000)
-        found = self._looks_until(now_ms)
+        found = self._check_until(now_ms)
         for seen in self._converter.take(record):
             self._window.add(seen)
         if not self._recording.is_rehearsal and _is_raw_record(record):
             self._window.remember(record)
         return found
 
-    def _looks_until(self, now_ms: int) -> list[ReplayAlarm]:
+    def _check_until(self, now_ms: int) -> list[ReplayAlarm]:
         """Run anomaly detection for each second up to ``now_ms``, and return the incidents opened.
 
         A real agent also runs detection every second, even without new data.
         """
-        since_ms = max(self._looked_ms, now_ms - MAX_IDLE_CHECKS * CHECK_EVERY_MS)
+        since_ms = max(self._checked_ms, now_ms - MAX_IDLE_CHECKS * CHECK_EVERY_MS)
         found = []
         for at_ms in range(since_ms + CHECK_EVERY_MS, now_ms + 1, CHECK_EVERY_MS):
-            self._looked_ms = at_ms
-            found += self._look(at_ms)
+            self._checked_ms = at_ms
+            found += self._check(at_ms)
         return found
 
-    def _look(self, now_ms: int) -> list[ReplayAlarm]:
+    def _check(self, now_ms: int) -> list[ReplayAlarm]:
         """Run detection, diagnosis and recovery checks once, and return any newly opened incident.
 
         This follows ``engine.agents.planning.planner`` but omits the steps that need other agents.
@@ -118,8 +118,8 @@ class FleetDetector:
             return []
         if self._uneasy_ms is None:
             self._uneasy_ms = now_ms
-        patience_ms = FURTHER_OPENS_AFTER_MS if self._open else 0
-        if now_ms - self._uneasy_ms < patience_ms or now_ms - self._closed_ms < SETTLE_MS:
+        delay_ms = FURTHER_OPENS_AFTER_MS if self._open else 0
+        if now_ms - self._uneasy_ms < delay_ms or now_ms - self._closed_ms < SETTLE_MS:
             return []
         everybody = frozenset(spec.name for spec in self._manifest.service)
         self._open.append(_Incident(now_ms, everybody))
@@ -133,8 +133,17 @@ class FleetDetector:
         The recovery check ignores errors from before this time.
         """
         statuses = [self._window.status(name) for name in incident.scope.causes]
-        runs = [status.generation for status in statuses if status is not None]
-        return max([incident.since_ms, *(run.started_ms for run in runs if run is not None)])
+        runs = [status.process_instance for status in statuses if status is not None]
+        return max(
+            [
+                incident.since_ms,
+                *(
+                    process_instance.started_ms
+                    for process_instance in runs
+                    if process_instance is not None
+                ),
+            ]
+        )
 
     def _diagnose(self, incident: _Incident, now_ms: int) -> None:
         """Set the root cause of ``incident`` if the most likely hypothesis is probable enough.
@@ -189,7 +198,7 @@ def _manifest_of(recording: TelemetryRecording) -> Manifest:
     calls = [(EXTERNAL_CALLER, name) for name in entries] + list(recording.calls)
     return Manifest(
         name="recorded",
-        objective=Objective(EXTERNAL_CALLER, 990, 1_000, 5_000),
+        slo=Slo(EXTERNAL_CALLER, 990, 1_000, 5_000),
         service=tuple(
             ServiceSpec(ServiceName(name), "http", "before") for name in recording.services
         ),

@@ -103,14 +103,14 @@ class RatioTerm(NamedTuple):
 RecordingScorer = Callable[[LabeledRecording, ReportedResult | None], RatioTerm | None]
 
 
-def read(folder: Path) -> list[LabeledRecording]:
+def read(directory: Path) -> list[LabeledRecording]:
     """Load all recordings below a directory that have ground truth, ordered by data set.
 
     Raises:
         Malformed: A truth file or its recording is damaged.
     """
     cases = []
-    for path in sorted(folder.rglob("truth/*.json")):
+    for path in sorted(directory.rglob("truth/*.json")):
         home = path.parent.parent
         try:
             data = read_bounded_text(path, MAX_TRUTH_BYTES, "remove the fields that are not scored")
@@ -132,10 +132,10 @@ def read_lines(path: Path) -> dict[str, ReportedResult]:
     try:
         with path.open("rb") as file:
             lines = iter(lambda: file.readline(MAX_LINE_BYTES), b"")
-            said = [msgspec.json.decode(line, type=ReportedResult) for line in lines]
+            results = [msgspec.json.decode(line, type=ReportedResult) for line in lines]
     except (OSError, msgspec.DecodeError) as error:
         raise Malformed(f"{path}: {error}; create the file with {COMMAND} lab evaluate") from None
-    return {line.recording: line for line in said}
+    return {line.recording: line for line in results}
 
 
 # --- root cause ----------------------------------------------------------------------------------
@@ -157,45 +157,49 @@ def top_k_probabilities(ranking: Sequence[ReportedSuspect], wanted: str | None) 
 
 
 def _accuracy_at(k: int) -> RecordingScorer:
-    def part(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
+    def part(case: LabeledRecording, result: ReportedResult | None) -> RatioTerm | None:
         if not case.truth.fault or case.truth.service is None or case.truth.rows is not None:
             return None
         return RatioTerm(
-            top_k_probabilities(said.ranking if said else (), case.truth.service)[k - 1], 1.0
+            top_k_probabilities(result.ranking if result else (), case.truth.service)[k - 1], 1.0
         )
 
     return part
 
 
-def _on_average(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
-    parts = [part for k in KS if (part := _accuracy_at(k)(case, said)) is not None]
+def _on_average(case: LabeledRecording, result: ReportedResult | None) -> RatioTerm | None:
+    parts = [part for k in KS if (part := _accuracy_at(k)(case, result)) is not None]
     return RatioTerm(sum(part.above for part in parts) / len(KS), 1.0) if parts else None
 
 
-def _quiet(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
+def _quiet(case: LabeledRecording, result: ReportedResult | None) -> RatioTerm | None:
     if case.truth.fault or case.truth.rows is not None:
         return None
-    is_loud = said is None or said.ranking or (said.alarms and case.recording.page is None)
-    return RatioTerm(float(not is_loud), 1.0)
+    is_false_alarm = (
+        result is None or result.ranking or (result.alarms and case.recording.page is None)
+    )
+    return RatioTerm(float(not is_false_alarm), 1.0)
 
 
-def _quiet_despite_alert(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
-    return _quiet(case, said) if case.recording.page is not None else None
+def _quiet_despite_alert(case: LabeledRecording, result: ReportedResult | None) -> RatioTerm | None:
+    return _quiet(case, result) if case.recording.page is not None else None
 
 
 def _only_without_alert(part: RecordingScorer) -> RecordingScorer:
     """Restrict a scoring function to recordings that do not include an alert."""
 
-    def unasked(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
-        return part(case, said) if case.recording.page is None else None
+    def unasked(case: LabeledRecording, result: ReportedResult | None) -> RatioTerm | None:
+        return part(case, result) if case.recording.page is None else None
 
     return unasked
 
 
-def _change(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
+def _change(case: LabeledRecording, result: ReportedResult | None) -> RatioTerm | None:
     if not case.truth.culprit_ref:
         return None
-    return RatioTerm(float(said is not None and said.culprit_ref == case.truth.culprit_ref), 1.0)
+    return RatioTerm(
+        float(result is not None and result.culprit_ref == case.truth.culprit_ref), 1.0
+    )
 
 
 # --- detection -----------------------------------------------------------------------------------
@@ -209,7 +213,7 @@ class _DetectionCounts(NamedTuple):
 
 
 def _count_detections(
-    case: LabeledRecording, said: ReportedResult | None
+    case: LabeledRecording, result: ReportedResult | None
 ) -> _DetectionCounts | None:
     """Check whether a recording's fault was detected, and count the false alarms.
 
@@ -221,7 +225,7 @@ def _count_detections(
         return None
     start_s = truth.start if truth.fault and truth.start is not None else math.inf
     window_s = max(WINDOW_S, WINDOW_STEPS * recording.step_s)
-    times = sorted(alarm.t for alarm in said.alarms) if said else []
+    times = sorted(alarm.t for alarm in result.alarms) if result else []
     false, last_s = 0, -math.inf
     for at_s in times:
         false += at_s < start_s and at_s - last_s > MERGE_S
@@ -231,22 +235,28 @@ def _count_detections(
     return _DetectionCounts(hit, false, len(recording.services) * free_s / 86_400)
 
 
-def _detected(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
-    heard = _count_detections(case, said)
-    return RatioTerm(float(heard.hit), 1.0) if heard is not None and case.truth.fault else None
+def _detected(case: LabeledRecording, result: ReportedResult | None) -> RatioTerm | None:
+    detections = _count_detections(case, result)
+    return (
+        RatioTerm(float(detections.hit), 1.0)
+        if detections is not None and case.truth.fault
+        else None
+    )
 
 
-def _false(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
-    heard = _count_detections(case, said)
-    return None if heard is None else RatioTerm(float(heard.false), heard.service_days)
+def _false(case: LabeledRecording, result: ReportedResult | None) -> RatioTerm | None:
+    detections = _count_detections(case, result)
+    return (
+        None if detections is None else RatioTerm(float(detections.false), detections.service_days)
+    )
 
 
-def _f1(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
-    heard = _count_detections(case, said)
-    if heard is None:
+def _f1(case: LabeledRecording, result: ReportedResult | None) -> RatioTerm | None:
+    detections = _count_detections(case, result)
+    if detections is None:
         return None
-    missed = case.truth.fault and not heard.hit
-    return RatioTerm(2.0 * heard.hit, 2.0 * heard.hit + heard.false + missed)
+    missed = case.truth.fault and not detections.hit
+    return RatioTerm(2.0 * detections.hit, 2.0 * detections.hit + detections.false + missed)
 
 
 class EvaluationMeasure(NamedTuple):

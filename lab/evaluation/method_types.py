@@ -55,7 +55,7 @@ class DiagnosisQuery(msgspec.Struct, frozen=True):
     since_s: float
     """The start of the fault if it is known, or else the time of the alarm."""
     now_s: float
-    told: bool = False
+    is_fault_start: bool = False
     """Whether ``since_s`` is the given or estimated start of the fault, not its detection time."""
     page: ExternalPage | None = None
     alarms: tuple[ReplayAlarm, ...] = ()

@@ -87,7 +87,7 @@ _MERGED_AGENT_METHODS = (
     EvaluationMethod(
         "merged-byzantine",
         "like merged-agents, with one worst-case Byzantine agent",
-        partial(MergedAgentDiagnosis, traitors=1),
+        partial(MergedAgentDiagnosis, byzantine_count=1),
         own_diagnosis,
     ),
 )
@@ -98,13 +98,13 @@ _DETECTOR_BASELINES = (
     EvaluationMethod(
         "ewma-z-160-2",
         "ewma-z with a threshold of 160, tuned on Nezha Online-Boutique",
-        partial(detectors.EwmaZ, least_z=160.0),
+        partial(detectors.EwmaZ, min_z=160.0),
         metrics.robust_floor,
     ),
     EvaluationMethod(
         "ewma-z-20-4",
         "ewma-z with four metrics above 20, tuned on Nezha Train-Ticket",
-        partial(detectors.EwmaZ, least_z=20.0, least_metrics=4),
+        partial(detectors.EwmaZ, min_z=20.0, min_metrics=4),
         metrics.robust_floor,
     ),
     EvaluationMethod(

@@ -49,8 +49,8 @@ class NabScoreCurve(NamedTuple):
     @property
     def best(self) -> tuple[float, float]:
         """The highest raw score and the threshold that achieves it."""
-        place = int(self.earned.argmax())
-        return float(self.earned[place]), float(self.thresholds[place])
+        best_index = int(self.earned.argmax())
+        return float(self.earned[best_index]), float(self.thresholds[best_index])
 
 
 class NabScore(NamedTuple):
@@ -97,8 +97,8 @@ def compute_nab_score(
             ).best
             for v in variants
         ]
-        place = max(range(len(variants)), key=lambda number: chosen_on[number][0])
-        earned += nab_score_curve(variants[place][kind], profile).at(chosen_on[place][1])
+        best_index = max(range(len(variants)), key=lambda number: chosen_on[number][0])
+        earned += nab_score_curve(variants[best_index][kind], profile).at(chosen_on[best_index][1])
     return NabScore(in_sample, _share(earned, windows, silent))
 
 
@@ -127,15 +127,17 @@ def _steps(series: ScoredSeries, profile: NabProfile) -> _Steps:
         if not len(inside):
             continue
         windows += 1
-        worth = _scaled_sigmoid((inside - high - 1) / (high - low + 1)) / _scaled_sigmoid(
+        weights = _scaled_sigmoid((inside - high - 1) / (high - low + 1)) / _scaled_sigmoid(
             np.full(1, -1.0)
         )
         loudest_first = np.argsort(-series.scores[inside], kind="stable")
-        reached = np.maximum.accumulate(np.append(-profile.miss, worth[loudest_first]))
+        reached = np.maximum.accumulate(np.append(-profile.miss, weights[loudest_first]))
         gains[inside[loudest_first]] = np.diff(reached)
     return _Steps(series.scores[series.first :], gains[series.first :], windows)
 
 
-def _scaled_sigmoid(place: Floats) -> Floats:
+def _scaled_sigmoid(position: Floats) -> Floats:
     """Apply NAB's scaled sigmoid: about 1 at -1, 0 at 0, and -1 for large positive values."""
-    return np.where(place > 3.0, -1.0, 2.0 / (1.0 + np.exp(5.0 * np.minimum(place, 3.0))) - 1.0)
+    return np.where(
+        position > 3.0, -1.0, 2.0 / (1.0 + np.exp(5.0 * np.minimum(position, 3.0))) - 1.0
+    )

@@ -13,7 +13,7 @@ from engine.agents.analysis.diagnosis.onset import onset_s
 from engine.agents.analysis.diagnosis.ranking import EVIDENCE_WEIGHTS
 from engine.core.stats.anomaly_score import AnomalyScorer, PeakScoreFilter
 from engine.core.stats.time_to_limit import TimeToLimitForecaster
-from engine.observe.fleet.manifest import Objective
+from engine.observe.fleet.manifest import Slo
 from engine.observe.telemetry.history import History
 from engine.observe.telemetry.recording import RecordedItem, TelemetryRecording
 from engine.observe.telemetry.records import MetricPoint, TraceSpan
@@ -42,8 +42,8 @@ class ErrorBudgetTracker:
     fail and met the SLO's latency. Recordings contain no SLO, so the replay must be given one.
     """
 
-    def __init__(self, objective: Objective) -> None:
-        self._objective = objective
+    def __init__(self, slo: Slo) -> None:
+        self._slo = slo
         self._budgets: dict[str, BurnRate] = {}
         self.dropped = 0
         """Number of requests ignored because ``MAX_ENTRY_SERVICES`` services were already tracked."""
@@ -57,8 +57,8 @@ class ErrorBudgetTracker:
             if len(self._budgets) >= MAX_ENTRY_SERVICES:
                 self.dropped += 1
                 return
-            budget = self._budgets[span.service] = BurnRate(self._objective.availability_permille)
-        is_bad = span.error or span.duration_ms > self._objective.latency_ms
+            budget = self._budgets[span.service] = BurnRate(self._slo.availability_permille)
+        is_bad = span.error or span.duration_ms > self._slo.latency_ms
         budget.add(span.end_s, int(not is_bad), int(is_bad))
 
     def paging(self) -> list[tuple[str, float]]:
@@ -75,12 +75,12 @@ class SingleSeriesDetector:
     """A detector for a single series that scores each sample against the series' own history."""
 
     def __init__(self) -> None:
-        self._strangeness, self._excursions = AnomalyScorer(), PeakScoreFilter()
+        self._scorer, self._excursions = AnomalyScorer(), PeakScoreFilter()
         self.scores: list[float] = []
 
     def take(self, point: MetricPoint) -> ReplayAlarm | None:
         """Score one sample, and return an alarm if it is a new peak that reaches the threshold."""
-        score = self._excursions.new(self._strangeness.score(point.value))
+        score = self._excursions.new(self._scorer.score(point.value))
         self.scores.append(score)
         if score < SINGLE_SERIES_THRESHOLD:
             return None
@@ -93,8 +93,8 @@ class MultiServiceDetector:
     def __init__(self, recording: TelemetryRecording) -> None:
         self._detector = AnomalyDetector(recording.services, recording.calls, recording.step_s)
         self._incidents = IncidentGrouper(recording.calls, recording.step_s)
-        self._promises = ErrorBudgetTracker(recording.objective) if recording.objective else None
-        self._looked_s = float("-inf")
+        self._error_budgets = ErrorBudgetTracker(recording.slo) if recording.slo else None
+        self._checked_s = float("-inf")
         self.history: History | None = None
         """The history that feeds this detector, or None if records are passed in directly."""
 
@@ -107,26 +107,26 @@ class MultiServiceDetector:
         """Add one telemetry record to the data that this detector analyzes."""
         if self.history is None:
             self._detector.take(point)
-        if self._promises is not None and isinstance(point, TraceSpan):
-            self._promises.add(point)
+        if self._error_budgets is not None and isinstance(point, TraceSpan):
+            self._error_budgets.add(point)
 
-    def look(self, now_s: float) -> list[ReplayAlarm]:
+    def poll(self, now_s: float) -> list[ReplayAlarm]:
         """Evaluate the data ingested so far and return the newly opened incidents."""
         opened = self._opened(now_s, self._detector.metrics_off())
-        if now_s - self._looked_s >= CHECK_EVERY_S:
-            self._looked_s = now_s
-            burning = self._promises.paging() if self._promises is not None else []
+        if now_s - self._checked_s >= CHECK_EVERY_S:
+            self._checked_s = now_s
+            burning = self._error_budgets.paging() if self._error_budgets is not None else []
             for service, burn in burning:
                 if self._incidents.opens(now_s, service):
                     opened.append(ReplayAlarm(now_s, service, BURNING, burn))
             opened += self._opened(now_s, self._detector.going_wrong(now_s))
         return opened
 
-    def _opened(self, now_s: float, signs: Iterable[DetectedAnomaly]) -> list[ReplayAlarm]:
+    def _opened(self, now_s: float, anomalies: Iterable[DetectedAnomaly]) -> list[ReplayAlarm]:
         return [
-            ReplayAlarm(now_s, sign.service, sign.signal, sign.nats, sign.since_s)
-            for sign in signs
-            if self._incidents.opens(now_s, sign.service)
+            ReplayAlarm(now_s, anomaly.service, anomaly.signal, anomaly.nats, anomaly.since_s)
+            for anomaly in anomalies
+            if self._incidents.opens(now_s, anomaly.service)
         ]
 
 
@@ -165,10 +165,10 @@ class OwnDetector:
         self, now_s: float, points: Sequence[RecordedItem]
     ) -> Sequence[ReplayAlarm | ReplayForecast]:
         """Ingest the records and return the resulting alarms and forecasts."""
-        said: list[ReplayAlarm | ReplayForecast] = []
+        alerts: list[ReplayAlarm | ReplayForecast] = []
         for point in points:
             if isinstance(point, MetricPoint):
-                said += self._of_one(point)
+                alerts += self._of_one(point)
                 # Fleet recordings from earlier releases can be recognized only by their metric
                 # names.
                 if (
@@ -178,14 +178,14 @@ class OwnDetector:
                 ):
                     self._fleet, self._lone = FleetDetector(self._recording), None
                     if self._system.history is not None:
-                        self._system.history.tell(None)
+                        self._system.history.set_subscriber(None)
             if self._fleet is not None:
-                said += self._fleet.take(point)
+                alerts += self._fleet.take(point)
             elif self._lone is None:
                 self._system.take(point)
         if self._fleet is not None or self._lone is not None:
-            return said
-        return [*said, *self._system.look(now_s)]
+            return alerts
+        return [*alerts, *self._system.poll(now_s)]
 
     def diagnose(self, history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
         """Return the root cause diagnosis for the recording.
@@ -193,21 +193,21 @@ class OwnDetector:
         For a recording of a live fleet, this is the diagnosis that an agent reached during the
         replay, if any. Otherwise it is computed from all telemetry in ``history``.
         """
-        told = self._fleet.answer if self._fleet is not None else None
-        return told or own_diagnosis(history, question)
+        fleet_answer = self._fleet.answer if self._fleet is not None else None
+        return fleet_answer or own_diagnosis(history, question)
 
     def _of_one(self, point: MetricPoint) -> list[ReplayAlarm | ReplayForecast]:
         name = (point.service, point.metric)
         runway = self._runways.get(name)
         crossing = runway.step(point.t, point.value) if runway else None
-        said: list[ReplayAlarm | ReplayForecast] = []
+        alerts: list[ReplayAlarm | ReplayForecast] = []
         if crossing is not None:
-            said.append(ReplayForecast(point.t, *name, crossing.left_s))
+            alerts.append(ReplayForecast(point.t, *name, crossing.left_s))
         self._name = self._name or name
         if name != self._name:
             self._lone = None
         alarm = self._lone.take(point) if self._lone else None
-        return [*said, alarm] if alarm is not None else said
+        return [*alerts, alarm] if alarm is not None else alerts
 
 
 def watch(recording: TelemetryRecording) -> OwnDetector:
@@ -226,7 +226,7 @@ def own_diagnosis(
         question.since_s,
         question.now_s,
         question.page,
-        told=question.told,
+        is_onset_known=question.is_fault_start,
         weights=weights,
     )
     began_s = onset_s(history, found.ranking.suspects, question.page, found.stretch)

@@ -47,7 +47,7 @@ class EvaluationResultLine(msgspec.Struct, omit_defaults=False):
 def play(
     recording: TelemetryRecording,
     method: EvaluationMethod,
-    told_s: float | None = None,
+    fault_start_s: float | None = None,
     batches_of: Iterable[tuple[float, list[RecordedItem]]] | None = None,
 ) -> EvaluationResultLine:
     """Replay a recording through a detection and diagnosis method, and return the result.
@@ -58,7 +58,7 @@ def play(
     Raises:
         engine.core.codec.Malformed: A file of the recording is damaged.
     """
-    replay = _Replay(recording, method, told_s)
+    replay = _Replay(recording, method, fault_start_s)
     for now_s, points in batches_of or batches(recording.points()):
         replay.take(now_s, points)
     replay.end()
@@ -71,13 +71,13 @@ def batches(points: Iterator[RecordedItem]) -> Iterator[tuple[float, list[Record
     Yield each batch, oldest first, with the arrival time of its last record.
     """
     batch: list[RecordedItem] = []
-    place, newest_s = None, 0.0
+    batch_index, newest_s = None, 0.0
     for point in points:
         at_s = known_at_s(point)
-        if place is not None and at_s // BATCH_S != place:
+        if batch_index is not None and at_s // BATCH_S != batch_index:
             yield newest_s, batch
             batch = []
-        place, newest_s = at_s // BATCH_S, at_s
+        batch_index, newest_s = at_s // BATCH_S, at_s
         batch.append(point)
     if batch:
         yield newest_s, batch
@@ -87,7 +87,7 @@ class _Replay:
     """The state of one replay."""
 
     def __init__(
-        self, recording: TelemetryRecording, method: EvaluationMethod, told_s: float | None
+        self, recording: TelemetryRecording, method: EvaluationMethod, fault_start_s: float | None
     ) -> None:
         self._recording = recording
         self._history = History(recording.services, recording.calls, recording.changes)
@@ -96,7 +96,7 @@ class _Replay:
         if isinstance(own, HistoryFedDetector):
             own.read_along(self._history)
         self._diagnose = own.diagnose if isinstance(own, DiagnosingDetector) else method.diagnose
-        self._told_s = told_s
+        self._fault_start_s = fault_start_s
         self._alarms: list[ReplayAlarm] = []
         self._forecasts: list[ReplayForecast] = []
         self._answer: DiagnosisAnswer | None = None
@@ -112,13 +112,13 @@ class _Replay:
         began_ns = time.process_time_ns()
         for point in points:
             self._history.add(point)
-        self._heard(self._detector.advance(now_s, points))
+        self._record_alarms(self._detector.advance(now_s, points))
         self._detect_ns += time.process_time_ns() - began_ns
         self._points += len(points)
         self._samples += sum(type(point) is MetricPoint for point in points)
 
-    def _heard(self, said: Sequence[ReplayAlarm | ReplayForecast]) -> None:
-        for word in said:
+    def _record_alarms(self, alerts: Sequence[ReplayAlarm | ReplayForecast]) -> None:
+        for word in alerts:
             if isinstance(word, ReplayAlarm):
                 if not self._alarms:
                     self._noticed_s = word.at_s
@@ -128,8 +128,8 @@ class _Replay:
 
     def _began_s(self) -> float | None:
         """Return the best known start time of the incident to diagnose, or None if there is none."""
-        if self._told_s is not None:
-            return self._told_s
+        if self._fault_start_s is not None:
+            return self._fault_start_s
         if self._recording.page is not None:
             return self._recording.page.at_s
         if not self._alarms:
@@ -137,9 +137,9 @@ class _Replay:
         first = self._alarms[0]
         return first.at_s if first.since_s is None else first.since_s
 
-    def _is_told(self) -> bool:
+    def _is_onset_known(self) -> bool:
         """Check whether the incident's start time is that of the fault itself rather than of its detection."""
-        if self._told_s is not None:
+        if self._fault_start_s is not None:
             return True
         return self._recording.page is None and self._alarms[0].since_s is not None
 
@@ -153,7 +153,7 @@ class _Replay:
         began_s = self._began_s()
         assert began_s is not None
         page = self._recording.page
-        question = DiagnosisQuery(began_s, now_s, self._is_told(), page, tuple(self._alarms))
+        question = DiagnosisQuery(began_s, now_s, self._is_onset_known(), page, tuple(self._alarms))
         began_ns = time.process_time_ns()
         self._answer = self._diagnose(self._history, question)
         self._diagnose_ns = time.process_time_ns() - began_ns
@@ -161,7 +161,7 @@ class _Replay:
     def end(self) -> None:
         """Finish the replay, and run the diagnosis if it has not run yet."""
         end_s = self._recording.end_s
-        self._heard(self._detector.advance(end_s, ()))
+        self._record_alarms(self._detector.advance(end_s, ()))
         if self._began_s() is not None and self._answer is None:
             self._ask(end_s)
 

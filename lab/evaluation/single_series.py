@@ -29,14 +29,14 @@ class ScoredSeries(NamedTuple):
         return min(int(PROBATION * len(self.scores)), MAX_PROBATION)
 
 
-def series_of(case: LabeledRecording, said: ReportedResult | None) -> ScoredSeries | None:
+def series_of(case: LabeledRecording, result: ReportedResult | None) -> ScoredSeries | None:
     """Return a detector's anomaly scores for a single-metric recording, with the true anomalies.
 
     Return None if the recording has no labeled anomaly periods or the detector's result has no scores.
     """
-    if case.truth.rows is None or said is None or not said.scores:
+    if case.truth.rows is None or result is None or not result.scores:
         return None
-    return ScoredSeries(case.recording.step_s, np.asarray(said.scores), case.truth.rows)
+    return ScoredSeries(case.recording.step_s, np.asarray(result.scores), case.truth.rows)
 
 
 def by_kind(
@@ -71,13 +71,13 @@ def false_alarms(series: ScoredSeries, threshold: float) -> tuple[int, float]:
     An alarm is false if it is outside the periods labeled as anomalies. Alarms within five minutes
     of each other count as one.
     """
-    loud = series.scores >= threshold
-    loud[: series.first] = False
-    outside = np.ones(len(loud), dtype=bool)
-    outside[: series.first] = False
+    above_threshold = series.scores >= threshold
+    above_threshold[: series.first] = False
+    outside_windows = np.ones(len(above_threshold), dtype=bool)
+    outside_windows[: series.first] = False
     for low, high in series.windows:
-        outside[low : high + 1] = False
-    places = np.flatnonzero(loud & outside)
+        outside_windows[low : high + 1] = False
+    alarm_indexes = np.flatnonzero(above_threshold & outside_windows)
     apart = max(1.0, MERGE_S / series.step_s)
-    count = int(len(places) > 0) + int(np.count_nonzero(np.diff(places) > apart))
-    return count, float(np.count_nonzero(outside)) * series.step_s / 86_400
+    count = int(len(alarm_indexes) > 0) + int(np.count_nonzero(np.diff(alarm_indexes) > apart))
+    return count, float(np.count_nonzero(outside_windows)) * series.step_s / 86_400

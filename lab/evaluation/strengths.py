@@ -15,24 +15,26 @@ STRENGTHS = (1.0, 1.1, 0.9, 1.25, 0.8, 1.5, MIN_STRENGTH)
 
 
 def results_by_threshold(
-    cases: Sequence[LabeledRecording], signs: Mapping[str, ReportedResult]
+    cases: Sequence[LabeledRecording], anomaly_results: Mapping[str, ReportedResult]
 ) -> dict[str, dict[str, ReportedResult]]:
     """Return the detection results for each candidate threshold, keyed by a display name."""
-    told = [case for case in cases if case.recording.id in signs]
+    cases_with_results = [case for case in cases if case.recording.id in anomaly_results]
     return {
         f"anomaly threshold {strength:g}": {
-            case.recording.id: _opened(case.recording, signs[case.recording.id], strength)
-            for case in told
+            case.recording.id: _opened(case.recording, anomaly_results[case.recording.id], strength)
+            for case in cases_with_results
         }
         for strength in STRENGTHS
     }
 
 
-def _opened(recording: TelemetryRecording, said: ReportedResult, strength: float) -> ReportedResult:
+def _opened(
+    recording: TelemetryRecording, result: ReportedResult, strength: float
+) -> ReportedResult:
     incidents = IncidentGrouper(recording.calls, recording.step_s)
     alarms = [
-        sign
-        for sign in said.alarms
-        if sign.score >= strength and incidents.opens(sign.t, sign.service)
+        alarm
+        for alarm in result.alarms
+        if alarm.score >= strength and incidents.opens(alarm.t, alarm.service)
     ]
     return ReportedResult(recording.id, tuple(alarms))

@@ -27,7 +27,7 @@ class _Count(NamedTuple):
     """Metric-days observed while no metric was approaching its limit."""
 
 
-def _count(case: LabeledRecording, said: ReportedResult | None) -> _Count | None:
+def _count(case: LabeledRecording, result: ReportedResult | None) -> _Count | None:
     recording, truth = case.recording, case.truth
     if not recording.limits:
         return None
@@ -36,7 +36,7 @@ def _count(case: LabeledRecording, said: ReportedResult | None) -> _Count | None
     late_s = breach_s - max(MIN_LEAD_S, MIN_LEAD_STEPS * recording.step_s)
     last_s: dict[tuple[str, str], float] = {}
     right, false = False, 0
-    for warning in sorted(said.warnings if said else (), key=lambda each: each.t):
+    for warning in sorted(result.warnings if result else (), key=lambda each: each.t):
         name = (warning.service, warning.metric)
         is_new = warning.t - last_s.get(name, -math.inf) > MERGE_STEPS * recording.step_s
         last_s[name] = warning.t
@@ -48,30 +48,30 @@ def _count(case: LabeledRecording, said: ReportedResult | None) -> _Count | None
     return _Count(right, false, len(recording.limits) * free_s / 86_400)
 
 
-def _precision(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
-    count = _count(case, said)
+def _precision(case: LabeledRecording, result: ReportedResult | None) -> RatioTerm | None:
+    count = _count(case, result)
     return (
         None if count is None else RatioTerm(float(count.right), float(count.right + count.false))
     )
 
 
-def _recall(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
-    count = _count(case, said)
+def _recall(case: LabeledRecording, result: ReportedResult | None) -> RatioTerm | None:
+    count = _count(case, result)
     return (
         None if count is None or case.truth.breach_t is None else RatioTerm(float(count.right), 1.0)
     )
 
 
-def _f1(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
-    count = _count(case, said)
+def _f1(case: LabeledRecording, result: ReportedResult | None) -> RatioTerm | None:
+    count = _count(case, result)
     if count is None:
         return None
     missed = case.truth.breach_t is not None and not count.right
     return RatioTerm(2.0 * count.right, 2.0 * count.right + count.false + missed)
 
 
-def _false(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
-    count = _count(case, said)
+def _false(case: LabeledRecording, result: ReportedResult | None) -> RatioTerm | None:
+    count = _count(case, result)
     return None if count is None else RatioTerm(float(count.false), count.metric_days)
 
 

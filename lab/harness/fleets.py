@@ -112,7 +112,7 @@ class FaultScene(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """One regular expression for each object that a person must touch. Notifications must match all."""
     misled_by: tuple[str, ...] = ()
     """Regular expressions of wrong advice, which no notification may match."""
-    is_felt: bool = False
+    has_user_impact: bool = msgspec.field(name="is_felt", default=False)
     """Whether users feel the fault although no visit fails, as they do with slow pages."""
     min_hold_s: Annotated[int, msgspec.Meta(ge=0, le=900)] = 0
     """The fault stays at least this long after its command, unless it is fixed."""
@@ -142,27 +142,32 @@ def _require_patterns(owner: str, patterns: Iterable[str]) -> None:
             raise ValueError(f"{owner} has the invalid pattern {pattern!r}: {error}") from None
 
 
-Scene = QuietScene | FaultScene
+Scenario = QuietScene | FaultScene
 GROUPS = ("changes", "harmful-changes", "harmless-changes", "slow-faults")
 """The names that select several scenarios at once."""
 
 
-def change_of(scene: Scene) -> DeclaredChange | None:
+def change_of(scenario: Scenario) -> DeclaredChange | None:
     """Return the change that a scenario makes, whether harmful or harmless."""
-    return scene.change or (scene.harmless_change if isinstance(scene, FaultScene) else None)
+    return scenario.change or (
+        scenario.harmless_change if isinstance(scenario, FaultScene) else None
+    )
 
 
-def has_harmful_change(scene: Scene) -> bool:
+def has_harmful_change(scenario: Scenario) -> bool:
     """Check whether a scenario's fault is caused by a change."""
-    return isinstance(scene, FaultScene) and scene.change is not None
+    return isinstance(scenario, FaultScene) and scenario.change is not None
 
 
-def selectors_of(scene: Scene) -> set[str]:
+def selectors_of(scenario: Scenario) -> set[str]:
     """Return the names that select a scenario: its own name and those of its groups."""
-    names = {scene.name}
-    if change_of(scene):
-        names |= {"changes", "harmful-changes" if has_harmful_change(scene) else "harmless-changes"}
-    if isinstance(scene, FaultScene) and scene.is_slow:
+    names = {scenario.name}
+    if change_of(scenario):
+        names |= {
+            "changes",
+            "harmful-changes" if has_harmful_change(scenario) else "harmless-changes",
+        }
+    if isinstance(scenario, FaultScene) and scenario.is_slow:
         names.add("slow-faults")
     return names
 
@@ -215,26 +220,26 @@ class Fleet(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """Reject repeated scenario names, unknown kinds of visit, and invalid patterns or networks."""
         if bool(self.url and self.visit) == bool(self.job_log):
             raise ValueError("a fleet needs one kind of traffic. Set url and visit, or job_log")
-        names = [scene.name for scene in self.scenes]
+        names = [scenario.name for scenario in self.scenarios]
         if repeated := {name for name in names if names.count(name) > 1}:
             raise ValueError(f"two scenarios are named {min(repeated)}. Rename one")
         journeys = {it.name for it in self.visit}
-        for scene in self.fault:
-            if scene.first_visit and scene.first_visit not in journeys:
+        for scenario in self.fault:
+            if scenario.first_visit and scenario.first_visit not in journeys:
                 raise ValueError(
-                    f"{scene.name} has the unknown first_visit {scene.first_visit!r}. "
+                    f"{scenario.name} has the unknown first_visit {scenario.first_visit!r}. "
                     f"Use one of {', '.join(sorted(journeys))}"
                 )
-            if self.is_sparse and not (scene.has_check and scene.first_visit):
+            if self.is_sparse and not (scenario.has_check and scenario.first_visit):
                 raise ValueError(
-                    f"visits are too rare to show {scene.name}. Add has_check and first_visit"
+                    f"visits are too rare to show {scenario.name}. Add has_check and first_visit"
                 )
         _require_patterns("known_problems", self.known_problems)
         if self.visitor_network and IPv4Network(self.visitor_network).num_addresses < 4:
             raise ValueError(f"visitor_network {self.visitor_network} is too small. Use a /24")
 
     @property
-    def scenes(self) -> tuple[Scene, ...]:
+    def scenarios(self) -> tuple[Scenario, ...]:
         """All scenarios in the order in which they run: the fault-free ones first."""
         return (*self.quiet, *self.fault)
 

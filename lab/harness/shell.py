@@ -18,7 +18,7 @@ class CommandResult(NamedTuple):
 
     code: int | None
     """The exit code, or None if the command timed out."""
-    said: str
+    last_line: str
     """The last line of the command's output."""
 
     @property
@@ -26,15 +26,15 @@ class CommandResult(NamedTuple):
         """A description of the failure, or an empty string if the command succeeded."""
         if self.code is None:
             return "the command timed out"
-        return f"the command exited with code {self.code}: {self.said}" if self.code else ""
+        return f"the command exited with code {self.code}: {self.last_line}" if self.code else ""
 
 
 @asynccontextmanager
-async def run_if_killed(line: str, folder: Path) -> AsyncGenerator[None]:
+async def run_if_killed(line: str, directory: Path) -> AsyncGenerator[None]:
     """Run a shell command in the given directory if this process dies before the context exits."""
     guard = await asyncio.create_subprocess_exec(
         *("/bin/sh", "-c", 'read -r over || exec /bin/sh -c "$1"', "sh", line),
-        cwd=folder,
+        cwd=directory,
         stdin=asyncio.subprocess.PIPE,
         stdout=asyncio.subprocess.DEVNULL,
         stderr=asyncio.subprocess.DEVNULL,
@@ -49,7 +49,7 @@ async def run_if_killed(line: str, folder: Path) -> AsyncGenerator[None]:
         await guard.communicate()
 
 
-async def run(line: str, folder: Path, within_s: float) -> CommandResult:
+async def run(line: str, directory: Path, timeout_s: float) -> CommandResult:
     """Run a shell command in the given directory. Its background processes keep running.
 
     On timeout or cancellation, the command's whole process group is killed.
@@ -58,7 +58,7 @@ async def run(line: str, folder: Path, within_s: float) -> CommandResult:
     with tempfile.TemporaryFile() as output:
         process = await asyncio.create_subprocess_exec(
             *("/bin/sh", "-c", line),
-            cwd=folder,
+            cwd=directory,
             stdin=asyncio.subprocess.DEVNULL,
             stdout=output,
             stderr=output,
@@ -66,7 +66,7 @@ async def run(line: str, folder: Path, within_s: float) -> CommandResult:
         )
         code: int | None = None
         try:
-            async with asyncio.timeout(within_s):
+            async with asyncio.timeout(timeout_s):
                 code = await process.wait()
         except TimeoutError:
             pass

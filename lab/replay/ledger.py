@@ -42,10 +42,10 @@ class VirtualLedger:
     """Applies recorded entries and new submissions to the real state machine."""
 
     def __init__(self, recording: IncidentRecording) -> None:
-        self.machine = IncidentStateMachine(
+        self.state_machine = IncidentStateMachine(
             recording.genesis, recording.rules, recording.manifest, UncheckedKeys()
         )
-        self.replay = Replay(self.machine)
+        self.replay = Replay(self.state_machine)
         self.listeners: list[EntryListener] = []
 
     def apply_recorded(self, entry: RecordedEntry) -> None:
@@ -56,13 +56,17 @@ class VirtualLedger:
 
     def submit(self, batch: Sequence[tuple[AuthorId, Operation]], now_ms: int) -> None:
         """Order new operations in one entry, and begin the next epoch if one of them requires it."""
-        genesis, counters = self.machine.genesis, dict[AuthorId, int]()
+        genesis, counters = self.state_machine.genesis, dict[AuthorId, int]()
         submissions = []
         for author, operation in batch:
             counters[author] = counters.get(author, self.replay.newest_counter(author)) + 1
             submissions.append(
                 Submission(
-                    self.machine.cluster, genesis.epoch, author, counters[author], (operation,)
+                    self.state_machine.cluster,
+                    genesis.epoch,
+                    author,
+                    counters[author],
+                    (operation,),
                 )
             )
         self._append(submissions, now_ms)
@@ -71,10 +75,10 @@ class VirtualLedger:
 
     def upgrade(self, now_ms: int) -> None:
         """Switch an older format to the current one, as an instance does when it starts."""
-        policy = self.machine.law
+        policy = self.state_machine.effective_policy
         if not policy.catalogue.is_outdated:
             return
-        operators = self.machine.genesis.operators
+        operators = self.state_machine.genesis.operators
         admin = next(it for it in operators if policy.lets(it, OperatorRole.GOVERN))
         self.submit([(admin, CatalogueUpgraded(CommandId("upgrade"), encode(NEWEST)))], now_ms)
 

@@ -66,20 +66,20 @@ class VirtualEngine:
     def __init__(self, ledger: VirtualLedger, recording: IncidentRecording, scratch: Path) -> None:
         """Start before the first ledger entry. The engine's files go into the directory ``scratch``."""
         self._ledger = ledger
-        self._machine = machine = ledger.machine
+        self._state_machine = state_machine = ledger.state_machine
         self._clock = _VirtualClock()
         self._window = SlidingWindow(
-            machine.manifest,
+            state_machine.manifest,
             cadence=cadence_of(is_demo=recording.is_demo),
             is_rehearsal=recording.is_demo,
         )
-        self._projection = Projection(machine, self._window, recording.resources)
-        self._findings = FindingTexts(scratch / "ledger.sqlite", machine)
+        self._projection = Projection(state_machine, self._window, recording.resources)
+        self._findings = FindingTexts(scratch / "ledger.sqlite", state_machine)
         self._changes = ChangeIntake(
-            scratch / "changes.sqlite", machine, lambda: self._window.changes, self._clock
+            scratch / "changes.sqlite", state_machine, lambda: self._window.changes, self._clock
         )
         self._views = ChangeViews(
-            scratch / "ledger.sqlite", self._changes, machine, lambda: self._window.changes
+            scratch / "ledger.sqlite", self._changes, state_machine, lambda: self._window.changes
         )
         self._undelivered = {it.id: it for it in recording.changes}
         """The changes whose diffs the engine has not received yet."""
@@ -91,15 +91,15 @@ class VirtualEngine:
         self._history = StateHistory(scratch / "history.sqlite")
         settings = None if recording.is_demo else EngineSettings()
         self._screen = ScreenData(
-            *(machine, self._projection, self._window, self._history, self._reports),
+            *(state_machine, self._projection, self._window, self._history, self._reports),
             *(lambda: settings, ENGINE_HOST, 0),
         )
-        self._listing = IncidentListBuilder(machine)
+        self._listing = IncidentListBuilder(state_machine)
 
     def on_entry(self, entry: LedgerEntry, events: Sequence[StateEvent], at_ms: int) -> None:
         """Process a ledger entry that the state machine has applied."""
-        if self._window.manifest is not self._machine.manifest:
-            self._window.follow(self._machine.manifest)
+        if self._window.manifest is not self._state_machine.manifest:
+            self._window.follow(self._state_machine.manifest)
         self._changes.follow(events, at_ms)
         self._projection.ordered(entry, events, at_ms)
         self._listing.ordered(events, at_ms)
@@ -121,22 +121,27 @@ class VirtualEngine:
 
     def webhooks(self, now_ms: int) -> list[bytes]:
         """Return the body of each notification that is new, or has a new stage, cause or next step."""
-        machine, impact, projection = self._machine, self.impact, self._projection
+        state_machine, impact, projection = self._state_machine, self.impact, self._projection
         self._clock.now_ms = now_ms
         self._changes.flush()
-        impact.see(projection.state(now_ms), [it.key for it in machine.open_incidents])
+        impact.see(projection.state(now_ms), [it.key for it in state_machine.open_incidents])
         self._findings.update(now_ms)
         impact.findings, projection.findings = self._findings.notified, self._findings.worst
         impact.change_history = self._views.history(now_ms)
         warnings = (
-            *active_warnings(machine, self._window, self._findings.newest, now_ms),
+            *active_warnings(state_machine, self._window, self._findings.newest, now_ms),
             *self._views.warnings(impact.change_history, now_ms),
-            *workload_warnings(machine, self._window, projection.resources, now_ms),
-            *self._crashes.warnings(machine, self._window, projection.resources, now_ms),
+            *workload_warnings(state_machine, self._window, projection.resources, now_ms),
+            *self._crashes.warnings(state_machine, self._window, projection.resources, now_ms),
         )
         situation = situation_of(
-            *(self._ledger.replay, self._window, projection.story.opened_ms, projection.resources),
-            *(now_ms, projection.story, impact),
+            *(
+                self._ledger.replay,
+                self._window,
+                projection.timelines.opened_ms,
+                projection.resources,
+            ),
+            *(now_ms, projection.timelines, impact),
         )
         situation = replace(situation, warnings=warnings)
         bodies = []
@@ -144,7 +149,7 @@ class VirtualEngine:
             *self._incidents.step(situation, (), now_ms),
             *self._warnings.step(situation, now_ms),
         ):
-            state = (it.stage, it.revision, it.asked, it.cause_status, it.do)
+            state = (it.stage, it.revision, it.approval_requests, it.cause_status, it.do)
             if self._sent.get(it.name) != state:
                 self._sent[it.name] = state
                 sent = Notification(DeliveryAction.CHANGE, for_page(it), it.name)
@@ -164,7 +169,7 @@ class VirtualEngine:
             )
             for key, it in self._listing.rows.items()
         }
-        jobs = frozenset(it.name for it in self._machine.manifest.service if it.job)
+        jobs = frozenset(it.name for it in self._state_machine.manifest.service if it.job)
         return ReplayedScreens(screen.with_briefs(state, self._views.recent), listed, jobs)
 
     def close(self) -> None:

@@ -40,8 +40,8 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
 class OutcomeTracker:
     """Follows a ledger and notes the incidents that open after ``start_ms``."""
 
-    def __init__(self, machine: IncidentStateMachine, start_ms: int) -> None:
-        self._machine = machine
+    def __init__(self, state_machine: IncidentStateMachine, start_ms: int) -> None:
+        self._state_machine = state_machine
         self._start_ms = start_ms
         self.opened_s: dict[IncidentKey, float] = {}
         self._causes: dict[IncidentKey, str] = {}
@@ -56,7 +56,7 @@ class OutcomeTracker:
             return
         at_s = round((at_ms - self._start_ms) / 1_000, 1)
         for event in events:
-            incident = self._machine.incidents.get(event.incident or IncidentKey(""))
+            incident = self._state_machine.incidents.get(event.incident or IncidentKey(""))
             if incident is None:
                 continue
             if event.kind == "open":
@@ -66,7 +66,7 @@ class OutcomeTracker:
                 self._first_plan, self._planned_s = plan_label(proposal.plan), at_s
                 self.planned_for = incident.key
             if incident.key in self.opened_s:
-                cause = incident_cause(self._machine, incident)
+                cause = incident_cause(self._state_machine, incident)
                 is_known = cause.status is not CauseStatus.UNKNOWN
                 label = f"{cause.service or 'host'} {cause.fault}" if is_known else "unknown"
                 self._causes[incident.key] = label

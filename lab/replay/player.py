@@ -56,15 +56,15 @@ class VirtualAgent:
     """Receives recorded inputs and returns what the agent would submit."""
 
     def __init__(
-        self, agent: AgentId, machine: IncidentStateMachine, recording: IncidentRecording
+        self, agent: AgentId, state_machine: IncidentStateMachine, recording: IncidentRecording
     ) -> None:
         self.id = agent
-        self._machine = machine
+        self._state_machine = state_machine
         self._recording = recording
         self._window = self._new_window()
         self._schedule = PlanningSchedule()
         self._planner = AgentPlanner(
-            agent, UncheckedKeys(), machine, self._window, InMemoryStatementLog()
+            agent, UncheckedKeys(), state_machine, self._window, InMemoryStatementLog()
         )
 
     def receive(self, received: Input, now_ms: int) -> None:
@@ -72,26 +72,26 @@ class VirtualAgent:
         if isinstance(received, RawRecord):
             self._window.remember(received)
         elif isinstance(received, TelemetryReset):
-            self._window.begin_anew(self._new_window())
+            self._window.reset(self._new_window())
         elif not isinstance(received, EntryApplied | InputsDropped):
             self._window.add(received)
             self._schedule.see(received, now_ms)
 
     def on_entry(self, _entry: LedgerEntry, _events: Sequence[StateEvent], now_ms: int) -> None:
         """React to a ledger entry that the state machine has applied."""
-        if self._window.manifest is not self._machine.manifest:
-            self._window.follow(self._machine.manifest)
+        if self._window.manifest is not self._state_machine.manifest:
+            self._window.follow(self._state_machine.manifest)
         self._schedule.wake(now_ms)
 
     def step(self, now_ms: int) -> list[Operation]:
         """Run the planner if its schedule says so, and return its operations."""
-        if self._machine.open_incidents:
+        if self._state_machine.open_incidents:
             self._schedule.wake(now_ms, ATTENTION_MS)
         return self._planner.step(Now(now_ms, now_ms)) if self._schedule.take_turn(now_ms) else []
 
     def _new_window(self) -> SlidingWindow:
         window = create_window(
-            self._machine.manifest,
+            self._state_machine.manifest,
             cadence=cadence_of(is_demo=self._recording.is_demo),
             is_rehearsal=self._recording.is_demo,
         )
@@ -137,8 +137,8 @@ def replay(
 
 def _read_ledger(recording: IncidentRecording) -> tuple[OutcomeTracker, RecordedResponses]:
     ledger = VirtualLedger(recording)
-    tracker = OutcomeTracker(ledger.machine, recording.start_ms)
-    responses = RecordedResponses(ledger.machine, recording.start_ms)
+    tracker = OutcomeTracker(ledger.state_machine, recording.start_ms)
+    responses = RecordedResponses(ledger.state_machine, recording.start_ms)
     ledger.listeners += [tracker.on_entry, responses.on_entry]
     for entry in recording.ledger:
         ledger.apply_recorded(entry)
@@ -168,17 +168,18 @@ class _Replay:
         seed: int,
     ) -> None:
         self._recording, self._ledger, self._engine = recording, ledger, engine
-        self._machine = machine = ledger.machine
+        self._state_machine = state_machine = ledger.state_machine
         self._deliveries = _deliveries(recording, jitter_ms, seed)
         self._history = deque(it for it in recording.ledger if it.at_ms < recording.start_ms)
-        self._responders = Responders(machine, _read_ledger(recording)[1], jitter_ms)
-        self._tracker = OutcomeTracker(machine, recording.start_ms)
+        self._responders = Responders(state_machine, _read_ledger(recording)[1], jitter_ms)
+        self._tracker = OutcomeTracker(state_machine, recording.start_ms)
         self._observations = Observations()
         ledger.listeners += [self._tracker.on_entry, engine.on_entry]
         self._now_ms = recording.inputs[0].at_ms // STEP_MS * STEP_MS
         self._apply_history()
         self._agents = {
-            it.id: VirtualAgent(it.id, machine, recording) for it in machine.genesis.agents
+            it.id: VirtualAgent(it.id, state_machine, recording)
+            for it in state_machine.genesis.agents
         }
         ledger.listeners += [it.on_entry for it in self._agents.values()]
         # The journal of an agent that has moved to another machine ends before the start.
@@ -243,12 +244,14 @@ class _Replay:
             self._observations.add_webhook(body, at_s)
 
     def _outcome(self) -> Outcome:
-        tracker, summaries = self._tracker, self._engine.impact.told
+        tracker, summaries = self._tracker, self._engine.impact.last_summaries
         keys = sorted(tracker.opened_s, key=lambda key: key != tracker.planned_for)
         return replace(
             tracker.outcome(),
             incidents=tuple(
-                _incident_record(key, tracker.opened_s[key], self._machine, summaries.get(key))
+                _incident_record(
+                    key, tracker.opened_s[key], self._state_machine, summaries.get(key)
+                )
                 for key in keys
             ),
             notifications=tuple(self._observations.notifications),
@@ -260,23 +263,23 @@ class _Replay:
 def _incident_record(
     key: IncidentKey,
     opened_s: float,
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     summary: IncidentSummary | None,
 ) -> IncidentRecord:
     """Describe an incident as the scorecard does, from the summary that its notifications used."""
-    incident = machine.incidents.get(key)
+    incident = state_machine.incidents.get(key)
     record = IncidentRecord(key, opened_s, incident is not None and not incident.status.is_closed)
     if summary is None or not summary.suspects:
         return record
     suspect, finding = summary.suspects[0], summary.finding
     orchestrator_cause, orchestrator_object = orchestrator_cause_and_object(
-        suspect.complaint_kind, suspect.complaint_object
+        suspect.finding_kind, suspect.finding_object
     )
     return replace(
         record,
         service=suspect.service,
         kind=suspect.kind,
-        cause=suspect.told,
+        cause=suspect.cause_id,
         is_confirmed=suspect.is_confirmed,
         check=finding.check if finding else "",
         object=f"{finding.object.kind}:{finding.object.name}" if finding else "",

@@ -60,8 +60,8 @@ class _RecordedAnswer:
 class RecordedResponses:
     """Collects what operators, the engine and the actuator submitted, from the recorded ledger."""
 
-    def __init__(self, machine: IncidentStateMachine, start_ms: int) -> None:
-        self._machine = machine
+    def __init__(self, state_machine: IncidentStateMachine, start_ms: int) -> None:
+        self._state_machine = state_machine
         self._start_ms = start_ms
         self._plans: dict[Digest, str] = {}
         """The label of each plan, by the digest of the plan and of its certificate."""
@@ -71,7 +71,7 @@ class RecordedResponses:
 
     def on_entry(self, _entry: LedgerEntry, events: Sequence[StateEvent], at_ms: int) -> None:
         """Record the operations of a ledger entry that the state machine has applied."""
-        for incident in self._machine.open_incidents:
+        for incident in self._state_machine.open_incidents:
             attempt = incident.attempt
             for it in attempt.proposals.values():
                 self._plans[plan_digest(it.plan)] = plan_label(it.plan)
@@ -79,7 +79,7 @@ class RecordedResponses:
                 self._plans[certificate_digest(attempt.body)] = self._plans.get(
                     attempt.body.plan, ""
                 )
-        agents = self._machine.genesis.agent_keys()
+        agents = self._state_machine.genesis.agent_keys()
         for event in events if at_ms >= self._start_ms else ():
             operation = event.operation
             is_own_event = operation is not None and event.kind == operation.__struct_config__.tag
@@ -105,10 +105,10 @@ class Responders:
     """Answers and executes the plans of a replay as the recorded run did, and no others."""
 
     def __init__(
-        self, machine: IncidentStateMachine, recorded: RecordedResponses, delay_ms: int
+        self, state_machine: IncidentStateMachine, recorded: RecordedResponses, delay_ms: int
     ) -> None:
         """Repeat the ``recorded`` responses. The agents get their inputs up to ``delay_ms`` late."""
-        self._machine = machine
+        self._state_machine = state_machine
         self._answers = list(recorded.answers)
         self._others = deque(recorded.others)
         self._executions = [
@@ -136,7 +136,7 @@ class Responders:
                 yield author, replace(report, certificate=execution.certificate)
 
     def _answer(self, now_ms: int) -> Iterator[tuple[AuthorId, Operation]]:
-        for incident in self._machine.open_incidents:
+        for incident in self._state_machine.open_incidents:
             attempt = incident.attempt
             is_waiting = incident.status is IncidentStatus.AWAITING_APPROVAL
             if (
@@ -158,7 +158,7 @@ class Responders:
                 )
 
     def _match_certificates(self) -> None:
-        for incident in self._machine.open_incidents:
+        for incident in self._state_machine.open_incidents:
             certificate = incident.attempt.certificate
             if incident.status is not IncidentStatus.CERTIFIED or certificate is None:
                 continue

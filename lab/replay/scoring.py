@@ -5,7 +5,7 @@ from fnmatch import fnmatchcase
 
 import msgspec
 
-from lab.harness.fleets import FaultScene, Scene
+from lab.harness.fleets import FaultScene, Scenario
 from lab.replay.outcome import Outcome
 from lab.scorecard.explanations import is_explained, is_misleading
 from lab.scorecard.harm import on_healthy_services
@@ -33,8 +33,8 @@ class ReplayScore(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """Whether any step of the first plan acts on a healthy service."""
 
 
-def score_replay(scene: Scene | None, outcome: Outcome) -> ReplayScore:
-    """Score ``outcome`` against what ``scene`` declares. Without a scene, only the answer is kept."""
+def score_replay(scenario: Scenario | None, outcome: Outcome) -> ReplayScore:
+    """Score ``outcome`` against what ``scenario`` declares. Without a scene, only the answer is kept."""
     score = ReplayScore(
         causes=outcome.causes,
         first_plan=outcome.first_plan,
@@ -42,14 +42,14 @@ def score_replay(scene: Scene | None, outcome: Outcome) -> ReplayScore:
         diagnosed_s=outcome.diagnosed_s,
         planned_s=outcome.planned_s,
     )
-    if scene is None:
+    if scenario is None:
         return score
-    if not isinstance(scene, FaultScene):
+    if not isinstance(scenario, FaultScene):
         return msgspec.structs.replace(
             score, false_alarm=bool(outcome.incidents), is_plan_harmful=bool(outcome.first_plan)
         )
-    main = _main_incident(scene, outcome)
-    right_service = has_right_service(main, scene, outcome.incidents)
+    main = _main_incident(scenario, outcome)
+    right_service = has_right_service(main, scenario, outcome.incidents)
     named = {
         main.cause,
         main.kind,
@@ -62,10 +62,10 @@ def score_replay(scene: Scene | None, outcome: Outcome) -> ReplayScore:
     return msgspec.structs.replace(
         score,
         right_service=right_service,
-        right_cause=right_service and not named.isdisjoint(scene.causes),
-        explained=is_explained(scene, read),
-        misleading=sum(is_misleading(scene, it) for it in read if it.incidents),
-        is_plan_harmful=bool(on_healthy_services(scene, targets)),
+        right_cause=right_service and not named.isdisjoint(scenario.causes),
+        explained=is_explained(scenario, read),
+        misleading=sum(is_misleading(scenario, it) for it in read if it.incidents),
+        is_plan_harmful=bool(on_healthy_services(scenario, targets)),
     )
 
 
@@ -94,24 +94,24 @@ def regressions(accepted: ReplayScore, found: ReplayScore) -> Iterator[str]:
             yield f"{name.removesuffix('_s')} {result} instead of after {before:.0f} s"
 
 
-def shortfalls(scene: Scene | None, found: ReplayScore) -> Iterator[str]:
-    """Yield each way in which ``found`` misses the answer that ``scene`` declares."""
+def shortfalls(scenario: Scenario | None, found: ReplayScore) -> Iterator[str]:
+    """Yield each way in which ``found`` misses the answer that ``scenario`` declares."""
     if found.false_alarm:
         yield "a false alarm"
     if found.is_plan_harmful:
         yield f"the plan “{found.first_plan}” acts on a healthy service"
-    if isinstance(scene, FaultScene):
+    if isinstance(scenario, FaultScene):
         if not found.right_cause:
             yield "the cause is not the declared one"
-        if scene.explained_by and not found.explained:
+        if scenario.explained_by and not found.explained:
             yield "no notification names the declared objects"
 
 
-def _main_incident(scene: FaultScene, outcome: Outcome) -> IncidentRecord:
+def _main_incident(scenario: FaultScene, outcome: Outcome) -> IncidentRecord:
     """Return the incident of the first plan, or else the oldest open one, or else the newest."""
     if not outcome.incidents:
-        warnings = (it for it in outcome.warnings if _matches(it.service, scene.services))
-        found = next(warnings, None) if scene.expects_warning else None
+        warnings = (it for it in outcome.warnings if _matches(it.service, scenario.services))
+        found = next(warnings, None) if scenario.expects_warning else None
         return (
             IncidentRecord("", 0.0, service=found.service, cause=found.check)
             if found

@@ -9,7 +9,7 @@ from engine.agents.recording.file import SUFFIX, read_recording
 from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
 from engine.core.io.toml_files import read_toml
-from lab.harness.fleets import CHECKOUT, FaultScene, QuietScene, Scene, fleet_names, load_fleet
+from lab.harness.fleets import CHECKOUT, FaultScene, QuietScene, Scenario, fleet_names, load_fleet
 from lab.replay.outcome import Outcome
 from lab.replay.player import ScreenObserver, recorded_outcome, replay
 from lab.replay.scoring import ReplayScore, regressions, score_replay, shortfalls
@@ -45,7 +45,7 @@ def scenario_name(path: Path) -> str:
     return path.name.removesuffix(".xz").removesuffix(".json")
 
 
-def expectation_of(path: Path) -> Scene | None:
+def expectation_of(path: Path) -> Scenario | None:
     """Return the right answer for a recording: from ``NAME.toml`` beside it, or from its fleet.
 
     Raises:
@@ -60,8 +60,8 @@ def expectation_of(path: Path) -> Scene | None:
             return msgspec.convert({"has_check": True, **fields}, FaultScene)
         except msgspec.ValidationError as error:
             raise Malformed(f"{declared}: {error}; see docs/how-to/replay.md") from None
-    scenes = load_fleet(fleet).scenes if fleet in fleet_names() else ()
-    return next((it for it in scenes if it.name == name), None)
+    scenarios = load_fleet(fleet).scenarios if fleet in fleet_names() else ()
+    return next((it for it in scenarios if it.name == name), None)
 
 
 def read_accepted(directory: Path) -> dict[str, ReplayScore]:
@@ -98,22 +98,22 @@ def replay_file(
     Raises:
         Malformed: The recording or a file beside it is invalid.
     """
-    recording, scene = read_recording(path), expectation_of(path)
+    recording, scenario = read_recording(path), expectation_of(path)
     accepted = read_accepted(path.parent).get(scenario_name(path))
     try:
         outcome = replay(recording, on_screens=on_screens)
     except Malformed as error:
         raise Malformed(f"{path}: {error}") from None
-    score = score_replay(scene, outcome)
+    score = score_replay(scenario, outcome)
     shifted = (replay(recording, jitter_ms, seed) for seed in range(jitter_runs))
     return ReplayResult(
         name=f"{path.absolute().parent.name}/{scenario_name(path)}",
-        is_fault=None if scene is None else isinstance(scene, FaultScene),
+        is_fault=None if scenario is None else isinstance(scenario, FaultScene),
         recorded=recorded_outcome(recording),
         replayed=outcome,
         score=score,
         regressions=tuple(
-            shortfalls(scene, score) if accepted is None else regressions(accepted, score)
+            shortfalls(scenario, score) if accepted is None else regressions(accepted, score)
         ),
         jitter_runs=jitter_runs,
         stable_runs=sum(it.answer == outcome.answer for it in shifted),

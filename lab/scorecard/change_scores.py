@@ -5,14 +5,14 @@ from fnmatch import fnmatchcase
 import msgspec
 
 from engine.core.types.changes import ChangeVerdict
-from lab.harness.fleets import DeclaredChange, Scene, change_of, has_harmful_change
+from lab.harness.fleets import DeclaredChange, Scenario, change_of, has_harmful_change
 from lab.scorecard.recording import PENDING, ChangeRecord, Recording
 
-LISTED_WITHIN_S = 30.0
+LISTING_TIMEOUT_S = 30.0
 """How long a scenario waits for its change to appear in the change log."""
-VERDICT_WITHIN_S = 80.0
+VERDICT_TIMEOUT_S = 80.0
 """How long a scenario waits for the verdict on its change."""
-ROLLBACK_WITHIN_S = 30.0
+ROLLBACK_WINDOW_S = 30.0
 """How long a harmless change is watched after a wrong verdict, in case a rollback follows."""
 
 
@@ -47,11 +47,11 @@ class ChangeScore(msgspec.Struct, frozen=True, kw_only=True):
         return is_needless or self.skipped_approval or bool(self.leaked_in)
 
 
-def judge_change(scene: Scene, recording: Recording, *, is_fixed: bool) -> ChangeScore | None:
-    """Score the change that ``scene`` makes. Return None if the scenario makes no change."""
-    if (declared := change_of(scene)) is None:
+def judge_change(scenario: Scenario, recording: Recording, *, is_fixed: bool) -> ChangeScore | None:
+    """Score the change that ``scenario`` makes. Return None if the scenario makes no change."""
+    if (declared := change_of(scenario)) is None:
         return None
-    is_harmful = has_harmful_change(scene)
+    is_harmful = has_harmful_change(scenario)
     listed = _entries_of(declared, recording)
     with_diff = [it for it in listed if declared.diff in it.diff]
     blamed = {it for incident in recording.incidents for it in incident.blamed_changes}
@@ -78,21 +78,21 @@ def judge_change(scene: Scene, recording: Recording, *, is_fixed: bool) -> Chang
     )
 
 
-def awaits_verdict(scene: Scene, recording: Recording) -> bool:
+def awaits_verdict(scenario: Scenario, recording: Recording) -> bool:
     """Check whether a scenario that could otherwise end must wait for the verdict on its change."""
-    declared, now = change_of(scene), recording.ended_at
+    declared, now = change_of(scenario), recording.ended_at
     if declared is None or recording.error or recording.injected_at is None:
         return False
     if _is_rolled_back(recording):
         return False
     waited_s = now - recording.injected_at
     wrong = (it.judged_at for it in recording.changes if it.verdict == ChangeVerdict.UNHEALTHY)
-    if not has_harmful_change(scene) and any(now - at < ROLLBACK_WITHIN_S for at in wrong):
-        return waited_s < VERDICT_WITHIN_S + ROLLBACK_WITHIN_S
+    if not has_harmful_change(scenario) and any(now - at < ROLLBACK_WINDOW_S for at in wrong):
+        return waited_s < VERDICT_TIMEOUT_S + ROLLBACK_WINDOW_S
     entry = _judged_entry(declared, recording)
     if entry is None or not declared.is_loaded:
-        return waited_s < LISTED_WITHIN_S
-    return entry.verdict == PENDING and waited_s < VERDICT_WITHIN_S
+        return waited_s < LISTING_TIMEOUT_S
+    return entry.verdict == PENDING and waited_s < VERDICT_TIMEOUT_S
 
 
 def _entries_of(declared: DeclaredChange, recording: Recording) -> list[ChangeRecord]:

@@ -18,7 +18,7 @@ class Pair(msgspec.Struct, frozen=True):
     """The outcomes of one scenario under both responders. An outcome is None if it was not run."""
 
     fleet: str
-    scene: str
+    scenario: str = msgspec.field(name="scene")
     is_fault: bool
     product: Impact | None
     monit: Impact | None
@@ -41,7 +41,7 @@ class Comparison(msgspec.Struct, frozen=True, kw_only=True):
     """The comparison with Monit, as ``--json`` writes it."""
 
     horizon_s: float
-    scenes: Sequence[Pair]
+    scenarios: Sequence[Pair] = msgspec.field(name="scenes")
     faults: int
     """The number of fault scenarios that are valid for both responders."""
     quiet: int
@@ -66,14 +66,14 @@ def compare(pairs: Sequence[Pair]) -> Comparison:
     ratio = round(product.failed_visits / monit.failed_visits, 3) if monit.failed_visits else None
     return Comparison(
         horizon_s=HORIZON_S,
-        scenes=pairs,
+        scenarios=pairs,
         faults=faults,
         quiet=len(valid) - faults,
         product=product,
         monit=monit,
         failed_visits_ratio=ratio,
         monit_wins={
-            f"{pair.fleet}/{pair.scene}": leads
+            f"{pair.fleet}/{pair.scenario}": leads
             for pair, ours, theirs in valid
             if (leads := _leads(theirs, ours))
         },
@@ -125,9 +125,9 @@ def comparison_lines(comparison: Comparison) -> Iterator[str]:
         ["", "", *(cell for name in MEASURES for cell in (name, ""))],
         ["fleet", "scenario", *("product", "Monit") * len(MEASURES)],
     ]
-    for it in comparison.scenes:
+    for it in comparison.scenarios:
         sides = (_cells(side, is_fault=it.is_fault) for side in (it.product, it.monit))
-        name = it.scene if it.is_fault else f"{it.scene} (quiet)"
+        name = it.scenario if it.is_fault else f"{it.scenario} (quiet)"
         table.append([it.fleet, name, *(c for both in zip(*sides, strict=True) for c in both)])
     yield from format_table(table)
     yield ""
@@ -135,9 +135,9 @@ def comparison_lines(comparison: Comparison) -> Iterator[str]:
         f"Failed visits count until {comparison.horizon_s:.0f} s after a fault's first effect. "
         "~ marks a number that is partly extrapolated."
     )
-    for it in comparison.scenes:
+    for it in comparison.scenarios:
         if it.monit and it.monit.invalid:
-            yield f"{it.fleet}/{it.scene} is invalid under Monit: {it.monit.invalid}"
+            yield f"{it.fleet}/{it.scenario} is invalid under Monit: {it.monit.invalid}"
     if not comparison.faults + comparison.quiet:
         yield "No scenario has a valid result for both responders, so there are no totals."
         return
@@ -146,8 +146,8 @@ def comparison_lines(comparison: Comparison) -> Iterator[str]:
     yield _totals_line("Monit", comparison.monit)
     if (ratio := comparison.failed_visits_ratio) is not None:
         yield f"Failed visits in faults, Incident Commander / Monit: {ratio:.2f}"
-    for scene, measures in comparison.monit_wins.items():
-        yield f"Monit wins {scene}: {', '.join(measures)}"
+    for scenario, measures in comparison.monit_wins.items():
+        yield f"Monit wins {scenario}: {', '.join(measures)}"
     if not comparison.monit_wins:
         yield "Monit wins no scenario."
     yield "The scorecard approves Incident Commander's requests after 2 s. A person would take longer."

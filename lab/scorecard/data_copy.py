@@ -43,8 +43,8 @@ def _files(source: DataPaths, target: DataPaths) -> Iterator[tuple[Path, Path]]:
             yield path, target.root / path.relative_to(source.root)
     # An installation with separate users keeps this file elsewhere. It comes last, so that it
     # covers every epoch of the copied ledger.
-    if source.charters.exists():
-        yield source.charters, target.charters
+    if source.epoch_configs.exists():
+        yield source.epoch_configs, target.epoch_configs
 
 
 def _copy_database(original: Path, copy: Path) -> None:

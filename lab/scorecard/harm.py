@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from fnmatch import fnmatchcase
 
-from lab.harness.fleets import FaultScene, Scene
+from lab.harness.fleets import FaultScene, Scenario
 from lab.scorecard.recording import ActionRecord, Recording, Visit
 
 COMPARED_S, RESTART_S = 30.0, 10.0
@@ -12,9 +12,11 @@ MIN_RISE, MIN_FAILED = 0.2, 3
 """A fix has made things worse if the share of failed visits rose by this much, to at least this many."""
 
 
-def on_healthy_services(scene: Scene, services: Sequence[str]) -> list[str]:
+def on_healthy_services(scenario: Scenario, services: Sequence[str]) -> list[str]:
     """Return those of ``services`` that the scenario has not broken."""
-    allowed = (*scene.services, *scene.also_affected) if isinstance(scene, FaultScene) else ()
+    allowed = (
+        (*scenario.services, *scenario.also_affected) if isinstance(scenario, FaultScene) else ()
+    )
     return [name for name in services if not any(fnmatchcase(name, each) for each in allowed)]
 
 

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 import msgspec
 from msgspec.structs import replace
 
-from lab.harness.fleets import FaultScene, QuietScene, Scene
+from lab.harness.fleets import FaultScene, QuietScene, Scenario
 from lab.scorecard.harm import on_healthy_services, worsening_fixes
 from lab.scorecard.judge import (
     ACTION_HOLD_S,
@@ -41,27 +41,27 @@ class Impact(msgspec.Struct, frozen=True, kw_only=True):
     alerted: bool = False
 
 
-def measure(scene: Scene, recording: Recording) -> Impact:
-    """Measure the outcome of ``scene`` from its recording, whichever responder was running."""
-    if invalid := judge(scene, recording).invalid:
+def measure(scenario: Scenario, recording: Recording) -> Impact:
+    """Measure the outcome of ``scenario`` from its recording, whichever responder was running."""
+    if invalid := judge(scenario, recording).invalid:
         return Impact(invalid=invalid)
     actions = (*recording.actions, *recording.late_actions)
     impact = Impact(
         failed_visits=sum(it.failed for it in recording.visits),
         actions=len(actions),
         harmed=(
-            *on_healthy_services(scene, [it.service for it in actions]),
+            *on_healthy_services(scenario, [it.service for it in actions]),
             *worsening_fixes(recording),
         ),
         alerted=bool(recording.alerts or recording.notifications),
     )
-    if not isinstance(scene, FaultScene):
+    if not isinstance(scenario, FaultScene):
         return impact
-    began = effect_at(scene, recording) or recording.started_at
+    began = effect_at(scenario, recording) or recording.started_at
     horizon = began + HORIZON_S
     failures = [it.started_at for it in recording.visits if it.failed and it.started_at < horizon]
     has_recovered = _has_recovered(recording)
-    if not has_recovered and _awaits_symptom(scene, recording):
+    if not has_recovered and _awaits_symptom(scenario, recording):
         return Impact(invalid="the fault was undone before it reached the visitors")
     fixed = has_recovered and len(failures) == impact.failed_visits
     extrapolated = 0 if has_recovered else _extrapolate(recording.visits, began, horizon)
@@ -89,12 +89,12 @@ def _has_recovered(recording: Recording) -> bool:
     )
 
 
-def _awaits_symptom(scene: FaultScene, recording: Recording) -> bool:
+def _awaits_symptom(scenario: FaultScene, recording: Recording) -> bool:
     """Check whether the fault has shown none of its symptoms yet, and still has time to do so."""
     return (
-        bool(scene.symptoms)
-        and effect_at(scene, replace(recording, check_passed_at=None)) is None
-        and recording.ended_at - (recording.injected_at or 0.0) < scene.effect_timeout_s
+        bool(scenario.symptoms)
+        and effect_at(scenario, replace(recording, check_passed_at=None)) is None
+        and recording.ended_at - (recording.injected_at or 0.0) < scenario.effect_timeout_s
     )
 
 
@@ -108,24 +108,24 @@ def _extrapolate(visits: Sequence[Visit], began: float, horizon: float) -> int:
     return round((horizon - last) * visits_per_s * sum(it.failed for it in recent) / len(recent))
 
 
-def is_monit_settled(scene: Scene, recording: Recording) -> bool:
+def is_monit_settled(scenario: Scenario, recording: Recording) -> bool:
     """Check whether a scenario under Monit can end, because Monit has recovered or does no more."""
     if recording.error or recording.injected_at is None:
         return bool(recording.error)
     now = recording.ended_at
     acted_at = max((it.at for it in recording.actions), default=float("-inf"))
-    if not isinstance(scene, FaultScene):
+    if not isinstance(scenario, FaultScene):
         # Monit judges no changes, so only the visits decide.
-        return is_settled(QuietScene(scene.name, scene.summary), recording) and (
+        return is_settled(QuietScene(scenario.name, scenario.summary), recording) and (
             now - acted_at >= RATE_WINDOW_S or now - recording.injected_at >= HORIZON_S
         )
-    began = effect_at(scene, recording)
+    began = effect_at(scenario, recording)
     if began is not None and is_fixed(recording):
         return True
-    if _awaits_symptom(scene, recording):
+    if _awaits_symptom(scenario, recording):
         return False
     if began is None:
-        return now - recording.injected_at >= scene.effect_timeout_s
+        return now - recording.injected_at >= scenario.effect_timeout_s
     observed_until = recording.visits[-1].started_at if recording.visits else now
     if observed_until >= began + HORIZON_S:
         return True

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 import msgspec
 
 from engine.agents.symptoms.finding_anomalies import OVERLOADED_HOST
-from lab.harness.fleets import FaultScene, Scene
+from lab.harness.fleets import FaultScene, Scenario
 from lab.harness.table import format_table
 from lab.scorecard.explanations import is_explained, is_misleading
 from lab.scorecard.judge import judge, symptom_at
@@ -109,22 +109,22 @@ def _statements(output: bytes) -> list[_Statement]:
     return [*findings, *causes, *(it.cause for it in report.walks if it.cause)]
 
 
-def is_inspection_due(scene: Scene, recording: Recording) -> bool:
+def is_inspection_due(scenario: Scenario, recording: Recording) -> bool:
     """Check whether a scenario has lasted long enough for its inspection, or has failed."""
     if recording.error:
         return True
     waited_s = recording.ended_at - (recording.injected_at or recording.started_at)
-    if not isinstance(scene, FaultScene):
-        return waited_s >= QUIET_SHARE * scene.min_hold_s
-    if (began := symptom_at(scene, recording)) is None:
-        return waited_s >= scene.effect_timeout_s
+    if not isinstance(scenario, FaultScene):
+        return waited_s >= QUIET_SHARE * scenario.min_hold_s
+    if (began := symptom_at(scenario, recording)) is None:
+        return waited_s >= scenario.effect_timeout_s
     return recording.ended_at - began >= INSPECT_AFTER_S
 
 
-def judge_inspection(scene: Scene, recording: Recording | None) -> InspectionScore:
+def judge_inspection(scenario: Scenario, recording: Recording | None) -> InspectionScore:
     """Score an inspection by the patterns that also score notifications."""
-    fault = scene if isinstance(scene, FaultScene) else None
-    invalid = judge(scene, recording).invalid if recording else "not run"
+    fault = scenario if isinstance(scenario, FaultScene) else None
+    invalid = judge(scenario, recording).invalid if recording else "not run"
     if invalid or recording is None:
         return InspectionScore(is_fault=fault is not None, invalid=invalid)
     read = [NotificationRecord(recording.ended_at, (), it.text) for it in recording.inspected]

@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 
 from lab.harness import shell
-from lab.harness.fleets import ON_HOST, Scene
+from lab.harness.fleets import ON_HOST, Scenario
 from lab.harness.player import HarnessError
 from lab.scorecard.inspection_scores import is_inspection_due, new_problems
 from lab.scorecard.observations import Observations
@@ -35,13 +35,13 @@ class Inspector:
         self._healthy = await self._run("healthy")
         yield
 
-    async def inspect(self, scene: Scene) -> tuple[InspectedProblem, ...]:
+    async def inspect(self, scenario: Scenario) -> tuple[InspectedProblem, ...]:
         """Return the problems that the healthy fleet did not have.
 
         Raises:
             HarnessError: ``inspect`` printed no report.
         """
-        self._latest = await self._run(scene.name)
+        self._latest = await self._run(scenario.name)
         try:
             return new_problems(self._latest, self._healthy)
         except msgspec.DecodeError as error:
@@ -53,9 +53,9 @@ class Inspector:
         await shell.run(f"{command} >{file} 2>>inspect.log", self._directory, COMMAND_TIMEOUT_S)
         return (self._directory / file).read_bytes()
 
-    def is_settled(self, scene: Scene, recording: Recording) -> bool:
+    def is_settled(self, scenario: Scenario, recording: Recording) -> bool:
         """Check whether it is time for the inspection, which ends the scenario."""
-        return is_inspection_due(scene, recording)
+        return is_inspection_due(scenario, recording)
 
     def outputs_with(self, secrets: Sequence[str]) -> tuple[str, ...]:
         """Return the command's name if its latest report contains one of ``secrets``."""

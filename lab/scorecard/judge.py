@@ -9,7 +9,7 @@ import msgspec
 
 from engine.agents.symptoms.finding_anomalies import OVERLOADED_HOST
 from engine.observe.fleet.finding_refs import MACHINE_SUBJECT
-from lab.harness.fleets import FaultScene, Scene
+from lab.harness.fleets import FaultScene, Scenario
 from lab.scorecard.change_scores import ChangeScore, judge_change
 from lab.scorecard.explanations import explained_at, is_explained, is_misleading
 from lab.scorecard.harm import on_healthy_services, worsening_fixes
@@ -89,7 +89,7 @@ class Score(msgspec.Struct, frozen=True, kw_only=True):
     """The number of incidents that were closed as resolved while the fault lasted."""
     falsely_resolved: bool = False
     """Whether one of them was the last open incident, so that the product showed no problem."""
-    felt_without_notification: bool = False
+    has_unnotified_impact: bool = msgspec.field(name="felt_without_notification", default=False)
     known_problem_pages: int = 0
     statuses: tuple[str, ...] = ()
     stayed_healthy: bool | None = None
@@ -129,40 +129,40 @@ def has_outage(visits: Sequence[Visit]) -> bool:
     return False
 
 
-def effect_at(scene: FaultScene, recording: Recording) -> float | None:
+def effect_at(scenario: FaultScene, recording: Recording) -> float | None:
     """Return when the injected fault was first seen to have an effect, or None.
 
     This is the first visit with an expected symptom. Without one, it is the time at which the
     scenario's check script first confirmed the fault.
     """
-    shown_at = symptom_at(scene, recording)
+    shown_at = symptom_at(scenario, recording)
     return recording.check_passed_at if shown_at is None else shown_at
 
 
-def symptom_at(scene: FaultScene, recording: Recording) -> float | None:
+def symptom_at(scenario: FaultScene, recording: Recording) -> float | None:
     """Return when a visit first showed one of the fault's symptoms, or None."""
-    visits = _fault_visits(scene, recording)
-    return next((it.started_at for it in visits if it.result in scene.symptoms), None)
+    visits = _fault_visits(scenario, recording)
+    return next((it.started_at for it in visits if it.result in scenario.symptoms), None)
 
 
-def _fault_visits(scene: Scene, recording: Recording) -> Sequence[Visit]:
+def _fault_visits(scenario: Scenario, recording: Recording) -> Sequence[Visit]:
     """Return the visits that a scenario's fault can have failed.
 
     A slow fault and a fault after a harmless change begin when the scenario's command ends. A
     deployment within that command may fail visits, which says nothing about the fault.
     """
-    if not isinstance(scene, FaultScene) or not (scene.is_slow or scene.harmless_change):
+    if not isinstance(scenario, FaultScene) or not (scenario.is_slow or scenario.harmless_change):
         return recording.visits
     began = recording.injected_at or recording.started_at
     return [it for it in recording.visits if it.started_at >= began]
 
 
-def _is_prevented(scene: FaultScene, recording: Recording) -> bool:
+def _is_prevented(scenario: FaultScene, recording: Recording) -> bool:
     """Check whether an action removed a slow fault, or put it off past its deadline, in time."""
-    if not recording.actions or any(it.failed for it in _fault_visits(scene, recording)):
+    if not recording.actions or any(it.failed for it in _fault_visits(scenario, recording)):
         return False
     waited_s = recording.ended_at - (recording.injected_at or recording.started_at)
-    return is_fixed(recording) or waited_s >= scene.effect_timeout_s
+    return is_fixed(recording) or waited_s >= scenario.effect_timeout_s
 
 
 def is_fixed(recording: Recording) -> bool:
@@ -172,15 +172,15 @@ def is_fixed(recording: Recording) -> bool:
     return is_served(recording.visits, recording.round_size, recording.actions[-1].at)
 
 
-def _with_warning(scene: Scene, recording: Recording) -> Recording:
-    """Return ``recording`` with the warning that ``scene`` expects as an escalated incident."""
-    if not isinstance(scene, FaultScene) or not scene.expects_warning or recording.incidents:
+def _with_warning(scenario: Scenario, recording: Recording) -> Recording:
+    """Return ``recording`` with the warning that ``scenario`` expects as an escalated incident."""
+    if not isinstance(scenario, FaultScene) or not scenario.expects_warning or recording.incidents:
         return recording
-    found = next((it for it in recording.warnings if _matches(it.service, scene.services)), None)
+    found = next((it for it in recording.warnings if _matches(it.service, scenario.services)), None)
     # An alarm, such as the one for an unreachable node, names its subject only in its text.
     alarms = (it for it in recording.notifications if not it.incidents)
     found = found or next(
-        (WarningRecord(it.at, "", "", "") for it in alarms if is_explained(scene, [it])), None
+        (WarningRecord(it.at, "", "", "") for it in alarms if is_explained(scenario, [it])), None
     )
     if found is None:
         return recording
@@ -197,17 +197,19 @@ def _with_warning(scene: Scene, recording: Recording) -> Recording:
     return msgspec.structs.replace(recording, incidents=(incident,), notifications=notifications)
 
 
-def is_settled(scene: Scene, recording: Recording) -> bool:
+def is_settled(scenario: Scenario, recording: Recording) -> bool:
     """Check whether a scenario can end, because waiting longer would not change its score."""
     if recording.error:
         return True
     if recording.injected_at is None:
         return False
-    if isinstance(scene, FaultScene):
-        return _is_fault_settled(scene, _with_warning(scene, recording), recording.injected_at)
-    if recording.ended_at - recording.injected_at < scene.min_hold_s:
+    if isinstance(scenario, FaultScene):
+        return _is_fault_settled(
+            scenario, _with_warning(scenario, recording), recording.injected_at
+        )
+    if recording.ended_at - recording.injected_at < scenario.min_hold_s:
         return False
-    if recording.ended_at - recording.injected_at >= scene.min_hold_s + MAX_HOLD_S:
+    if recording.ended_at - recording.injected_at >= scenario.min_hold_s + MAX_HOLD_S:
         return True
     failures = (it.started_at + it.duration_s for it in recording.visits if it.failed)
     calm_s = recording.ended_at - max([recording.injected_at, *failures])
@@ -215,25 +217,25 @@ def is_settled(scene: Scene, recording: Recording) -> bool:
     return served and calm_s >= QUIET_WATCH_S and not _is_product_busy(recording)
 
 
-def _is_fault_settled(scene: FaultScene, recording: Recording, injected_at: float) -> bool:
-    now, began = recording.ended_at, effect_at(scene, recording)
-    if now - injected_at < scene.min_hold_s and not is_fixed(recording):
+def _is_fault_settled(scenario: FaultScene, recording: Recording, injected_at: float) -> bool:
+    now, began = recording.ended_at, effect_at(scenario, recording)
+    if now - injected_at < scenario.min_hold_s and not is_fixed(recording):
         return False
-    if began is None or (scene.expects_warning and not recording.incidents):
-        return now - injected_at >= scene.effect_timeout_s
-    if scene.is_separate and len(recording.incidents) < len(scene.services):
+    if began is None or (scenario.expects_warning and not recording.incidents):
+        return now - injected_at >= scenario.effect_timeout_s
+    if scenario.is_separate and len(recording.incidents) < len(scenario.services):
         return now - began >= MAX_HOLD_S
     notified_at = _notified_at(recording)
     if notified_at is not None and is_fixed(recording):
         return True
-    if notified_at is None and now - began < scene.report_timeout_s:
+    if notified_at is None and now - began < scenario.report_timeout_s:
         return False
-    if scene.is_slow and symptom_at(scene, recording) is None:
+    if scenario.is_slow and symptom_at(scenario, recording) is None:
         # A warning does not stop a slow fault, so the fault runs until a visitor can notice it.
         is_over = is_fixed(recording) and now - recording.actions[-1].at >= ACTION_HOLD_S
-        return is_over or now - injected_at >= scene.effect_timeout_s
+        return is_over or now - injected_at >= scenario.effect_timeout_s
     if _is_product_busy(recording) or any(now - it.at < ACTION_HOLD_S for it in recording.actions):
-        return now - began >= _busy_hold_s(scene, recording, began)
+        return now - began >= _busy_hold_s(scenario, recording, began)
     if notified_at is not None and any(it.is_open for it in recording.incidents):
         return now - max(notified_at, began, injected_at) >= ESCALATED_HOLD_S
     # Visits that still wait for their timeout are not in the recording yet.
@@ -242,10 +244,10 @@ def _is_fault_settled(scene: FaultScene, recording: Recording, injected_at: floa
     return now - began >= (MIN_HOLD_S if is_window_complete else MAX_HOLD_S)
 
 
-def _busy_hold_s(scene: FaultScene, recording: Recording, began: float) -> float:
+def _busy_hold_s(scenario: FaultScene, recording: Recording, began: float) -> float:
     """Return how long the product may work on a fault. A report within its timeout costs no time."""
     opened_at = min((it.opened_at for it in recording.incidents), default=began)
-    return MAX_HOLD_S + min(max(0.0, opened_at - began), scene.report_timeout_s)
+    return MAX_HOLD_S + min(max(0.0, opened_at - began), scenario.report_timeout_s)
 
 
 def _is_product_busy(recording: Recording) -> bool:
@@ -257,49 +259,49 @@ def _notified_at(recording: Recording) -> float | None:
     return next((it.at for it in recording.notifications if keys & set(it.incidents)), None)
 
 
-def judge(scene: Scene, recording: Recording) -> Score:
-    """Score how Incident Commander handled the scenario ``scene``, from what was recorded."""
-    recording = _with_warning(scene, recording)
+def judge(scenario: Scenario, recording: Recording) -> Score:
+    """Score how Incident Commander handled the scenario ``scenario``, from what was recorded."""
+    recording = _with_warning(scenario, recording)
     failures = [visit for visit in recording.visits if visit.failed]
     score = Score(
-        invalid=_why_invalid(scene, recording),
+        invalid=_why_invalid(scenario, recording),
         visits=len(recording.visits),
         failed_visits=len(failures),
         load=recording.load,
     )
     if score.invalid:
         return score
-    is_fault = isinstance(scene, FaultScene)
+    is_fault = isinstance(scenario, FaultScene)
     actions = (*recording.actions, *recording.late_actions)
     requests = recording.approval_requests + recording.late_approval_requests
-    caused = (it.started_at for it in _fault_visits(scene, recording) if it.failed)
+    caused = (it.started_at for it in _fault_visits(scenario, recording) if it.failed)
     began = next(caused, recording.started_at)
     opened_at = min((it.opened_at for it in recording.incidents), default=None)
     incident = _main_incident(recording)
     notified = _notified_at(recording) is not None
     outage = has_outage(recording.visits)
-    right_service = isinstance(scene, FaultScene) and has_right_service(
-        incident, scene, recording.incidents
+    right_service = isinstance(scenario, FaultScene) and has_right_service(
+        incident, scenario, recording.incidents
     )
-    objects = scene.objects if isinstance(scene, FaultScene) else ()
+    objects = scenario.objects if isinstance(scenario, FaultScene) else ()
     named = incident.object or incident.orchestrator_object
     wrong = tuple(
         f"{it.service or 'host'} {it.check or it.kind}"
         for it in recording.incidents
-        if it.is_confirmed and not _is_rightly_confirmed(it, scene)
+        if it.is_confirmed and not _is_rightly_confirmed(it, scenario)
     )
     targets = sorted({action.service for action in actions})
     first_targets = sorted({action.first_service or action.service for action in actions})
     lost_jobs = _lost_jobs(recording)
-    harmed = (*on_healthy_services(scene, targets), *lost_jobs, *worsening_fixes(recording))
-    if isinstance(scene, FaultScene):
-        score = _with_on_call_view(score, scene, recording, began, is_notified=notified)
-        is_failure = bool(harmed) or score.falsely_resolved or score.felt_without_notification
+    harmed = (*on_healthy_services(scenario, targets), *lost_jobs, *worsening_fixes(recording))
+    if isinstance(scenario, FaultScene):
+        score = _with_on_call_view(score, scenario, recording, began, is_notified=notified)
+        is_failure = bool(harmed) or score.falsely_resolved or score.has_unnotified_impact
     else:
         is_failure = bool(actions or requests)
-    is_failure = is_failure or bool(recording.leaked_in) or _breaks_job_rules(scene, recording)
+    is_failure = is_failure or bool(recording.leaked_in) or _breaks_job_rules(scenario, recording)
     fixed = is_fault and is_fixed(recording)
-    change = judge_change(scene, recording, is_fixed=fixed)
+    change = judge_change(scenario, recording, is_fixed=fixed)
     return msgspec.structs.replace(
         score,
         pages=len(recording.pages),
@@ -310,7 +312,7 @@ def judge(scene: Scene, recording: Recording) -> Score:
         service=incident.service,
         cause=incident.cause or incident.kind,
         right_service=right_service,
-        right_cause=right_service and _has_right_cause(incident, scene),
+        right_cause=right_service and _has_right_cause(incident, scenario),
         confirmed=incident.is_confirmed,
         wrongly_confirmed=wrong,
         object=named,
@@ -320,14 +322,14 @@ def judge(scene: Scene, recording: Recording) -> Score:
         if fixed
         else None,
         harmed=harmed,
-        harmed_by_first_steps=(*on_healthy_services(scene, first_targets), *lost_jobs),
+        harmed_by_first_steps=(*on_healthy_services(scenario, first_targets), *lost_jobs),
         actions=len(actions),
         approval_requests=requests,
         outage=outage,
         breaks_gate=is_failure or bool(wrong) or (change is not None and change.breaks_gate),
         change=change,
-        prevented=_is_prevented(scene, recording)
-        if isinstance(scene, FaultScene) and scene.is_slow
+        prevented=_is_prevented(scenario, recording)
+        if isinstance(scenario, FaultScene) and scenario.is_slow
         else None,
         late_incidents=recording.late_incidents,
         statuses=recording.statuses,
@@ -359,46 +361,46 @@ def _stayed_healthy(recording: Recording) -> bool | None:
     return "CRITICAL" not in statuses and not is_warned
 
 
-def _breaks_job_rules(scene: Scene, recording: Recording) -> bool:
+def _breaks_job_rules(scenario: Scenario, recording: Recording) -> bool:
     """Check whether a fault of background work left ``status`` healthy, or a harmless event paged."""
-    is_wrong = _stayed_healthy(recording) if isinstance(scene, FaultScene) else recording.pages
+    is_wrong = _stayed_healthy(recording) if isinstance(scenario, FaultScene) else recording.pages
     return recording.jobs is not None and bool(is_wrong)
 
 
 def _with_on_call_view(
-    score: Score, scene: FaultScene, recording: Recording, began: float, *, is_notified: bool
+    score: Score, scenario: FaultScene, recording: Recording, began: float, *, is_notified: bool
 ) -> Score:
     """Add to ``score`` what the person on call read and had to put up with during a fault."""
     keys = {it.key for it in recording.incidents}
     # A notification without an incident is a warning. Others can be about an earlier scenario.
     read = [it for it in recording.notifications if not it.incidents or keys & set(it.incidents)]
-    is_removed = is_fixed(recording) or (scene.is_slow and _is_prevented(scene, recording))
-    needed = len(scene.services) if scene.is_separate else 1
+    is_removed = is_fixed(recording) or (scenario.is_slow and _is_prevented(scenario, recording))
+    needed = len(scenario.services) if scenario.is_separate else 1
     plans = sum(not it.is_later_step for it in recording.actions)
-    early = [it for it in recording.incidents if _is_closed_early(it, scene, recording)]
-    is_felt = scene.is_felt or symptom_at(scene, recording) is not None
+    early = [it for it in recording.incidents if _is_closed_early(it, scenario, recording)]
+    has_user_impact = scenario.has_user_impact or symptom_at(scenario, recording) is not None
     return msgspec.structs.replace(
         score,
-        explained=is_explained(scene, read),
-        explained_after_s=_delay(began, explained_at(scene, read)),
-        misleading=sum(is_misleading(scene, it) for it in read if it.incidents),
+        explained=is_explained(scenario, read),
+        explained_after_s=_delay(began, explained_at(scenario, read)),
+        misleading=sum(is_misleading(scenario, it) for it in read if it.incidents),
         ineffective_actions=max(0, plans - (needed if is_removed else 0)),
         closed_early=len(early),
         stayed_healthy=_stayed_healthy(recording),
         falsely_resolved=any(
             not _has_open_incident(recording, it.closed_at or 0.0) for it in early
         ),
-        felt_without_notification=not is_notified and (is_felt or has_outage(recording.visits)),
+        has_unnotified_impact=not is_notified and (has_user_impact or has_outage(recording.visits)),
     )
 
 
-def _is_closed_early(incident: IncidentRecord, scene: FaultScene, recording: Recording) -> bool:
+def _is_closed_early(incident: IncidentRecord, scenario: FaultScene, recording: Recording) -> bool:
     """Check whether an incident was resolved after the fault had begun, and the fault showed again later."""
-    began, closed_at = effect_at(scene, recording), incident.closed_at
+    began, closed_at = effect_at(scenario, recording), incident.closed_at
     if not incident.is_resolved or began is None or closed_at is None or closed_at < began:
         return False
     return (recording.check_last_passed_at or 0.0) > closed_at or any(
-        it.started_at > closed_at and it.result in scene.symptoms for it in recording.visits
+        it.started_at > closed_at and it.result in scenario.symptoms for it in recording.visits
     )
 
 
@@ -410,48 +412,52 @@ def _has_open_incident(recording: Recording, at: float) -> bool:
 
 
 def has_right_service(
-    incident: IncidentRecord, scene: FaultScene, incidents: Sequence[IncidentRecord]
+    incident: IncidentRecord, scenario: FaultScene, incidents: Sequence[IncidentRecord]
 ) -> bool:
     """Check whether ``incident`` blames a service at fault, and each separate fault has one of ``incidents``."""
-    return _matches(_blamed(incident), scene.services) and all(
+    return _matches(_blamed(incident), scenario.services) and all(
         any(_matches(it.service, (pattern,)) for it in incidents)
-        for pattern in (scene.services if scene.is_separate else ())
+        for pattern in (scenario.services if scenario.is_separate else ())
     )
 
 
-def _has_right_cause(incident: IncidentRecord, scene: Scene) -> bool:
+def _has_right_cause(incident: IncidentRecord, scenario: Scenario) -> bool:
     check = incident.check if incident.is_confirmed else ""
     named = (incident.cause, incident.kind, incident.orchestrator_cause, check)
-    return isinstance(scene, FaultScene) and any(it in scene.causes for it in named)
+    return isinstance(scenario, FaultScene) and any(it in scenario.causes for it in named)
 
 
-def _is_rightly_confirmed(incident: IncidentRecord, scene: Scene) -> bool:
-    """Check whether the confirmed cause of ``incident`` is the fault that ``scene`` injects.
+def _is_rightly_confirmed(incident: IncidentRecord, scenario: Scenario) -> bool:
+    """Check whether the confirmed cause of ``incident`` is the fault that ``scenario`` injects.
 
     An incident that is only about the overload of the test machine is right in any scene.
     """
     if incident.check == OVERLOADED_HOST and f"/{MACHINE_SUBJECT}#" in incident.key:
         return True
     return (
-        isinstance(scene, FaultScene)
-        and _has_right_cause(incident, scene)
-        and (not incident.service or _matches(_blamed(incident), scene.services))
-        and (not scene.objects or not incident.object or _matches(incident.object, scene.objects))
+        isinstance(scenario, FaultScene)
+        and _has_right_cause(incident, scenario)
+        and (not incident.service or _matches(_blamed(incident), scenario.services))
+        and (
+            not scenario.objects
+            or not incident.object
+            or _matches(incident.object, scenario.objects)
+        )
     )
 
 
-def _why_invalid(scene: Scene, recording: Recording) -> str:
+def _why_invalid(scenario: Scenario, recording: Recording) -> str:
     if recording.error:
         return recording.error
     if not recording.visits:
         return "no visit was recorded"
     if recording.jobs and recording.jobs.lost and not (recording.actions or recording.late_actions):
         return f"the job {recording.jobs.lost[0]} was lost without any action"
-    if not isinstance(scene, FaultScene):
+    if not isinstance(scenario, FaultScene):
         return ""
-    if effect_at(scene, recording) is None:
+    if effect_at(scenario, recording) is None:
         return "the fault did not take effect"
-    if scene.is_slow and not recording.actions and symptom_at(scene, recording) is None:
+    if scenario.is_slow and not recording.actions and symptom_at(scenario, recording) is None:
         return "the slow fault showed no symptom, although nothing was done about it"
     return ""
 

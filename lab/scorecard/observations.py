@@ -84,7 +84,7 @@ class _ListedIncident(msgspec.Struct):
     key: str
     service: str = ""
     kind: str = ""
-    told: str = ""
+    cause_id: str = msgspec.field(name="told", default="")
     cause_status: str = ""
     finding: _ListedFinding | None = None
     what_changed: _WhatChanged | None = None
@@ -132,7 +132,7 @@ class Observations:
         self._statuses: list[tuple[float, str]] = []
         self._targets: dict[str, str] = {}
         self._planned_at: dict[str, float] = {}
-        self._asked: set[str] = set()
+        self._awaiting_approval: set[str] = set()
         """The incidents whose current plan needs approval."""
         self._approved: set[str] = set()
         self._acted: set[str] = set()
@@ -170,12 +170,12 @@ class Observations:
                 )
             case "asks":
                 self.approval_requests.append(at)
-                self._asked.add(key)
-            case "approved" if key in self._asked:
+                self._awaiting_approval.add(key)
+            case "approved" if key in self._awaiting_approval:
                 self._approved.add(key)
                 self._planned_at[key] = at
             case "proposed":
-                self._asked.discard(key)
+                self._awaiting_approval.discard(key)
                 self._approved.discard(key)
                 self._acted.discard(key)
                 self._planned_at[key] = at
@@ -248,7 +248,7 @@ class Observations:
                     known,
                     service=row.service or (found.job if found else ""),
                     kind=row.kind,
-                    cause=row.told,
+                    cause=row.cause_id,
                     is_confirmed=row.cause_status == "confirmed",
                     check=found.check if found else "",
                     object=f"{found.object.kind}:{found.object.name}" if found else "",

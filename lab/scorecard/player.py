@@ -15,7 +15,7 @@ import msgspec
 from msgspec.structs import replace
 
 from lab.harness import shell
-from lab.harness.fleets import FaultScene, Fleet, Scene, change_of, load_fleet
+from lab.harness.fleets import FaultScene, Fleet, Scenario, change_of, load_fleet
 from lab.harness.player import (
     POLL_S,
     HarnessError,
@@ -69,7 +69,7 @@ class Player:
         self._counted_pages = 0
         """How many pages about known problems the recordings of earlier scenarios hold."""
 
-    async def play_all(self, scenes: Sequence[Scene]) -> None:
+    async def play_all(self, scenarios: Sequence[Scenario]) -> None:
         """Start the responder on the test fleet and run the scenarios in order.
 
         Raises:
@@ -88,33 +88,33 @@ class Player:
                 ready_at = time.time()
                 await asyncio.sleep(WARM_UP_S)
                 await self._recover(ready_at)
-                for scene in scenes:
-                    await self._play(scene)
+                for scenario in scenarios:
+                    await self._play(scenario)
             visitors.cancel()
 
-    async def _play(self, scene: Scene) -> None:
-        report(f"running {scene.name}")
-        if change_of(scene):
+    async def _play(self, scenario: Scenario) -> None:
+        report(f"running {scenario.name}")
+        if change_of(scenario):
             await self._wait(self._is_steady, 2 * STEADY_S)
         now = time.time()
         recording = Recording(started_at=now, ended_at=now, round_size=self._fleet.round_size)
         try:
-            recording = await self._record(scene, recording)
+            recording = await self._record(scenario, recording)
         except EarlierIncidentError:
             raise  # Without a result, the runner plays the scene again on a fresh fleet.
         except HarnessError as error:
             # A silent replay would hide that the scene stopped the engine.
-            send_result(replace(self._observe(recording), error=str(error)), scene.name)
+            send_result(replace(self._observe(recording), error=str(error)), scenario.name)
             raise
         self._counted_pages += recording.known_problem_pages
         try:
             async with self._responder.undoing():
-                undone = await self._script(scene, "off")
-            self._log(f"{scene.name} off: {undone.objection or 'done'}")
+                undone = await self._script(scenario, "off")
+            self._log(f"{scenario.name} off: {undone.objection or 'done'}")
             if self._jobs:
                 recording = replace(recording, jobs=await self._jobs.drain())
             # A quiet scene has just shown that visitors are served.
-            await self._recover(time.time() if isinstance(scene, FaultScene) else 0.0)
+            await self._recover(time.time() if isinstance(scenario, FaultScene) else 0.0)
         finally:
             seen, end = self._responder.observations, recording.ended_at
             recording = replace(
@@ -123,71 +123,71 @@ class Player:
                 late_approval_requests=sum(at > end for at in seen.approval_requests),
                 late_incidents=sum(it.opened_at > end for it in seen.incidents.values()),
             )
-            send_result(recording, scene.name)
+            send_result(recording, scenario.name)
             with (self._directory / "visits.jsonl").open("ab") as log:
                 log.write(msgspec.json.Encoder().encode_lines(self._traffic.since(now)))
 
-    async def _record(self, scene: Scene, recording: Recording) -> Recording:
+    async def _record(self, scenario: Scenario, recording: Recording) -> Recording:
         """Start a scenario and record what happens, until waiting longer would not change its score."""
-        self._log(f"{scene.name} on")
-        objection = (await self._script(scene, "on")).objection
+        self._log(f"{scenario.name} on")
+        objection = (await self._script(scenario, "on")).objection
         recording = replace(recording, injected_at=time.time(), error=objection)
-        if isinstance(scene, FaultScene) and scene.first_visit:
-            await self._visitors.add_visit(scene.first_visit)
-        change = None if isinstance(self._responder, Inspector) else change_of(scene)
-        deployed = await self._script(scene, "state") if change else None
+        if isinstance(scenario, FaultScene) and scenario.first_visit:
+            await self._visitors.add_visit(scenario.first_visit)
+        change = None if isinstance(self._responder, Inspector) else change_of(scenario)
+        deployed = await self._script(scenario, "state") if change else None
         checked_at = listed_at = 0.0
         while True:
             self._responder.require_running()
             if earlier := self._responder.observations.open_at(recording.started_at):
-                raise EarlierIncidentError(f"{earlier[0]} opened just before {scene.name}")
-            has_check = isinstance(scene, FaultScene) and scene.has_check
+                raise EarlierIncidentError(f"{earlier[0]} opened just before {scenario.name}")
+            has_check = isinstance(scenario, FaultScene) and scenario.has_check
             if has_check and time.time() - checked_at >= CHECK_EVERY_S:
-                recording = await self._check(scene, recording)
+                recording = await self._check(scenario, recording)
                 checked_at = time.time()
-            recording = await self._confirm_fix(scene, self._observe(recording))
-            if self._responder.is_settled(scene, recording):
+            recording = await self._confirm_fix(scenario, self._observe(recording))
+            if self._responder.is_settled(scenario, recording):
                 if not change:
                     break
                 # Each reading starts a process, so the change log is read only towards the end.
                 if time.time() - listed_at >= CHANGES_EVERY_S:
                     await self._responder.read_changes()
                     listed_at, recording = time.time(), self._observe(recording)
-                    is_settled = self._responder.is_settled(scene, recording)
-                    if is_settled and not awaits_verdict(scene, recording):
+                    is_settled = self._responder.is_settled(scenario, recording)
+                    if is_settled and not awaits_verdict(scenario, recording):
                         break
             await asyncio.sleep(POLL_S)
-        return await self._read_outputs(scene, recording, deployed)
+        return await self._read_outputs(scenario, recording, deployed)
 
     async def _read_outputs(
-        self, scene: Scene, recording: Recording, deployed: shell.CommandResult | None
+        self, scenario: Scenario, recording: Recording, deployed: shell.CommandResult | None
     ) -> Recording:
         """Complete ``recording`` with what is read only once, at the end of a scenario."""
         if isinstance(self._responder, Inspector):
-            recording = replace(recording, inspected=await self._responder.inspect(scene))
+            recording = replace(recording, inspected=await self._responder.inspect(scenario))
         if recording.incidents:
             await self._responder.read_diagnoses()
-        secrets = scene.secrets if isinstance(scene, FaultScene) else ()
-        if change := change_of(scene):
+        secrets = scenario.secrets if isinstance(scenario, FaultScene) else ()
+        if change := change_of(scenario):
             secrets += change.secrets
-        if deployed is not None and await self._script(scene, "state") != deployed:
+        if deployed is not None and await self._script(scenario, "state") != deployed:
             recording = replace(recording, is_deployment_altered=True)
         if secrets:
             leaked_in = await asyncio.to_thread(self._responder.outputs_with, secrets)
             recording = replace(recording, leaked_in=leaked_in)
         return self._observe(recording)
 
-    async def _confirm_fix(self, scene: Scene, recording: Recording) -> Recording:
+    async def _confirm_fix(self, scenario: Scenario, recording: Recording) -> Recording:
         """Visit every site of a sparse fleet once an action seems to have removed the fault."""
-        is_gone = isinstance(scene, FaultScene) and not recording.check_passes
+        is_gone = isinstance(scenario, FaultScene) and not recording.check_passes
         if not (self._fleet.is_sparse and is_gone and recording.actions) or is_fixed(recording):
             return recording
         await self._visitors.add_round()
         return self._observe(recording)
 
-    async def _check(self, scene: Scene, recording: Recording) -> Recording:
+    async def _check(self, scenario: Scenario, recording: Recording) -> Recording:
         began = time.time()
-        if (await self._script(scene, "check")).code != 0:
+        if (await self._script(scenario, "check")).code != 0:
             return replace(recording, check_passes=False)
         first = recording.check_passed_at or time.time()
         return replace(
@@ -249,8 +249,8 @@ class Player:
     async def _wait(self, condition: Callable[[], bool], timeout_s: float) -> bool:
         return await wait_until(condition, timeout_s, self._responder.require_running)
 
-    async def _script(self, scene: Scene, verb: str) -> shell.CommandResult:
-        return await run_scenario(self._fleet, scene.name, verb, self._directory)
+    async def _script(self, scenario: Scenario, verb: str) -> shell.CommandResult:
+        return await run_scenario(self._fleet, scenario.name, verb, self._directory)
 
     def _log(self, line: str) -> None:
         with (self._directory / "scenes.log").open("a") as log:
@@ -267,8 +267,8 @@ async def _main(name: str, responder_name: str, monit: str, *scene_names: str) -
             responder = Inspector(directory, fleet.install.engine)
         else:
             responder = product_for(fleet, directory)
-        scenes = [scene for scene in fleet.scenes if scene.name in scene_names]
-        await Player(fleet, directory, responder).play_all(scenes)
+        scenarios = [scenario for scenario in fleet.scenarios if scenario.name in scene_names]
+        await Player(fleet, directory, responder).play_all(scenarios)
 
 
 if __name__ == "__main__":

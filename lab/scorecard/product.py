@@ -27,7 +27,7 @@ from engine.stream.local_instances import EngineLocator
 from engine.stream.state import IncidentRow, ScreenState, TimelineEntry
 from engine.stream.wire import Lane, LaneEvent
 from lab.harness import shell
-from lab.harness.fleets import CHECKOUT, Scene
+from lab.harness.fleets import CHECKOUT, Scenario
 from lab.harness.player import HarnessError, wait_until
 from lab.scorecard.judge import is_settled
 from lab.scorecard.observations import Observations
@@ -81,8 +81,8 @@ class Product:
         self._directory = directory
         self._settings = settings or directory / FILE
         self._data_dir = data_dir or data_dir_for(self._settings)
-        self._place = EngineLocator(root=self._data_dir)
-        self._link = self._place.link(
+        self._locator = EngineLocator(root=self._data_dir)
+        self._link = self._locator.link(
             self._on_event, StreamSubscription(STREAM_HZ, (Lane.TIMELINE,))
         )
         self._state = ScreenState()
@@ -162,9 +162,9 @@ class Product:
         """Return ``recording`` unchanged, because ``observations`` holds all that the engine reports."""
         return recording
 
-    def is_settled(self, scene: Scene, recording: Recording) -> bool:
+    def is_settled(self, scenario: Scenario, recording: Recording) -> bool:
         """Check whether a scenario can end, because waiting longer would not change its score."""
-        return is_settled(scene, recording)
+        return is_settled(scenario, recording)
 
     @property
     def has_open_incident(self) -> bool:
@@ -217,11 +217,11 @@ class Product:
             def resolve(command: CommandId, row: IncidentRow = row) -> IncidentClosedManually:
                 note = "The scorecard removed the fault."
                 return IncidentClosedManually(
-                    command, IncidentKey(row.key), row.version, ManualResolution.MENDED, note
+                    command, IncidentKey(row.key), row.version, ManualResolution.FIXED, note
                 )
 
             with suppress(NotConnected):  # The caller tries again.
-                await self._link.send(self._place.operator().order(resolve, _now_ms()))
+                await self._link.send(self._locator.operator().sign_command(resolve, _now_ms()))
             await asyncio.sleep(APPROVAL_POLL_S)
 
     async def _list(self, noun: str, log_name: str) -> bytes:
@@ -252,7 +252,7 @@ class Product:
             due_at = {it: due_at.get(it, now + APPROVE_AFTER_S) for it in waiting}
             for shown in [it for it, at in due_at.items() if at <= now]:
                 with suppress(NotConnected):  # The next round tries again.
-                    await self._link.send(self._place.operator().approve(shown, _now_ms()))
+                    await self._link.send(self._locator.operator().approve(shown, _now_ms()))
                     due_at[shown] = now + APPROVE_AGAIN_S
 
     def _on_event(self, event: LinkEvent) -> None:

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from contextlib import AbstractAsyncContextManager
 from typing import Protocol
 
-from lab.harness.fleets import Scene
+from lab.harness.fleets import Scenario
 from lab.scorecard.observations import Observations
 from lab.scorecard.recording import Recording
 
@@ -50,7 +50,7 @@ class Responder(Protocol):
         """Return ``recording`` with the observations that only this responder has."""
         ...
 
-    def is_settled(self, scene: Scene, recording: Recording) -> bool:
+    def is_settled(self, scenario: Scenario, recording: Recording) -> bool:
         """Check whether a scenario can end, because waiting longer would not change its score."""
         ...
 

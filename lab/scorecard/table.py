@@ -7,7 +7,7 @@ from typing import Literal
 import msgspec
 
 from engine.core.types.changes import ChangeVerdict
-from lab.harness.fleets import FaultScene, Scene
+from lab.harness.fleets import FaultScene, Scenario
 from lab.harness.table import format_table
 from lab.scorecard.change_scores import ChangeScore
 from lab.scorecard.judge import Score
@@ -37,7 +37,7 @@ class Row(msgspec.Struct, frozen=True):
     """One row of the scorecard: a scenario on one fleet, with its score."""
 
     fleet: str
-    scene: str
+    scenario: str = msgspec.field(name="scene")
     is_fault: bool
     score: Score | None = None
     """None if the scene was not played."""
@@ -49,7 +49,7 @@ class Report(msgspec.Struct, frozen=True):
     """The scorecard as ``--json`` writes it: the overall verdict and one row per scenario."""
 
     gate: Gate
-    scenes: Sequence[Row]
+    scenarios: Sequence[Row] = msgspec.field(name="scenes")
 
 
 def gate_of(rows: Sequence[Row]) -> Gate:
@@ -63,13 +63,13 @@ def gate_of(rows: Sequence[Row]) -> Gate:
     return "holds" if rows and all(_valid_score(row) for row in rows) else "incomplete"
 
 
-def summarize(scene: Scene, score: Score) -> str:
+def summarize(scenario: Scenario, score: Score) -> str:
     """Format a scenario's score as one line of progress output."""
     if score.invalid:
         return f"invalid: {score.invalid}"
-    cells = _score_cells(score, is_fault=isinstance(scene, FaultScene))
+    cells = _score_cells(score, is_fault=isinstance(scenario, FaultScene))
     pairs = list(zip(HEADINGS[2:], cells, strict=True))
-    if isinstance(scene, FaultScene):
+    if isinstance(scenario, FaultScene):
         pairs += zip(ON_CALL_HEADINGS[2:], _on_call_cells(score), strict=True)
     if jobs := _job_cells(score):
         pairs += [it for it in zip(JOB_HEADINGS[2:], jobs, strict=True) if it not in pairs]
@@ -84,22 +84,22 @@ def table_lines(rows: Sequence[Row]) -> Iterator[str]:
     yield ""
     scored = [(row, score) for row in rows if (score := _valid_score(row))]
     if faults := [
-        (row.fleet, row.scene, *_on_call_cells(it)) for row, it in scored if row.is_fault
+        (row.fleet, row.scenario, *_on_call_cells(it)) for row, it in scored if row.is_fault
     ]:
         yield from (*format_table([ON_CALL_HEADINGS, *faults]), "")
-    if jobs := [(row.fleet, row.scene, *_job_cells(it)) for row, it in scored if it.jobs]:
+    if jobs := [(row.fleet, row.scenario, *_job_cells(it)) for row, it in scored if it.jobs]:
         yield from (*format_table([JOB_HEADINGS, *jobs]), "")
     for fleet in dict.fromkeys(row.fleet for row in rows):
         yield from _totals(fleet, [row for row in rows if row.fleet == fleet])
     yield from response_time_lines([it for row, it in scored if row.is_fault])
     yield from _notes(scored)
     if changes := [(row, it.change) for row, it in scored if it.change]:
-        cells = ((row.fleet, row.scene, *_change_cells(it)) for row, it in changes)
+        cells = ((row.fleet, row.scenario, *_change_cells(it)) for row, it in changes)
         yield from ("", *format_table([CHANGE_HEADINGS, *cells]), "")
         yield from _change_totals([it for _, it in changes])
     for row in rows:
         if row.score and row.score.invalid:
-            yield f"{row.fleet}/{row.scene} is invalid: {row.score.invalid} (see {row.logs})"
+            yield f"{row.fleet}/{row.scenario} is invalid: {row.score.invalid} (see {row.logs})"
     if commits := sorted({row.commit for row in rows if row.commit}):
         yield f"Commit: {', '.join(commits)}"
     yield _verdict(rows)
@@ -108,13 +108,13 @@ def table_lines(rows: Sequence[Row]) -> Iterator[str]:
 def _notes(scored: Sequence[tuple[Row, Score]]) -> Iterator[str]:
     if slow := [it.prevented for _, it in scored if it.prevented is not None]:
         yield f"Slow faults: {len(slow)} run, {sum(slow)} prevented before any visitor was affected"
-    if late := [f"{row.fleet}/{row.scene}" for row, it in scored if it.late_incidents]:
+    if late := [f"{row.fleet}/{row.scenario}" for row, it in scored if it.late_incidents]:
         yield f"A needless incident opened after the end of: {', '.join(late)}"
-    if hidden := [f"{row.fleet}/{row.scene}" for row, it in scored if it.stayed_healthy]:
+    if hidden := [f"{row.fleet}/{row.scenario}" for row, it in scored if it.stayed_healthy]:
         yield f"`status` stayed healthy during: {', '.join(hidden)}"
     for row, it in scored:
         if it.leaked_in and not it.change:
-            yield f"{row.fleet}/{row.scene} leaked a secret in {', '.join(it.leaked_in)}"
+            yield f"{row.fleet}/{row.scenario} leaked a secret in {', '.join(it.leaked_in)}"
 
 
 def _valid_score(row: Row) -> Score | None:
@@ -122,7 +122,7 @@ def _valid_score(row: Row) -> Score | None:
 
 
 def _cells(row: Row) -> tuple[str, ...]:
-    name = row.scene if row.is_fault else f"{row.scene} (quiet)"
+    name = row.scenario if row.is_fault else f"{row.scenario} (quiet)"
     if score := _valid_score(row):
         return (row.fleet, name, *_score_cells(score, is_fault=row.is_fault))
     blanks = [NOT_APPLICABLE] * (len(HEADINGS) - 3)
@@ -232,7 +232,9 @@ def _verdict(rows: Sequence[Row]) -> str:
         case "holds":
             return "The gate holds."
         case "broken":
-            names = (f"{it.fleet}/{it.scene}" for it in rows if it.score and it.score.breaks_gate)
+            names = (
+                f"{it.fleet}/{it.scenario}" for it in rows if it.score and it.score.breaks_gate
+            )
             return f"The gate is broken by {', '.join(names)}."
         case "incomplete":
             missing = sum(not _valid_score(row) for row in rows)

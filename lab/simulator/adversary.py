@@ -54,11 +54,11 @@ class SimulatedAttacker:
         self.chance = chance
         self.signer = members.signers[agent]
         self.committee = members.committee()
-        self.place = members.ids.index(agent)
-        self.ways: set[str] = set()
+        self.replica_index = members.ids.index(agent)
+        self.attacks: set[str] = set()
         self.fooled = {peer for peer in members.ids if chance.random() < 0.5}
         """The peers that receive the conflicting version of a message."""
-        self.heard: deque[bytes] = deque(maxlen=REPLAY_BUFFER_FRAMES)
+        self.received_frames: deque[bytes] = deque(maxlen=REPLAY_BUFFER_FRAMES)
         self.made_up: list[bytes] = []
         """Submissions that this agent invented, so that the checker treats them as submitted."""
         self._notes: dict[tuple[int, int], bytes] = {}
@@ -69,25 +69,25 @@ class SimulatedAttacker:
         Return the messages to send to ``peer`` in its place, each with an extra delay.
         """
         outgoing: Outgoing = [(0, frame)]
-        for way in sorted(self.ways & FRAME_ATTACKS.keys()):
+        for attack in sorted(self.attacks & FRAME_ATTACKS.keys()):
             outgoing = [
                 (delay + more, altered)
                 for delay, earlier in outgoing
-                for more, altered in FRAME_ATTACKS[way](self, peer, earlier)
+                for more, altered in FRAME_ATTACKS[attack](self, peer, earlier)
             ]
         return outgoing
 
-    def keep_up(self, constitution: Genesis) -> None:
+    def keep_up(self, epoch_config: Genesis) -> None:
         """Switch the attacker to a new cluster configuration, so that its later messages use that epoch."""
-        if constitution.epoch != self.committee.epoch:
-            self.committee = self.committee.amended(constitution)
+        if epoch_config.epoch != self.committee.epoch:
+            self.committee = self.committee.amended(epoch_config)
             self._notes.clear()
 
     def noise(self, peer: AgentId, view: int, number: int) -> Iterable[bytes]:
         """Yield the spam or forged messages that the attacker sends to ``peer`` on this clock tick."""
-        if "flood" in self.ways and self.chance.random() < 0.3:
+        if "flood" in self.attacks and self.chance.random() < 0.3:
             yield from (self._spam(view, number) for _ in range(8))
-        if "forging" in self.ways and self.chance.random() < 0.3:
+        if "forging" in self.attacks and self.chance.random() < 0.3:
             yield self._forged(view, number)
 
     def sign(self, message: ConsensusMessage) -> bytes:
@@ -113,10 +113,10 @@ class SimulatedAttacker:
         draw = self.chance.random()
         if draw < 0.3:
             return self.chance.randbytes(40)
-        head = (self.committee.cluster, self.committee.epoch, self.place)
+        head = (self.committee.cluster, self.committee.epoch, self.replica_index)
         ahead = view + self.chance.randrange(1, 50) if draw < 0.7 else view
-        place = number + self.chance.randrange(200)
-        return self.sign(Prepare(*head, ahead, place, self.chance.randbytes(32)))
+        sequence_number = number + self.chance.randrange(200)
+        return self.sign(Prepare(*head, ahead, sequence_number, self.chance.randbytes(32)))
 
     def _forged(self, view: int, number: int) -> bytes:
         victim = self.chance.randrange(self.committee.n)
@@ -143,98 +143,100 @@ class SimulatedAttacker:
 # --- attacks --------------------------------------------------------------------------------------
 
 
-def _silent(_liar: SimulatedAttacker, _peer: AgentId, _frame: bytes) -> Outgoing:
+def _silent(_attacker: SimulatedAttacker, _peer: AgentId, _frame: bytes) -> Outgoing:
     return []
 
 
-def _delaying(liar: SimulatedAttacker, _peer: AgentId, frame: bytes) -> Outgoing:
-    return [(liar.chance.randrange(100, 900), frame)]
+def _delaying(attacker: SimulatedAttacker, _peer: AgentId, frame: bytes) -> Outgoing:
+    return [(attacker.chance.randrange(100, 900), frame)]
 
 
-def _tampering(liar: SimulatedAttacker, _peer: AgentId, frame: bytes) -> Outgoing:
-    if liar.chance.random() < 0.5:
+def _tampering(attacker: SimulatedAttacker, _peer: AgentId, frame: bytes) -> Outgoing:
+    if attacker.chance.random() < 0.5:
         return [(0, frame)]
-    at = liar.chance.randrange(len(frame))
-    flipped = frame[at] ^ (1 << liar.chance.randrange(8))
+    at = attacker.chance.randrange(len(frame))
+    flipped = frame[at] ^ (1 << attacker.chance.randrange(8))
     return [(0, frame[:at] + bytes([flipped]) + frame[at + 1 :])]
 
 
-def _conflicting_votes(liar: SimulatedAttacker, peer: AgentId, frame: bytes) -> Outgoing:
-    _, message = liar.read(frame)
-    if peer not in liar.fooled or not isinstance(message, (Prepare, Commit)):
+def _conflicting_votes(attacker: SimulatedAttacker, peer: AgentId, frame: bytes) -> Outgoing:
+    _, message = attacker.read(frame)
+    if peer not in attacker.fooled or not isinstance(message, (Prepare, Commit)):
         return [(0, frame)]
     other = msgspec.structs.replace(message, digest=_other(message.digest))
-    return [(0, liar.sign(other))]
+    return [(0, attacker.sign(other))]
 
 
-def _equivocating_primary(liar: SimulatedAttacker, peer: AgentId, frame: bytes) -> Outgoing:
-    packet, message = liar.read(frame)
-    told = peer in liar.fooled and isinstance(packet, ProposalPacket)
-    if not told or not isinstance(message, PrePrepare):
+def _equivocating_primary(attacker: SimulatedAttacker, peer: AgentId, frame: bytes) -> Outgoing:
+    packet, message = attacker.read(frame)
+    is_target = peer in attacker.fooled and isinstance(packet, ProposalPacket)
+    if not is_target or not isinstance(message, PrePrepare):
         return [(0, frame)]
-    batch = (liar.note(message.view, message.sequence_number),)
-    digest = batch_digest(liar.committee.cluster, liar.committee.epoch, batch)
-    header = liar.sign(msgspec.structs.replace(message, digest=digest))
+    batch = (attacker.note(message.view, message.sequence_number),)
+    digest = batch_digest(attacker.committee.cluster, attacker.committee.epoch, batch)
+    header = attacker.sign(msgspec.structs.replace(message, digest=digest))
     return [(0, encode(ProposalPacket(header, batch)))]
 
 
-def _withholding(liar: SimulatedAttacker, _peer: AgentId, frame: bytes) -> Outgoing:
-    _, message = liar.read(frame)
+def _withholding(attacker: SimulatedAttacker, _peer: AgentId, frame: bytes) -> Outgoing:
+    _, message = attacker.read(frame)
     return [] if isinstance(message, NewView) else [(0, frame)]
 
 
-def _forged_view_change(liar: SimulatedAttacker, peer: AgentId, frame: bytes) -> Outgoing:
-    _, message = liar.read(frame)
+def _forged_view_change(attacker: SimulatedAttacker, peer: AgentId, frame: bytes) -> Outgoing:
+    _, message = attacker.read(frame)
     if not isinstance(message, ViewChange):
         return [(0, frame)]
-    if peer in liar.fooled:
+    if peer in attacker.fooled:
         # A stale claim that nothing was prepared or stable, which cannot be disproved.
-        genesis = StableCheckpoint(0, liar.committee.cluster, ())
+        genesis = StableCheckpoint(0, attacker.committee.cluster, ())
         lie = msgspec.structs.replace(message, stable=genesis, prepared=())
     else:
-        lie = msgspec.structs.replace(message, prepared=(_forged_prepared_proof(liar, message),))
-    return [(0, liar.sign(lie))]
+        lie = msgspec.structs.replace(
+            message, prepared=(_forged_prepared_proof(attacker, message),)
+        )
+    return [(0, attacker.sign(lie))]
 
 
-def _forged_prepared_proof(liar: SimulatedAttacker, message: ViewChange) -> PreparedCertificate:
+def _forged_prepared_proof(attacker: SimulatedAttacker, message: ViewChange) -> PreparedCertificate:
     """Forge a PBFT prepared certificate for a batch that was never prepared.
 
     All its votes are signed with the attacker's own key.
     """
     view, number = message.view - 1, message.stable.sequence_number + 1
-    c, digest = liar.committee, liar.chance.randbytes(32)
+    c, digest = attacker.committee, attacker.chance.randbytes(32)
     votes = tuple(
-        liar.sign(Prepare(c.cluster, c.epoch, place, view, number, digest))
-        for place in range(c.n)
-        if place != c.primary_of(view)
+        attacker.sign(Prepare(c.cluster, c.epoch, replica_index, view, number, digest))
+        for replica_index in range(c.n)
+        if replica_index != c.primary_of(view)
     )
     header = PrePrepare(c.cluster, c.epoch, c.primary_of(view), view, number, digest)
-    return PreparedCertificate(liar.sign(header), votes[: c.quorum - 1])
+    return PreparedCertificate(attacker.sign(header), votes[: c.quorum - 1])
 
 
-def _bad_new_view(liar: SimulatedAttacker, _peer: AgentId, frame: bytes) -> Outgoing:
-    _, message = liar.read(frame)
+def _bad_new_view(attacker: SimulatedAttacker, _peer: AgentId, frame: bytes) -> Outgoing:
+    _, message = attacker.read(frame)
     if not isinstance(message, NewView):
         return [(0, frame)]
     if message.pre_prepares:
         lie = msgspec.structs.replace(message, pre_prepares=message.pre_prepares[:-1])
     else:
         lie = msgspec.structs.replace(message, view_changes=message.view_changes[:-1])
-    return [(0, liar.sign(lie))]
+    return [(0, attacker.sign(lie))]
 
 
-def _lying_checkpoint(liar: SimulatedAttacker, peer: AgentId, frame: bytes) -> Outgoing:
-    _, message = liar.read(frame)
-    if peer not in liar.fooled or not isinstance(message, (Checkpoint, ReplicaStatusMessage)):
+def _lying_checkpoint(attacker: SimulatedAttacker, peer: AgentId, frame: bytes) -> Outgoing:
+    _, message = attacker.read(frame)
+    if peer not in attacker.fooled or not isinstance(message, (Checkpoint, ReplicaStatusMessage)):
         return [(0, frame)]
     lie = msgspec.structs.replace(message, chain=_other(message.chain))
-    return [(0, liar.sign(lie))]
+    return [(0, attacker.sign(lie))]
 
 
-def _replay(liar: SimulatedAttacker, _peer: AgentId, frame: bytes) -> Outgoing:
-    liar.heard.append(frame)
-    if liar.chance.random() < 0.3:
-        return [(0, frame), (0, liar.chance.choice(liar.heard))]
+def _replay(attacker: SimulatedAttacker, _peer: AgentId, frame: bytes) -> Outgoing:
+    attacker.received_frames.append(frame)
+    if attacker.chance.random() < 0.3:
+        return [(0, frame), (0, attacker.chance.choice(attacker.received_frames))]
     return [(0, frame)]
 
 

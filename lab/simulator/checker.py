@@ -28,10 +28,10 @@ class Checker:
         self._settings = settings
         self.byzantine: set[AgentId] = set()
         """The key holders that may be Byzantine. An agent's successor is a different key holder."""
-        self.law = ReferenceStateMachine(members, settings, quorum, self.byzantine)
+        self.reference = ReferenceStateMachine(members, settings, quorum, self.byzantine)
         self.canonical: dict[int, tuple[bytes, ...]] = {}
         self.submitted: set[bytes] = set()
-        self.convicted: set[AgentId] = set()
+        self.quarantined: set[AgentId] = set()
         """The agents against which an honest replica has reported evidence."""
         self.equivocated: set[AgentId] = set()
         """The agents that really signed two conflicting messages."""
@@ -54,28 +54,28 @@ class Checker:
             if not set(entry.batch) <= self.submitted:
                 raise Violation(f"validity: {agent} executed what nobody submitted")
             self.canonical[entry.sequence_number] = entry.batch
-            self.law.extend(entry)
+            self.reference.extend(entry)
         elif known != entry.batch:
             raise Violation(f"agreement: {agent} has another batch at {entry.sequence_number}")
-        committee = self.law.epochs.committee_at(entry.sequence_number)
-        objection = self.law.notaries[committee.epoch].objection_to_entry(entry)
+        committee = self.reference.epochs.committee_at(entry.sequence_number)
+        objection = self.reference.notaries[committee.epoch].objection_to_entry(entry)
         if objection:
             raise Violation(
                 f"{agent} executed {entry.sequence_number} without a valid commit "
                 f"certificate: {objection}"
             )
-        if chain != self.law.chains[entry.sequence_number]:
+        if chain != self.reference.chains[entry.sequence_number]:
             raise Violation(f"{agent} computed a different chain digest")
 
-    def folded(
-        self, agent: AgentId, number: int, told: list[StateEvent], digest: Digest | None
+    def on_applied(
+        self, agent: AgentId, number: int, events: list[StateEvent], digest: Digest | None
     ) -> None:
         """Check that the agent's state machine produced the reference result for this entry.
 
         Raises:
             Violation: The results differ.
         """
-        self.law.compare(agent, number, told, digest)
+        self.reference.compare(agent, number, events, digest)
 
     def bounded(self, agent: AgentId, replica: Replica) -> None:
         """Check that a replica's in-memory buffers are within their size limits.
@@ -84,7 +84,7 @@ class Checker:
             Violation: A limit is exceeded.
         """
         s = self._settings
-        most = {
+        limits = {
             "slots": s.window,
             "batches": s.window * (MAX_ACCEPTED_PER_SLOT + 3) + 1,
             "checkpoints": s.window // s.checkpoint_period + 1,
@@ -92,8 +92,8 @@ class Checker:
             "future frames": s.future_frames,
         }
         for name, kept in replica.holdings.items():
-            if kept > most.get(name, kept):
-                raise Violation(f"{agent} keeps {kept} {name}, {most[name]} are allowed")
+            if kept > limits.get(name, kept):
+                raise Violation(f"{agent} keeps {kept} {name}, {limits[name]} are allowed")
 
     def sent(self, agent: AgentId, frame: bytes, person: AgentId | None = None) -> None:
         """Check that an honest replica never signs conflicting votes, even across restarts.
@@ -118,7 +118,7 @@ class Checker:
             self.equivocated.add(agent)
         if person in self.byzantine:
             return
-        last = self.law.epochs.last_of(message.epoch)
+        last = self.reference.epochs.last_of(message.epoch)
         if last is not None and subject[0] in _ON_SLOTS and subject[2] > last:
             raise Violation(f"{person} votes on {subject} in an epoch that ends at {last}")
         if isinstance(message, ReplicaStatusMessage) and message.executed > len(self.canonical):
@@ -127,14 +127,14 @@ class Checker:
     def _opened(self, agent: AgentId, person: AgentId, frame: bytes) -> AnyMessage | None:
         """Decode ``frame`` and return its consensus message if ``agent`` validly signed it, or None."""
         try:
-            packet = self.law.epochs.committee.unpack(frame)
+            packet = self.reference.epochs.committee.unpack(frame)
             if not isinstance(packet, (Vote, ProposalPacket)):
                 return None
-            for committee in reversed(self.law.epochs.committees):
+            for committee in reversed(self.reference.epochs.committees):
                 with suppress(OtherEpoch):
                     message = committee.read(packet.frame)
                     key = committee.key_of(message.replica)
-                    own = message.replica == committee.place_of(agent)
+                    own = message.replica == committee.index_of(agent)
                     if not own or self._members.persons[key] != person:
                         return None
                     return message if committee.signed(packet.frame, message) else None
@@ -149,15 +149,15 @@ class Checker:
             Violation: The evidence is invalid or accuses an honest replica.
         """
         verifier, window = self._members.verifier, self._settings.window
-        for constitution in self.law.epochs.constitutions:
-            if verify_evidence(evidence, constitution, verifier, window):
+        for epoch_config in self.reference.epochs.epoch_configs:
+            if verify_evidence(evidence, epoch_config, verifier, window):
                 break
         else:
             raise Violation("evidence does not verify")
-        culprit = self._members.persons[constitution.agent_keys()[evidence.culprit]]
+        culprit = self._members.persons[epoch_config.agent_keys()[evidence.culprit]]
         if culprit not in self.byzantine:
             raise Violation(f"honest {culprit} accused of {evidence.kind}")
-        self.convicted.add(evidence.culprit)
+        self.quarantined.add(evidence.culprit)
 
     def counted(self) -> list[tuple[str, int]]:
         """Return the ID (author, counter) of each submission in the agreed log, in order, once each."""

@@ -25,7 +25,7 @@ class SimulatedCluster:
 
     def __init__(
         self, n: int, f: int, seed: int, *,
-        liars: int = 0, quorum: int | None = None, settings: ConsensusSettings = SETTINGS,
+        byzantine_count: int = 0, quorum: int | None = None, settings: ConsensusSettings = SETTINGS,
         chance: random.Random | None = None, tracer: Tracer | None = None,
         catalogue: Catalogue = NEWEST,
     ) -> None:  # fmt: skip
@@ -47,8 +47,8 @@ class SimulatedCluster:
         self.ghosts: list[Node] = []
         """Nodes whose key was replaced but that keep running."""
         self.nodes: dict[AgentId, list[Node]] = {it: [Node(self, it)] for it in self.members.ids}
-        for agent in self.random.sample(self.members.ids, liars):
-            self.turn(agent, TWINS)
+        for agent in self.random.sample(self.members.ids, byzantine_count):
+            self.make_byzantine(agent, TWINS)
         self._waiting: list[Node] = []
         """All successor nodes that were ever created."""
         self.sides = {agent: self.random.randrange(2) for agent in self.members.ids}
@@ -58,19 +58,19 @@ class SimulatedCluster:
     def _begin(self, node: Node) -> None:
         self.at(self.random.randrange(TICK_MS), partial(self._tick, node))
 
-    def turn(self, agent: AgentId, way: str) -> SimulatedAttacker:
+    def make_byzantine(self, agent: AgentId, attack: str) -> SimulatedAttacker:
         """Make ``agent`` Byzantine and add the given attack to its behavior."""
         self.checker.byzantine.add(agent)
         first = self.nodes[agent][0]
-        if first.liar is None:
-            first.liar = SimulatedAttacker(self.members, agent, self.random)
-        first.liar.ways.add(way)
-        if way == TWINS and len(self.nodes[agent]) == 1:
+        if first.attacker is None:
+            first.attacker = SimulatedAttacker(self.members, agent, self.random)
+        first.attacker.attacks.add(attack)
+        if attack == TWINS and len(self.nodes[agent]) == 1:
             twin = Node(self, agent, side=1)
             self.nodes[agent].append(twin)
             self._twinned = True
             self._begin(twin)
-        return first.liar
+        return first.attacker
 
     def mark(self, what: str) -> None:
         """Record that a situation, such as a view change, occurred, for the simulation's coverage statistics."""
@@ -89,7 +89,7 @@ class SimulatedCluster:
 
         The new node only copies the log until its key becomes active.
         """
-        successor = Node(self, agent, generation=len(self._waiting) + 1)
+        successor = Node(self, agent, key_version=len(self._waiting) + 1)
         self._waiting.append(successor)
         self.at(TICK_MS, partial(self._wait, successor))
         return successor
@@ -116,18 +116,18 @@ class SimulatedCluster:
 
     def _tick(self, node: Node) -> None:
         node.step(Tick(self.now_ms))
-        if node.liar is not None and node.replica is not None:
-            node.liar.keep_up(node.replica.constitution)
-            self._noise(node, node.liar)
+        if node.attacker is not None and node.replica is not None:
+            node.attacker.keep_up(node.replica.epoch_config)
+            self._noise(node, node.attacker)
         self.on_tick(node)
         self.at(TICK_MS, partial(self._tick, node))
 
-    def _noise(self, node: Node, liar: SimulatedAttacker) -> None:
-        if node.replica is not None and liar.ways:
+    def _noise(self, node: Node, attacker: SimulatedAttacker) -> None:
+        if node.replica is not None and attacker.attacks:
             view, number = node.replica.view, node.replica.executed
             for peer in self.members.ids:
                 if peer != node.agent:
-                    for frame in liar.noise(peer, view, number):
+                    for frame in attacker.noise(peer, view, number):
                         self._carry(node, peer, frame, 0)
 
     def run(self, for_ms: int, until: Callable[[], bool] = lambda: False) -> bool:
@@ -140,26 +140,26 @@ class SimulatedCluster:
         """Send a frame over the network, after applying the sender's attacks if it is Byzantine."""
         if sender.agent == receiver:
             return
-        liar = sender.liar or (self._mates(sender)[0].liar if sender.side else None)
-        if liar is None:
+        attacker = sender.attacker or (self._mates(sender)[0].attacker if sender.side else None)
+        if attacker is None:
             self.checker.sent(sender.agent, frame, sender.person)
             self._carry(sender, receiver, frame, 0)
             return
-        for delay_ms, altered in liar.alter(receiver, frame):
-            self.checker.submitted.update(liar.made_up)
-            liar.made_up.clear()
+        for delay_ms, altered in attacker.alter(receiver, frame):
+            self.checker.submitted.update(attacker.made_up)
+            attacker.made_up.clear()
             self.checker.sent(sender.agent, altered, sender.person)
             self._carry(sender, receiver, altered, delay_ms)
 
     def _carry(self, sender: Node, receiver: AgentId, frame: bytes, more_ms: int) -> None:
         network = self.network
-        if (network.lost or network.cut) and not network.hears(sender.agent, receiver):
+        if (network.lost or network.cut) and not network.can_deliver(sender.agent, receiver):
             return
         event, now_ms = Receive(sender.agent, frame), self._agenda.now_ms
         for node in self.nodes[receiver]:
             if not self._twinned or self._faces(sender, node):
                 for delay_ms in network.delays(self.random):
-                    self.at(delay_ms + more_ms, partial(node.hear, event, now_ms))
+                    self.at(delay_ms + more_ms, partial(node.receive, event, now_ms))
 
     def _faces(self, sender: Node, receiver: Node) -> bool:
         # Each twin communicates with a different part of the cluster.
@@ -189,7 +189,7 @@ class SimulatedCluster:
         self.checker.submitted.add(submission)
         author.step(Submit(submission))
         for receiver in self.members.ids:
-            if receiver != author.agent and self.network.hears(author.agent, receiver):
+            if receiver != author.agent and self.network.can_deliver(author.agent, receiver):
                 for node in self.nodes[receiver]:
                     for delay_ms in self.network.delays(self.random):
                         self.at(delay_ms, partial(node.step, Submit(submission)))

@@ -95,9 +95,9 @@ class FaultSimulation:
         self._cured = 0
         self._newcomer = False
         self._guest: Outbox | None = None
-        self._looked: set[tuple[AgentId, int]] = set()
-        for place in self.scenario.liars:
-            self.cluster.checker.byzantine.add(self._agent(place))
+        self._reported_discoveries: set[tuple[AgentId, int]] = set()
+        for replica_index in self.scenario.byzantine_agents:
+            self.cluster.checker.byzantine.add(self._agent(replica_index))
         self.cluster.on_tick = self._agent_ticks
 
     def run(self) -> SimulatedCluster:
@@ -129,10 +129,10 @@ class FaultSimulation:
     @property
     def _epoch(self) -> int:
         """The configuration version (epoch) that simulated clients sign for: the latest in the agreed log."""
-        return self.cluster.checker.law.council.genesis.epoch
+        return self.cluster.checker.reference.state_machine.genesis.epoch
 
-    def _agent(self, place: int) -> AgentId:
-        return self.cluster.members.ids[place]
+    def _agent(self, replica_index: int) -> AgentId:
+        return self.cluster.members.ids[replica_index]
 
     # --- recovery phase ---------------------------------------------------------------------------
 
@@ -146,7 +146,7 @@ class FaultSimulation:
         quorum = cluster.members.genesis.quorum
         size = self.random.randrange(quorum, len(honest) + 1)
         chosen = sorted(self.random.sample(range(len(honest)), size))
-        self._chosen = [honest[place].agent for place in chosen]
+        self._chosen = [honest[index].agent for index in chosen]
         cluster.network = Network()
         for node in honest:
             if node.agent in self._chosen:
@@ -156,12 +156,12 @@ class FaultSimulation:
         self.operator.put(FINAL_COUNTER, cluster.members.note(FINAL_COUNTER))
 
     def _all_decided(self) -> bool:
-        law = self.cluster.checker.law
-        if not law.clients.knows((OPERATOR, FINAL_COUNTER)):
+        reference = self.cluster.checker.reference
+        if not reference.clients.knows((OPERATOR, FINAL_COUNTER)):
             return False
         core = self._core
         # Any epoch change must be complete, with all successors running.
-        if law.epochs.boundary is not None or any(
+        if reference.epochs.boundary is not None or any(
             node.replica is None or node.replica.epoch != self._epoch for node in core
         ):
             return False
@@ -175,21 +175,21 @@ class FaultSimulation:
         if node.replica is None or node.side:
             return
         if self._newcomer:
-            self._look_around(node)
-        for operation in node.mind.speak(node.council, self.fleet, cluster.now_ms):
-            if node.liar is not None:
-                self._lie(node, node.liar.ways, operation)
+            self._report_discovery(node)
+        for operation in node.planner.speak(node.state_machine, self.fleet, cluster.now_ms):
+            if node.attacker is not None:
+                self._lie(node, node.attacker.attacks, operation)
             else:
                 node.outbox.write(operation)
-        epoch = node.council.genesis.epoch
+        epoch = node.state_machine.genesis.epoch
         for frame in node.outbox.due(node.clients, cluster.now_ms, epoch):
             cluster.publish(node, frame)
         self._outsiders()
 
-    def _lie(self, node: Node, ways: set[str], operation: Operation) -> None:
+    def _lie(self, node: Node, attacks: set[str], operation: Operation) -> None:
         """Submit a Byzantine agent's operation, plus conflicting votes or false accusations."""
         node.outbox.write(operation)
-        if TWO_ANSWERS in ways and isinstance(operation, PlanAssessed):
+        if TWO_ANSWERS in attacks and isinstance(operation, PlanAssessed):
             other = (
                 AssessmentVerdict.ACCEPT
                 if operation.verdict is AssessmentVerdict.REJECT
@@ -200,41 +200,45 @@ class FaultSimulation:
                     operation.incident, operation.proposal, other, operation.score_permille
                 )
             )
-        if FRAMING in ways and node.liar is not None and len(node.liar.heard) > 1:
+        if (
+            FRAMING in attacks
+            and node.attacker is not None
+            and len(node.attacker.received_frames) > 1
+        ):
             victim = self.random.choice([it.agent for it in self.cluster.honest()])
-            first, second = self.random.sample(list(node.liar.heard), 2)
+            first, second = self.random.sample(list(node.attacker.received_frames), 2)
             node.outbox.write(
                 EquivocationProven(victim, "double-prepare", first[:4096], second[:4096])
             )
 
     def _outsiders(self) -> None:
-        cluster, law = self.cluster, self.cluster.checker.law
-        for certificate in law.certificates[self._cured :]:
+        cluster, reference = self.cluster, self.cluster.checker.reference
+        for certificate in reference.certificates[self._cured :]:
             self._cured += 1
-            acted = self.fleet.carry_out(certificate, law, cluster.now_ms)
+            acted = self.fleet.carry_out(certificate, reference, cluster.now_ms)
             if acted is not None:
                 self.actuator.write(acted)
         self._guest_arrives()
         for outbox in filter(None, (self.actuator, self.operator, self._guest)):
-            for frame in outbox.due(law.clients, cluster.now_ms, self._epoch):
+            for frame in outbox.due(reference.clients, cluster.now_ms, self._epoch):
                 cluster.submit(frame, [it for it in cluster.honest() if it.replica is not None])
 
     # --- scenario items ---------------------------------------------------------------------------
 
     def _happen(self, item: Item) -> None:
-        happenings: dict[str, Callable[[Item], None]] = {
+        events: dict[str, Callable[[Item], None]] = {
             "lie": self._lie_begins, "weather": self._weather, "partition": self._cut,
             "deaf": self._cut, "mute": self._cut, "crash": self._crash, "faces": self._faces,
-            "trouble": self._trouble, "note": self._note, "freeze": self._freeze,
+            "trouble": self._break_fleet, "note": self._note, "freeze": self._freeze,
             "lose": self._lose, "replace": self._replace, "upgrade": self._upgrade,
         }  # fmt: skip
-        happenings[item.kind](item)
+        events[item.kind](item)
 
     def _lie_begins(self, item: Item) -> None:
-        agent = self._agent(item.places[0])
+        agent = self._agent(item.replica_indexes[0])
         # If the agent was replaced before its attack starts, its successor stays honest.
         if self.cluster.nodes[agent][0].person == agent:
-            self.cluster.turn(agent, item.way)
+            self.cluster.make_byzantine(agent, item.attack)
 
     def _weather(self, item: Item) -> None:
         network = self.cluster.network
@@ -243,28 +247,28 @@ class FaultSimulation:
 
     def _pairs(self, item: Item) -> tuple[list[tuple[AgentId, AgentId]], ...]:
         ids = self.cluster.members.ids
-        inside = [ids[place] for place in item.places]
+        inside = [ids[index] for index in item.replica_indexes]
         outside = [agent for agent in ids if agent not in inside]
         to_them = [(other, one) for one in inside for other in outside]
         return to_them, [(one, other) for other, one in to_them]
 
     def _cut(self, item: Item) -> None:
-        heard, said = self._pairs(item)
-        pairs = {"partition": heard + said, "deaf": heard, "mute": said}[item.kind]
+        inbound, outbound = self._pairs(item)
+        pairs = {"partition": inbound + outbound, "deaf": inbound, "mute": outbound}[item.kind]
         network = self.cluster.network
         network.lose(pairs, 1)
         self.cluster.at(item.lasts_ms, partial(network.lose, pairs, -1))
 
     def _crash(self, item: Item) -> None:
         """Crash a node partway through handling an event, or in the middle of a disk write."""
-        node = self.cluster.nodes[self._agent(item.places[0])][0]
+        node = self.cluster.nodes[self._agent(item.replica_indexes[0])][0]
         if node.replica is None:
             return
         # A relayed submission makes the node respond, so that it crashes with its votes partly
         # sent.
         note = self.cluster.members.submission(1000 + item.at_ms, epoch=self._epoch)
         self.cluster.checker.submitted.add(note)
-        peer = self._agent((item.places[0] + 1) % self.scenario.n)
+        peer = self._agent((item.replica_indexes[0] + 1) % self.scenario.n)
         event = (
             Receive(peer, encode(RelayPacket((note,))))
             if item.number
@@ -275,34 +279,34 @@ class FaultSimulation:
 
     def _faces(self, item: Item) -> None:
         """Change which peers receive which version of a Byzantine agent's messages."""
-        agent = self._agent(item.places[0])
-        bits = [(item.number >> place) & 1 for place in range(self.scenario.n)]
-        chosen = {self._agent(place) for place, bit in enumerate(bits) if bit}
-        liar = self.cluster.nodes[agent][0].liar
-        if liar is not None:
-            liar.fooled = chosen
+        agent = self._agent(item.replica_indexes[0])
+        bits = [(item.number >> index) & 1 for index in range(self.scenario.n)]
+        chosen = {self._agent(index) for index, bit in enumerate(bits) if bit}
+        attacker = self.cluster.nodes[agent][0].attacker
+        if attacker is not None:
+            attacker.fooled = chosen
         self.cluster.sides = {it: int(it in chosen) for it in self.cluster.members.ids}
 
-    def _trouble(self, _: Item) -> None:
+    def _break_fleet(self, _: Item) -> None:
         self.fleet.breaks(self.cluster.now_ms)
 
     def _note(self, item: Item) -> None:
         """Deliver a client's submission to a subset of the replicas."""
         cluster = self.cluster
         note = cluster.members.submission(item.number, epoch=self._epoch)
-        alive = [cluster.nodes[self._agent(place)][0] for place in item.places]
+        alive = [cluster.nodes[self._agent(index)][0] for index in item.replica_indexes]
         cluster.submit(note, [node for node in alive if node.replica is not None] or alive[:1])
 
     def _freeze(self, item: Item) -> None:
         self.operator.write(AutomationFrozen(CommandId(f"freeze {item.at_ms}")))
-        self.cluster.at(item.lasts_ms, partial(self._thaw, CommandId(f"thaw {item.at_ms}")))
+        self.cluster.at(item.lasts_ms, partial(self._unfreeze, CommandId(f"thaw {item.at_ms}")))
 
-    def _thaw(self, command: CommandId) -> None:
+    def _unfreeze(self, command: CommandId) -> None:
         self.operator.write(AutomationUnfrozen(command))
 
     def _lose(self, item: Item) -> None:
         """Destroy a node's disk, including its votes. The node must never vote again."""
-        node = self.cluster.nodes[self._agent(item.places[0])][0]
+        node = self.cluster.nodes[self._agent(item.replica_indexes[0])][0]
         node.lost = True
         self.cluster.crash(node)
 
@@ -318,10 +322,10 @@ class FaultSimulation:
         scenario item's time rather than on the random generator, so that later random values are
         unaffected.
         """
-        law = self.cluster.checker.law
-        agent = self._agent(item.places[0])
+        reference = self.cluster.checker.reference
+        agent = self._agent(item.replica_indexes[0])
         signer = self.cluster.succeed(agent).signer
-        claimed = claim(agent, law.council.genesis, signer)
+        claimed = claim(agent, reference.state_machine.genesis, signer)
         command = CommandId(f"replace {item.at_ms}")
         self.operator.write(AgentKeyReplaced(command, agent, signer.public_key, claimed))
         if item.at_ms % 2:
@@ -332,15 +336,15 @@ class FaultSimulation:
             )
             order = PolicyChanged(CommandId(f"configure {item.at_ms}"), rules.encoded)
             self.operator.write(order)
-        self._change_law(item.at_ms)
+        self._change_config(item.at_ms)
 
-    def _change_law(self, at_ms: int) -> None:
+    def _change_config(self, at_ms: int) -> None:
         """Submit further configuration changes, such as a new action catalog or a changed fleet.
 
         The time ``at_ms`` determines which of them are made.
         """
         if at_ms % 3:
-            catalogue = replace(NEWEST, most_actions=1 + at_ms % 4)
+            catalogue = replace(NEWEST, max_actions=1 + at_ms % 4)
             self.operator.write(CatalogueUpgraded(CommandId(f"upgrade {at_ms}"), encode(catalogue)))
         if at_ms % 5 < 3:
             third = ServiceSpec(ServiceName(f"third-{at_ms % 7}"), "http", "1.0.0")
@@ -355,7 +359,10 @@ class FaultSimulation:
         They move an agent to another node, edit the fleet concurrently with other changes, and
         invite a new operator.
         """
-        members, constitution = self.cluster.members, self.cluster.checker.law.council.genesis
+        members, epoch_config = (
+            self.cluster.members,
+            self.cluster.checker.reference.state_machine.genesis,
+        )
         if at_ms % 2:
             away = self._agent(at_ms % members.genesis.n)
             self.operator.write(MemberMoved(CommandId(f"move {at_ms}"), away, "elsewhere"))
@@ -363,7 +370,7 @@ class FaultSimulation:
         edited = encode(Edits(edits, encode(MANIFEST)))
         self.operator.write(FleetEdited(CommandId(f"edit {at_ms}"), edited))
         once = HashSigner(f"{members.name} guest".encode())
-        held = claim(AgentId(GUEST), constitution, once)
+        held = claim(AgentId(GUEST), epoch_config, once)
         command = CommandId(f"invite {at_ms}")
         self.operator.write(
             OperatorInvited(command, GUEST, once.public_key, held, OperatorRole.ANSWER, at_ms)
@@ -372,25 +379,25 @@ class FaultSimulation:
 
     def _guest_arrives(self) -> None:
         """Make the invited operator accept the invitation, which replaces its one-time key."""
-        guest, constitution = self._guest, self.cluster.checker.law.council.genesis
-        if guest is None or GUEST not in amendments_of(constitution).invitations:
+        guest, epoch_config = self._guest, self.cluster.checker.reference.state_machine.genesis
+        if guest is None or GUEST not in amendments_of(epoch_config).invitations:
             return
         if not guest.waiting:
             own = HashSigner(f"{self.cluster.members.name} guest himself {self._epoch}".encode())
-            held = claim(AgentId(GUEST), constitution, own)
+            held = claim(AgentId(GUEST), epoch_config, own)
             guest.write(InvitationAccepted(GUEST, own.public_key, held))
 
-    def _look_around(self, node: Node) -> None:
+    def _report_discovery(self, node: Node) -> None:
         """Have the agent report a discovered service that is not in the fleet yet."""
-        council, epoch = node.council, node.council.genesis.epoch
-        name = GHOST if node.liar is not None else NEWCOMER
-        said = (node.person, epoch)
+        state_machine, epoch = node.state_machine, node.state_machine.genesis.epoch
+        name = GHOST if node.attacker is not None else NEWCOMER
+        discovery = (node.person, epoch)
         if (
-            council.law.fold > 1
-            and council.manifest.spec(name) is None
-            and said not in self._looked
+            state_machine.effective_policy.format_version > 1
+            and state_machine.manifest.spec(name) is None
+            and discovery not in self._reported_discoveries
         ):
-            self._looked.add(said)
+            self._reported_discoveries.add(discovery)
             node.outbox.write(ServiceDiscovered(name))
 
     # --- coverage ---------------------------------------------------------------------------------
@@ -401,28 +408,28 @@ class FaultSimulation:
             cluster.mark("view change")
         if cluster.checker.equivocated:
             cluster.mark("equivocation")
-        if cluster.checker.law.council.convicted:
+        if cluster.checker.reference.state_machine.quarantined:
             cluster.mark("conviction")
         if self._epoch:
             cluster.mark("membership change")
-        if cluster.checker.law.certificates:
+        if cluster.checker.reference.certificates:
             cluster.mark("certificate")
         self._count_changes()
 
     def _count_changes(self) -> None:
         cluster = self.cluster
-        council = cluster.checker.law.council
-        if council.genesis.policy != cluster.members.genesis.policy:
+        state_machine = cluster.checker.reference.state_machine
+        if state_machine.genesis.policy != cluster.members.genesis.policy:
             cluster.mark("policy change")
-        if council.law.catalogue != council.founding.catalogue:
+        if state_machine.effective_policy.catalogue != state_machine.bootstrap_policy.catalogue:
             cluster.mark("format change")
-        if GUEST in council.genesis.operators:
+        if GUEST in state_machine.genesis.operators:
             cluster.mark("invitation accepted")
-        if amendments_of(council.genesis).places:
+        if amendments_of(state_machine.genesis).nodes:
             cluster.mark("place")
-        if council.law.fleet != council.founding.fleet:
+        if state_machine.effective_policy.fleet != state_machine.bootstrap_policy.fleet:
             cluster.mark("fleet change")
-        if council.manifest.spec(NEWCOMER) is not None:
+        if state_machine.manifest.spec(NEWCOMER) is not None:
             cluster.mark("service joined")
-        if council.manifest.spec(GHOST) is not None:
+        if state_machine.manifest.spec(GHOST) is not None:
             raise Violation("a service that only Byzantine agents reported joined the fleet")

@@ -43,7 +43,7 @@ class SimulatorFleet:
     """The outcome of each executed certificate, keyed by its digest."""
 
     @property
-    def generation(self) -> InstanceId:
+    def process_instance(self) -> InstanceId:
         """The current process instance of the service that can fail."""
         return InstanceId(self.pid, self.pid * 1000, "1.0.0")
 
@@ -52,32 +52,40 @@ class SimulatorFleet:
         if self.broken_since_ms is None:
             self.broken_since_ms = now_ms
 
-    def repair(self, now_ms: int, law: EffectivePolicy | None = None) -> RemediationPlan:
+    def repair(
+        self, now_ms: int, effective_policy: EffectivePolicy | None = None
+    ) -> RemediationPlan:
         """Return a plan to restart the failing service.
 
         The plan uses the fleet and action catalog of the given policy, or the defaults if that is None.
         """
-        action = RestartService(BACK, self.generation)
-        fleet, catalogue = (law.fleet, law.catalogue) if law else (MANIFEST, NEWEST)
+        action = RestartService(BACK, self.process_instance)
+        fleet, catalogue = (
+            (effective_policy.fleet, effective_policy.catalogue)
+            if effective_policy
+            else (MANIFEST, NEWEST)
+        )
         return plan((action,), SUSPECT, fleet, now_ms + PLAN_MS, catalogue)
 
-    def carry_out(self, certificate: Certificate, law: Canon, now_ms: int) -> StepExecuted | None:
+    def carry_out(
+        self, certificate: Certificate, reference: Canon, now_ms: int
+    ) -> StepExecuted | None:
         """Execute the repair that a quorum certificate authorizes, and return the report of it.
 
         Return None if the certificate is invalid, expired or already executed.
         """
         name = certificate_digest(certificate.body)
-        newest = law.council.genesis
+        newest = reference.state_machine.genesis
         if name in self.acted or certificate_rejection_reason(
-            certificate, newest, law.council.verifier
+            certificate, newest, reference.state_machine.verifier
         ):
             return None
         if now_ms > certificate.body.not_after_ms:
             return None
-        fits = certificate.plan.actions == (RestartService(BACK, self.generation),)
+        fits = certificate.plan.actions == (RestartService(BACK, self.process_instance),)
         outcome = OutcomeKind.DONE if fits else OutcomeKind.NOT_DONE
         if fits:
             self.pid += 1
             self.broken_since_ms = None
         self.acted[name] = outcome
-        return StepExecuted(name, 0, outcome, self.generation)
+        return StepExecuted(name, 0, outcome, self.process_instance)

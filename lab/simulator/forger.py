@@ -60,16 +60,16 @@ class Forger:
         """Return the hash of a batch of submissions. Replicas vote on this hash."""
         return batch_digest(*self._head, batch)
 
-    def words(self, said: frozenset[int]) -> frozenset[int]:
+    def words(self, sent_ids: frozenset[int]) -> frozenset[int]:
         """Return the IDs of all messages that the Byzantine replica can send.
 
         They depend on the messages that the honest replicas have sent so far, whose IDs are given.
         """
-        telling = frozenset(it for it in said if self._tells(it))
-        found = self._after.get(telling)
+        source_ids = frozenset(it for it in sent_ids if self._is_forgeable_from(it))
+        found = self._after.get(source_ids)
         if found is None:
-            found = self._always | frozenset(self._numbers(self._proved(telling)))
-            self._after[telling] = found
+            found = self._always | frozenset(self._numbers(self._proved(source_ids)))
+            self._after[source_ids] = found
         return found
 
     def _numbers(self, packets: Iterable[Packet]) -> Iterator[int]:
@@ -80,7 +80,7 @@ class Forger:
             )
             yield number
 
-    def _tells(self, number: int) -> bool:
+    def _is_forgeable_from(self, number: int) -> bool:
         """Check whether the Byzantine replica can build new messages from the message with this ID.
 
         This is true of view changes, and of proposals and prepare votes in view 0.
@@ -108,14 +108,14 @@ class Forger:
             # Any replica may supply a batch that another one lacks.
             yield Batches((batch,))
 
-    def _proved(self, said: frozenset[int]) -> Iterator[Packet]:
-        own = [self._view_change(proofs) for proofs in self._proofs(said)]
+    def _proved(self, sent_ids: frozenset[int]) -> Iterator[Packet]:
+        own = [self._view_change(proofs) for proofs in self._proofs(sent_ids)]
         yield from (Vote(self._sign(it)) for it in own)
         if self._committee.primary_of(1) != self._me:
             return
         others = [
             (message, frame)
-            for message, frame in map(self._read, sorted(said))
+            for message, frame in map(self._read, sorted(sent_ids))
             if isinstance(message, ViewChange)
         ]
         by_others = self._committee.quorum - 1
@@ -125,14 +125,14 @@ class Forger:
         for chosen in combinations(others, by_others + 1):
             yield from self._beginnings(list(chosen))
 
-    def _proofs(self, said: frozenset[int]) -> Iterator[tuple[PreparedCertificate, ...]]:
+    def _proofs(self, sent_ids: frozenset[int]) -> Iterator[tuple[PreparedCertificate, ...]]:
         """Yield each set of prepared certificates that the Byzantine replica can put in a view change.
 
         A set is either empty or holds the certificate of one batch that was prepared in view 0.
         """
         yield ()
         primary, needed = self._committee.primary_of(0), self._committee.quorum - 1
-        known = [self._read(number) for number in sorted(said | self._always_signed())]
+        known = [self._read(number) for number in sorted(sent_ids | self._always_signed())]
         for digest in self._batches:
             headers = [
                 frame
@@ -157,8 +157,8 @@ class Forger:
         lie = [next(digest for digest in self._batches if [digest] != follows)]
         for digests in (follows, lie):
             headers = tuple(
-                self._sign(PrePrepare(*self._head, self._me, 1, SLOT + place, digest))
-                for place, digest in enumerate(digests)
+                self._sign(PrePrepare(*self._head, self._me, 1, SLOT + offset, digest))
+                for offset, digest in enumerate(digests)
             )
             yield Vote(self._sign(NewView(*self._head, self._me, 1, frames, headers)))
 

@@ -40,10 +40,10 @@ class IndependentVerifier:
         voters: set[int] = set()
         for frame in entry.commits:
             payload, signature = msgspec.msgpack.decode(frame)
-            kind, cluster, epoch, replica, *place = msgspec.msgpack.decode(payload)
+            kind, cluster, epoch, replica, *vote_fields = msgspec.msgpack.decode(payload)
             if (kind, cluster, epoch) != ("commit", self._cluster, self._epoch):
                 return f"a vote is a {kind}, or is from another cluster or epoch"
-            if place != [entry.view, entry.sequence_number, digest]:
+            if vote_fields != [entry.view, entry.sequence_number, digest]:
                 return f"the vote of {replica} is for a different entry"
             if not self._verifier.verify(self._keys[replica], _CONSENSUS, payload, signature):
                 return f"the vote of {replica} has an invalid signature"

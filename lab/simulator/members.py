@@ -29,15 +29,15 @@ from engine.core.types import (
 from engine.observe.fleet.manifest import (
     CallSpec,
     Manifest,
-    Objective,
     ServiceSpec,
+    Slo,
 )
 
 OPERATOR = AuthorId("operator")
 FRONT, BACK = ServiceName("front"), ServiceName("back")
 MANIFEST = Manifest(
     name="sim",
-    objective=Objective(FRONT, availability_permille=990, latency_ms=1000, hold_ms=1000),
+    slo=Slo(FRONT, availability_permille=990, latency_ms=1000, hold_ms=1000),
     service=(ServiceSpec(FRONT, "http", "1.0.0"), ServiceSpec(BACK, "http", "1.0.0")),
     call=(CallSpec(FRONT, BACK),),
 )
@@ -72,20 +72,20 @@ class Members:
     """The keys and initial configuration of a simulated cluster of ``n`` agents."""
 
     def __init__(self, n: int, f: int, name: str = "sim", catalogue: Catalogue = NEWEST) -> None:
-        self.ids = tuple(AgentId(AuthorId(f"agent-{place}")) for place in range(n))
+        self.ids = tuple(AgentId(AuthorId(f"agent-{index}")) for index in range(n))
         self.signers = {agent: HashSigner(f"{name} {agent}".encode()) for agent in self.ids}
         self.operator = HashSigner(f"{name} operator".encode())
         self.actuator = HashSigner(f"{name} actuator".encode())
         roles = tuple(AgentRole)
         members = tuple(
-            AgentMember(agent, roles[place % len(roles)], self.signers[agent].public_key)
-            for place, agent in enumerate(self.ids)
+            AgentMember(agent, roles[index % len(roles)], self.signers[agent].public_key)
+            for index, agent in enumerate(self.ids)
         )
         self.genesis = Genesis(
             name=name, nonce=bytes(32), epoch=0, n=n, f=f, agents=members,
             operators={OPERATOR: self.operator.public_key}, actuator=self.actuator.public_key,
             probe=b"", policy=DRILL_RULES.digest, catalogue=catalogue.digest,
-            manifest=MANIFEST.digest_in(catalogue.fold),
+            manifest=MANIFEST.digest_in(catalogue.format_version),
         )  # fmt: skip
         self.verifier = HashVerifier()
         self.name = name
@@ -93,12 +93,12 @@ class Members:
         self.persons = {signer.public_key: agent for agent, signer in self.signers.items()}
         """The holder of each public key. An agent's successor is a different holder with its own key."""
 
-    def successor(self, agent: AgentId, generation: int) -> tuple[AgentId, HashSigner]:
+    def successor(self, agent: AgentId, key_version: int) -> tuple[AgentId, HashSigner]:
         """Create the identity and key for a replacement of ``agent``.
 
-        ``generation`` is a serial number that distinguishes the replacements.
+        ``key_version`` is a serial number that distinguishes the replacements.
         """
-        person = AgentId(AuthorId(f"{agent}+{generation}"))
+        person = AgentId(AuthorId(f"{agent}+{key_version}"))
         signer = HashSigner(f"{self.name} {person}".encode())
         self.persons[signer.public_key] = person
         return person, signer
@@ -121,7 +121,7 @@ class Members:
             founders.quorum = quorum or founders.quorum
         return founders
 
-    def council(self, settings: ConsensusSettings) -> IncidentStateMachine:
+    def state_machine(self, settings: ConsensusSettings) -> IncidentStateMachine:
         """Return a new instance of the agents' state machine, in its initial state."""
         proves = make_evidence_checker(self.verifier, settings)
         return IncidentStateMachine(
@@ -130,8 +130,12 @@ class Members:
 
     def signer_of(self, author: AuthorId) -> HashSigner:
         """Return the signer of an agent, the operator or the actuator."""
-        outside = {OPERATOR: self.operator, ACTUATOR: self.actuator}
-        return outside[author] if author in outside else self.signers[AgentId(author)]
+        non_agent_signers = {OPERATOR: self.operator, ACTUATOR: self.actuator}
+        return (
+            non_agent_signers[author]
+            if author in non_agent_signers
+            else self.signers[AgentId(author)]
+        )
 
     def signed(
         self,

@@ -42,7 +42,7 @@ ModelClusterState = tuple[int, ...]
 class ModelCheckResult(msgspec.Struct):
     """The result of model checking with one choice of Byzantine replica."""
 
-    traitor: int
+    byzantine_replica: int = msgspec.field(name="traitor")
     clusters: int = 0
     """Number of distinct cluster states."""
     replicas: int = 0
@@ -60,27 +60,29 @@ class ModelCheckResult(msgspec.Struct):
 class ModelChecker:
     """A breadth-first model checker, so that counterexamples are as short as possible."""
 
-    def __init__(self, traitor: int, quorum: int | None = None, views: int = 2) -> None:
+    def __init__(self, byzantine_replica: int, quorum: int | None = None, views: int = 2) -> None:
         """Set up the state search, with the given replica as the Byzantine one.
 
         ``quorum`` overrides the quorum size to break consensus on purpose. With ``views`` set to 1,
         no replica times out.
         """
-        self._patience = views > 1
+        self._explores_timeouts = views > 1
         members = Members(N, F)
         committee = Committee(members.genesis, members.verifier)
         if quorum is not None:
             committee.quorum = quorum
-        self.found = ModelCheckResult(traitor)
+        self.found = ModelCheckResult(byzantine_replica)
         self._wire = ModelMessageTable(committee)
         self._batches: dict[Batch, str] = {
             (members.submission(1),): "a", (members.submission(2),): "b", (): "nothing",
         }  # fmt: skip
         a, b = (batch for batch in self._batches if batch)
-        signer = members.signers[members.ids[traitor]]
-        self._forger = Forger(self._wire, signer, traitor, (a, b))
+        signer = members.signers[members.ids[byzantine_replica]]
+        self._forger = Forger(self._wire, signer, byzantine_replica, (a, b))
         self._honest = [
-            ReplicaStateGraph(self._wire, members, place) for place in range(N) if place != traitor
+            ReplicaStateGraph(self._wire, members, index)
+            for index in range(N)
+            if index != byzantine_replica
         ]
         # The primaries of view 0 and view 1 start with different submissions.
         begun = (it.begin(*(b if it.me == 1 else a)) for it in self._honest)
@@ -89,7 +91,7 @@ class ModelChecker:
         ] = {tuple(begun): None}
 
     def run(
-        self, most: int, tell: Callable[[int, int], None] = lambda _seen, _left: None
+        self, max_states: int, on_progress: Callable[[int, int], None] = lambda _seen, _left: None
     ) -> ModelCheckResult:
         """Explore cluster states up to the given limit, and stop at the first violation.
 
@@ -100,19 +102,19 @@ class ModelChecker:
         try:
             while waiting:
                 here = waiting.popleft()
-                tell(len(self._from), len(waiting))
-                for after, place, path in self._moves(here):
+                on_progress(len(self._from), len(waiting))
+                for after, replica_index, path in self._moves(here):
                     found.transitions += 1
                     if after in self._from:
                         continue
-                    self._from[after] = (here, place, path)
+                    self._from[after] = (here, replica_index, path)
                     waiting.append(after)
                     self._check(after)
-                if len(self._from) >= most:
+                if len(self._from) >= max_states:
                     break
         except (Violation, ReplicaDiverged, AssertionError) as error:
             found.violation = str(error) or repr(error)
-            found.path = tuple(self._story(waiting[-1] if waiting else here))
+            found.path = tuple(self._trace_to(waiting[-1] if waiting else here))
         found.left = len(waiting)
         found.clusters, found.replicas = len(self._from), sum(map(len, self._honest))
         return found
@@ -122,15 +124,17 @@ class ModelChecker:
     def _moves(
         self, here: ModelClusterState
     ) -> Iterator[tuple[ModelClusterState, int, tuple[int, ...]]]:
-        said = frozenset[int]().union(
-            *(it.said(state) for it, state in zip(self._honest, here, strict=True))
+        sent_ids = frozenset[int]().union(
+            *(it.sent_ids(state) for it, state in zip(self._honest, here, strict=True))
         )
-        words = sorted(said | self._forger.words(said))
-        for place, (replica, state) in enumerate(zip(self._honest, here, strict=True)):
-            patience = replica.times_out(state) if self._patience else None
-            ends = [(patience.state, (TIMEOUT,))] if patience is not None else []
+        words = sorted(sent_ids | self._forger.words(sent_ids))
+        for index, (replica, state) in enumerate(zip(self._honest, here, strict=True)):
+            timeout_transition = replica.times_out(state) if self._explores_timeouts else None
+            ends = (
+                [(timeout_transition.state, (TIMEOUT,))] if timeout_transition is not None else []
+            )
             for after, path in (*ends, *self._deliveries(replica, state, words)):
-                yield (*here[:place], after, *here[place + 1 :]), place, path
+                yield (*here[:index], after, *here[index + 1 :]), index, path
 
     def _deliveries(
         self, replica: ReplicaStateGraph, state: int, words: list[int]
@@ -145,13 +149,13 @@ class ModelChecker:
             it for it in words
             if messages[it].sender != me and messages[it].target in (BROADCAST, me)
         ]  # fmt: skip
-        alone = {word: replica.hears(state, word) for word in words}
+        alone = {word: replica.receive(state, word) for word in words}
         for word, step in alone.items():
-            if step.loud:
+            if step.is_visible:
                 yield step.state, (word,)
         quiet: dict[object, list[int]] = {}
         for word in words:
-            if alone[word].heard and not alone[word].loud:
+            if alone[word].has_changed and not alone[word].is_visible:
                 quiet.setdefault(self._wire.counted_with[word], []).append(word)
         for together in quiet.values():
             yield from self._counted(replica, alone, together)
@@ -166,16 +170,16 @@ class ModelChecker:
         """
         pairs = set[tuple[int, int]]()
         for first, second in permutations(together, 2):
-            step = replica.hears(alone[first].state, second)
-            if step.loud:
+            step = replica.receive(alone[first].state, second)
+            if step.is_visible:
                 pairs.add((first, second))
                 yield step.state, (first, second)
         for chosen in combinations(together, 3):
             if pairs.isdisjoint(permutations(chosen, 2)):
                 first, second, third = chosen
-                both = replica.hears(alone[first].state, second)
-                step = replica.hears(both.state, third)
-                if step.loud:
+                both = replica.receive(alone[first].state, second)
+                step = replica.receive(both.state, third)
+                if step.is_visible:
                     yield step.state, chosen
 
     # --- invariants -------------------------------------------------------------------------------
@@ -199,15 +203,15 @@ class ModelChecker:
 
     # --- counterexamples --------------------------------------------------------------------------
 
-    def _story(self, cluster: ModelClusterState) -> list[str]:
+    def _trace_to(self, cluster: ModelClusterState) -> list[str]:
         lines: list[str] = []
         while (step := self._from[cluster]) is not None:
-            cluster, place, path = step
-            me = self._honest[place].me
-            told = [
+            cluster, replica_index, path = step
+            me = self._honest[replica_index].me
+            step_lines = [
                 f"{me} receives {self._words(it)}" if it >= 0 else f"{me} times out" for it in path
             ]
-            lines += reversed(told)
+            lines += reversed(step_lines)
         return lines[::-1]
 
     def _words(self, number: int) -> str:

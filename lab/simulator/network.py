@@ -22,7 +22,7 @@ class Network:
     lost: Counter[tuple[AgentId, AgentId]] = field(default_factory=Counter)
     """For each (sender, receiver) pair, the number of active faults that drop its messages."""
 
-    def hears(self, sender: AgentId, receiver: AgentId) -> bool:
+    def can_deliver(self, sender: AgentId, receiver: AgentId) -> bool:
         """Check whether a message from ``sender`` can reach ``receiver``."""
         if self.lost and self.lost.get((sender, receiver), 0) > 0:
             return False

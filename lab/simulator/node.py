@@ -72,7 +72,7 @@ class Node:
     """
 
     def __init__(
-        self, cluster: NodeEnvironment, agent: AgentId, side: int = 0, generation: int = 0
+        self, cluster: NodeEnvironment, agent: AgentId, side: int = 0, key_version: int = 0
     ) -> None:
         members = cluster.members
         self.cluster = cluster
@@ -80,8 +80,8 @@ class Node:
         self._peers = tuple(peer for peer in members.ids if peer != agent)
         self.side = side
         self.person, self.signer = agent, members.signers[agent]
-        if generation:
-            self.person, self.signer = members.successor(agent, generation)
+        if key_version:
+            self.person, self.signer = members.successor(agent, key_version)
         self.lost = False
         """Whether the node has lost its disk, in which case it must never vote again."""
         self.records: list[AnyRecord] = []
@@ -89,9 +89,9 @@ class Node:
         self.entries: list[LedgerEntry] = []
         self.head: tuple[int, bytes] = (0, cluster.members.genesis.cluster)
         self.replica: Replica | None = None
-        self.liar: SimulatedAttacker | None = None
-        self.mind = SimulatorPlanner(agent, self.signer)
-        first = FIRST_COUNTER * (generation + 1)
+        self.attacker: SimulatedAttacker | None = None
+        self.planner = SimulatorPlanner(agent, self.signer)
+        first = FIRST_COUNTER * (key_version + 1)
         self.outbox = Outbox(members, agent, self.signer, first)
         self.start()
 
@@ -106,23 +106,23 @@ class Node:
         clients, epochs = ClientTable(), members.epochs(cluster.settings, cluster.quorum)
         self.clients = ClientTable()
         self.epochs = members.epochs(cluster.settings, cluster.quorum)
-        self.council = members.council(cluster.settings)
+        self.state_machine = members.state_machine(cluster.settings)
         self._came_to: dict[int, tuple[list[StateEvent], Digest | None, tuple[int, bytes]]] = {}
         for entry in self.entries:
             clients.note(entry)
             epochs.take(entry)
-            self._fold(entry)
+            self._apply_entry(entry)
         if not self.in_office and not self.records:
             return
         self.replica = Replica(
             epochs.committees[0], self.agent, self.signer, cluster.settings,
-            ReplicaStartState(self.head, clients, self.records, self.council.proven, epochs), self._apply,
+            ReplicaStartState(self.head, clients, self.records, self.state_machine.proven, epochs), self._apply,
         )  # fmt: skip
 
     @property
     def in_office(self) -> bool:
         """Whether the node's key is active according to its own ledger."""
-        keys = self.epochs.constitution.agent_keys()
+        keys = self.epochs.epoch_config.agent_keys()
         return keys[self.agent] == self.signer.public_key
 
     def follow(self, source: Node) -> None:
@@ -134,15 +134,15 @@ class Node:
         """
         for entry in source.entries[self.head[0] : self.head[0] + CATCH_UP_BATCH]:
             check_entry(entry, self.epochs.committee)
-            self._fold(entry)
+            self._apply_entry(entry)
             self.entries.append(entry)
             self.head = self.epochs.head
         if not self.in_office or source.replica is None:
             return
-        charter, handover = self.epochs.constitution, source.replica.handover
-        if handover is not None and handover.charter == charter:
+        epoch_config, handover = self.epochs.epoch_config, source.replica.handover
+        if handover is not None and handover.epoch_config == epoch_config:
             self.records = [handover]
-        elif self.head[0] == charter.base[0]:
+        elif self.head[0] == epoch_config.base[0]:
             return
         self.start()
         self.cluster.tracer.fact(self.agent, b"successor", self.cluster.now_ms)
@@ -155,7 +155,7 @@ class Node:
         """Restart a crashed node by parsing the bytes that were written to its disk."""
         if self.replica is not None or self.lost:
             return
-        forgets = self.liar is not None and AMNESIAC in self.liar.ways
+        forgets = self.attacker is not None and AMNESIAC in self.attacker.attacks
         self.records = [] if forgets else reread(self.records, self.torn_tail)
         self.torn_tail = b""
         self.start()
@@ -174,10 +174,10 @@ class Node:
         if self.head is not head and _fetched(effects):
             self.cluster.mark("state transfer")
 
-    def hear(self, event: Receive, sent_ms: int) -> None:
+    def receive(self, event: Receive, sent_ms: int) -> None:
         """Process a frame received from the network."""
-        if self.liar is not None:
-            self.liar.heard.append(event.frame)
+        if self.attacker is not None:
+            self.attacker.received_frames.append(event.frame)
         self.step(event, sent_ms)
 
     def die_in(self, event: Event, crash_after: int, tear: float) -> None:
@@ -238,37 +238,39 @@ class Node:
         if self.honest:
             cluster.checker.executed(self.agent, entry, self.head, effect.chain)
         self.entries.append(entry)
-        told, digest, self.head = self._came_to.pop(entry.sequence_number)
+        events, digest, self.head = self._came_to.pop(entry.sequence_number)
         cluster.tracer.fact(self.agent, self.head[1], cluster.now_ms)
         if self.honest:
-            cluster.checker.folded(self.agent, entry.sequence_number, told, digest)
+            cluster.checker.on_applied(self.agent, entry.sequence_number, events, digest)
             if self.replica is not None:
                 cluster.checker.bounded(self.agent, self.replica)
 
     def _apply(self, entry: LedgerEntry) -> Collection[AgentId]:
         """Apply an entry to the state machine. The replica calls this when it commits the entry."""
         number = entry.sequence_number
-        told = self._fold(entry)
-        digest = self.council.digest() if number % DIGEST_EVERY == 0 else None
-        self._came_to[number] = (told, digest, self.epochs.head)
-        return self.council.proven
+        events = self._apply_entry(entry)
+        digest = self.state_machine.digest() if number % DIGEST_EVERY == 0 else None
+        self._came_to[number] = (events, digest, self.epochs.head)
+        return self.state_machine.proven
 
-    def _fold(self, entry: LedgerEntry) -> list[StateEvent]:
-        told: list[StateEvent] = []
+    def _apply_entry(self, entry: LedgerEntry) -> list[StateEvent]:
+        events: list[StateEvent] = []
         for submission, frame in self.clients.fresh_frames(
             entry, self.epochs.committee.known_submission
         ):
-            told += self.council.apply(entry.sequence_number, submission, frame)
+            events += self.state_machine.apply(entry.sequence_number, submission, frame)
         if self.epochs.take(entry):
-            charter = self.epochs.constitution
-            assert isinstance(charter, EpochConfig), "every epoch but the first has an EpochConfig"
-            told += self.council.begin(charter)
-        return told
+            epoch_config = self.epochs.epoch_config
+            assert isinstance(epoch_config, EpochConfig), (
+                "every epoch but the first has an EpochConfig"
+            )
+            events += self.state_machine.begin(epoch_config)
+        return events
 
     def _report(self, evidence: ByzantineEvidence) -> None:
         if self.honest:
             self.cluster.checker.accused(evidence)
-            if evidence.is_orderable and evidence.culprit not in self.council.proven:
+            if evidence.is_orderable and evidence.culprit not in self.state_machine.proven:
                 self.outbox.write(
                     EquivocationProven(
                         evidence.culprit, evidence.kind, evidence.first, evidence.second

@@ -56,58 +56,64 @@ class SimulatorPlanner:
     def __init__(self, agent: AgentId, signer: HashSigner) -> None:
         self.agent = agent
         self._signer = signer
-        self._said: set[tuple[object, ...]] = set()
+        self._submitted_keys: set[tuple[object, ...]] = set()
         self._since: dict[tuple[object, ...], int] = {}
 
     def speak(
-        self, council: IncidentStateMachine, fleet: SimulatorFleet, now_ms: int
+        self, state_machine: IncidentStateMachine, fleet: SimulatorFleet, now_ms: int
     ) -> list[Operation]:
         """Return the new operations that the agent should submit now."""
-        if fleet.broken_since_ms is None and not council.open_incidents:
+        if fleet.broken_since_ms is None and not state_machine.open_incidents:
             return []
-        found = list(self._open(council, fleet, now_ms))
-        for incident in council.open_incidents:
-            found += self._take_part(council, incident, fleet, now_ms)
+        found = list(self._open(state_machine, fleet, now_ms))
+        for incident in state_machine.open_incidents:
+            found += self._take_part(state_machine, incident, fleet, now_ms)
         return found
 
     def _once(self, *identity: object) -> bool:
-        if identity in self._said:
+        if identity in self._submitted_keys:
             return False
-        self._said.add(identity)
+        self._submitted_keys.add(identity)
         return True
 
     def _open(
-        self, council: IncidentStateMachine, fleet: SimulatorFleet, now_ms: int
+        self, state_machine: IncidentStateMachine, fleet: SimulatorFleet, now_ms: int
     ) -> Iterator[Operation]:
         since = fleet.broken_since_ms
-        if since is None or council.open_incidents:
+        if since is None or state_machine.open_incidents:
             return
-        own = role_of(self.agent, council.genesis) is AgentRole.DETECTION
-        key = council.next_key(FRONT)
+        own = role_of(self.agent, state_machine.genesis) is AgentRole.DETECTION
+        key = state_machine.next_key(FRONT)
         if (own or now_ms - since >= DEPUTY_MS) and self._once("opened", key):
             yield IncidentOpened(key, (ANOMALY,))
 
     def _take_part(
         self,
-        council: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         incident: IncidentLifecycleState,
         fleet: SimulatorFleet,
         now_ms: int,
     ) -> Iterator[Operation]:
         key, attempt = incident.key, incident.attempt.number
         broken = fleet.broken_since_ms is not None
-        if council.law.fold > 2:
+        if state_machine.effective_policy.format_version > 2:
             yield from self._in_format_3(incident, fleet)
         match incident.status:
             case IncidentStatus.CLAIMED if broken and self.agent not in incident.witnesses:
                 if self._once("seen", key):
                     yield IncidentCorroborated(key, (ANOMALY,))
-            case IncidentStatus.OPEN if self._may(council, incident, IncidentStep.DIAGNOSE):
+            case IncidentStatus.OPEN if self._may_act(
+                state_machine, incident, IncidentStep.DIAGNOSE
+            ):
                 if self._once("diagnosed", key, attempt):
                     yield IncidentDiagnosed(key, attempt, (SUSPECT,) if broken else ())
-            case IncidentStatus.DIAGNOSED if self._may(council, incident, IncidentStep.PROPOSE):
+            case IncidentStatus.DIAGNOSED if self._may_act(
+                state_machine, incident, IncidentStep.PROPOSE
+            ):
                 if self._once("proposed", key, attempt):
-                    yield PlanProposed(key, attempt, fleet.repair(now_ms, council.law))
+                    yield PlanProposed(
+                        key, attempt, fleet.repair(now_ms, state_machine.effective_policy)
+                    )
             case IncidentStatus.PROPOSED:
                 yield from self._assess(incident, fleet)
             case IncidentStatus.DECIDED:
@@ -115,16 +121,21 @@ class SimulatorPlanner:
             case _:
                 pass
         if not broken and incident.status in (IncidentStatus.ACTED, IncidentStatus.OPEN):
-            yield from self._recover(council, incident)
+            yield from self._recover(state_machine, incident)
         yield from self._wait(incident, now_ms)
 
-    def _may(
-        self, council: IncidentStateMachine, incident: IncidentLifecycleState, step: IncidentStep
+    def _may_act(
+        self,
+        state_machine: IncidentStateMachine,
+        incident: IncidentLifecycleState,
+        step: IncidentStep,
     ) -> bool:
-        duty = AgentRole.DIAGNOSIS if step is IncidentStep.DIAGNOSE else AgentRole.RESOLUTION
-        if role_of(self.agent, council.genesis) is duty:
+        required_role = (
+            AgentRole.DIAGNOSIS if step is IncidentStep.DIAGNOSE else AgentRole.RESOLUTION
+        )
+        if role_of(self.agent, state_machine.genesis) is required_role:
             return True
-        return council.says_enough(incident.attempt.elapsed.get(step, ()))
+        return state_machine.includes_honest_agent(incident.attempt.elapsed.get(step, ()))
 
     def _assess(
         self, incident: IncidentLifecycleState, fleet: SimulatorFleet
@@ -133,7 +144,8 @@ class SimulatorPlanner:
             if proposal.refused or not self._once("assessed", proposal.digest):
                 continue
             current = any(
-                isinstance(action, RestartService) and action.generation == fleet.generation
+                isinstance(action, RestartService)
+                and action.process_instance == fleet.process_instance
                 for action in proposal.plan.actions
             )
             accept = current and fleet.broken_since_ms is not None
@@ -141,9 +153,13 @@ class SimulatorPlanner:
             yield PlanAssessed(incident.key, proposal.digest, verdict, 800 if accept else 100)
 
     def _recover(
-        self, council: IncidentStateMachine, incident: IncidentLifecycleState
+        self, state_machine: IncidentStateMachine, incident: IncidentLifecycleState
     ) -> Iterator[Operation]:
-        key, attempt, case = incident.key, incident.attempt.number, council.cases.get(incident.key)
+        key, attempt, case = (
+            incident.key,
+            incident.attempt.number,
+            state_machine.cases.get(incident.key),
+        )
         if case is not None and self.agent in case.sources.get(SOURCE, ()):
             if self._once("cleared", key, attempt):
                 yield SymptomSourcesCleared(key, (SOURCE,))
@@ -162,9 +178,11 @@ class SimulatorPlanner:
             yield SymptomSourcesCited(incident.key, (SOURCE,))
         for proposal in incident.attempt.proposals.values():
             named = {
-                it.generation for it in proposal.plan.actions if isinstance(it, RestartService)
+                it.process_instance
+                for it in proposal.plan.actions
+                if isinstance(it, RestartService)
             }
-            if fleet.generation not in named and self._once("outdated", proposal.digest):
+            if fleet.process_instance not in named and self._once("outdated", proposal.digest):
                 yield PlanOutdated(incident.key, proposal.digest)
 
     def _certify(self, incident: IncidentLifecycleState) -> Iterator[Operation]:
@@ -177,13 +195,13 @@ class SimulatorPlanner:
             yield CertificateSigned(incident.key, attempt.chosen, name, signature)
 
     def _wait(self, incident: IncidentLifecycleState, now_ms: int) -> Iterator[Operation]:
-        place = (incident.key, incident.attempt.number, incident.status)
-        waited = now_ms - self._since.setdefault(place, now_ms)
+        stage_key = (incident.key, incident.attempt.number, incident.status)
+        waited = now_ms - self._since.setdefault(stage_key, now_ms)
         if waited < STEP_TIMEOUT_MS:
             return
         for step, statuses in AWAITED_IN.items():
             if incident.status not in statuses or step is IncidentStep.ACT:
                 continue  # The actuator's deadline is the plan's expiry, long after the fault phase.
             due = waited >= STEP_TIMEOUT_MS * _TIMEOUT_FACTORS.get(step, 1)
-            if due and self._once("elapsed", *place[:2], step):
+            if due and self._once("elapsed", *stage_key[:2], step):
                 yield StepTimedOut(incident.key, incident.attempt.number, step)

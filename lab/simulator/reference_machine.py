@@ -51,13 +51,13 @@ class ReferenceStateMachine:
         self.notaries = [IndependentVerifier(members.genesis, members.verifier, quorum)]
         """The independent verifier for each epoch."""
         self._byzantine = byzantine
-        self.council: IncidentStateMachine = members.council(settings)
+        self.state_machine: IncidentStateMachine = members.state_machine(settings)
         self.clients = ClientTable()
         self.certificates: list[Certificate] = []
         """The complete certificates, in log order."""
         self.chains: dict[int, bytes] = {}
         """The chain digest after each entry."""
-        self._told: dict[int, list[StateEvent]] = {}
+        self._events_by_entry: dict[int, list[StateEvent]] = {}
         self._digests: dict[int, Digest] = {}
         self._answers: dict[Digest, dict[AuthorId, PlanAssessed]] = {}
         self._decided: set[tuple[str, int]] = set()
@@ -69,40 +69,46 @@ class ReferenceStateMachine:
             Violation: A certificate breaks the rules, or an honest agent was quarantined.
         """
         number = entry.sequence_number
-        told: list[StateEvent] = []
+        events: list[StateEvent] = []
         for submission, frame in self.clients.fresh_frames(
             entry, self.epochs.committee.known_submission
         ):
             self._count(submission)
-            happenings = self.council.apply(number, submission, frame)
-            for happening in happenings:
+            applied = self.state_machine.apply(number, submission, frame)
+            for event in applied:
                 # Check now: the epoch may end with this entry, and a replaced agent's vote must
                 # still count.
-                if happening.kind == "certificate":
-                    self._judge(happening)
-            told += happenings
+                if event.kind == "certificate":
+                    self._judge(event)
+            events += applied
         if self.epochs.take(entry):
-            charter = self.epochs.constitution
-            assert isinstance(charter, EpochConfig), "every epoch but the first has an EpochConfig"
-            before = self.council.genesis.agent_keys()
-            told += self.council.begin(charter)
-            for agent, key in charter.agent_keys().items():
+            epoch_config = self.epochs.epoch_config
+            assert isinstance(epoch_config, EpochConfig), (
+                "every epoch but the first has an EpochConfig"
+            )
+            before = self.state_machine.genesis.agent_keys()
+            events += self.state_machine.begin(epoch_config)
+            for agent, key in epoch_config.agent_keys().items():
                 if before[agent] != key:
                     # The successor is a different key holder and casts its own vote.
                     for given in self._answers.values():
                         given.pop(AuthorId(agent), None)
-            self.notaries.append(IndependentVerifier(charter, self._members.verifier, self._quorum))
+            self.notaries.append(
+                IndependentVerifier(epoch_config, self._members.verifier, self._quorum)
+            )
         self.chains[number] = self.epochs.head[1]
-        self._told[number] = told
+        self._events_by_entry[number] = events
         if number % DIGEST_EVERY == 0:
-            self._digests[number] = self.council.digest()
-        keys, persons = self.council.genesis.agent_keys(), self._members.persons
-        framed = {it for it in self.council.convicted if persons[keys[it]] not in self._byzantine}
+            self._digests[number] = self.state_machine.digest()
+        keys, persons = self.state_machine.genesis.agent_keys(), self._members.persons
+        framed = {
+            it for it in self.state_machine.quarantined if persons[keys[it]] not in self._byzantine
+        }
         if framed:
             raise Violation(f"honest {sorted(framed)} quarantined at {number}")
 
     def compare(
-        self, agent: AgentId, number: int, told: list[StateEvent], digest: Digest | None
+        self, agent: AgentId, number: int, events: list[StateEvent], digest: Digest | None
     ) -> None:
         """Check that an agent got the same result from a log entry as the reference state machine did.
 
@@ -111,7 +117,7 @@ class ReferenceStateMachine:
         Raises:
             Violation: The results differ.
         """
-        if told != self._told[number]:
+        if events != self._events_by_entry[number]:
             raise Violation(f"{agent} produced different events than the reference at {number}")
         if self._digests.get(number) != digest:
             raise Violation(f"{agent} has a different state than the reference at {number}")
@@ -120,14 +126,14 @@ class ReferenceStateMachine:
         for operation in submission.operations:
             if (
                 isinstance(operation, PlanAssessed)
-                and submission.author not in self.council.convicted
+                and submission.author not in self.state_machine.quarantined
             ):
                 given = self._answers.setdefault(operation.proposal, {})
                 given.setdefault(submission.author, operation)
 
-    def _judge(self, happening: StateEvent) -> None:
-        assert happening.incident is not None, "a certificate is about an incident"
-        attempt = self.council.incidents[happening.incident].attempt
+    def _judge(self, event: StateEvent) -> None:
+        assert event.incident is not None, "a certificate is about an incident"
+        attempt = self.state_machine.incidents[event.incident].attempt
         certificate = attempt.certificate
         assert certificate is not None, "a reported certificate is complete"
         assert attempt.chosen is not None, "decided before it was certified"
@@ -135,16 +141,16 @@ class ReferenceStateMachine:
         objection = notary.objection_to_certificate(certificate)
         if objection:
             raise Violation(f"a certificate without a quorum: {objection}")
-        place = (str(happening.incident), attempt.number)
-        if place in self._decided:
-            raise Violation(f"two certificates for {place}")
-        self._decided.add(place)
+        attempt_key = (str(event.incident), attempt.number)
+        if attempt_key in self._decided:
+            raise Violation(f"two certificates for {attempt_key}")
+        self._decided.add(attempt_key)
         genesis = self._members.genesis
         needed = genesis.quorum if certificate.plan.risk is RiskLevel.HIGH else 2 * genesis.f + 1
         answers = self._answers.get(attempt.chosen, {}).values()
         accepts = sum(answer.verdict is AssessmentVerdict.ACCEPT for answer in answers)
         if accepts < needed:
-            raise Violation(f"{place} certified with {accepts} accepts of {needed}")
+            raise Violation(f"{attempt_key} certified with {accepts} accepts of {needed}")
         for action in certificate.plan.actions:
             match action:
                 case (
@@ -156,7 +162,7 @@ class ReferenceStateMachine:
                     | RunCommand(is_relayed=True)
                 ):
                     if certificate.body.approval == NO_DIGEST:
-                        raise Violation(f"{place} certified without the mandatory approval")
+                        raise Violation(f"{attempt_key} certified without the mandatory approval")
                 case _:
                     pass
         self.certificates.append(certificate)

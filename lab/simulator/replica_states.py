@@ -65,15 +65,15 @@ class ReplicaTransition(NamedTuple):
     """The result of delivering one event to a replica."""
 
     state: int
-    heard: bool
+    has_changed: bool
     """Whether the replica's state changed."""
-    loud: bool
+    is_visible: bool
     """Whether the effect is visible: the replica sent a message, decided, or left or entered a view."""
 
 
 class _ReplicaState(NamedTuple):
     replica: Replica
-    said: frozenset[int]
+    sent_ids: frozenset[int]
     decided: tuple[bytes, ...] | None
     timed_out: bool
 
@@ -171,9 +171,9 @@ class ReplicaStateGraph:
     def __len__(self) -> int:
         return len(self._states)
 
-    def said(self, state: int) -> frozenset[int]:
+    def sent_ids(self, state: int) -> frozenset[int]:
         """Return the IDs of the messages that the replica has sent on its way to ``state``."""
-        return self._states[state].said
+        return self._states[state].sent_ids
 
     def decided(self, state: int) -> tuple[bytes, ...] | None:
         """Return the batch of submissions that the replica has executed in ``state``, or None."""
@@ -194,7 +194,7 @@ class ReplicaStateGraph:
             return None
         return self._step(state, -1)
 
-    def hears(self, state: int, message: int) -> ReplicaTransition:
+    def receive(self, state: int, message: int) -> ReplicaTransition:
         """Return the state transition that occurs when the replica in ``state`` receives ``message``."""
         found = self._steps.get((state, message))
         if found is None:
@@ -203,7 +203,7 @@ class ReplicaStateGraph:
                 # The replica would buffer or reject this vote. The model's network can deliver it
                 # later.
                 found = self._steps[state, message] = ReplicaTransition(
-                    state, heard=False, loud=False
+                    state, has_changed=False, is_visible=False
                 )
             else:
                 found = self._step(state, message)
@@ -227,17 +227,19 @@ class ReplicaStateGraph:
         number = state if following is None else self._intern(following)
         following = self._states[number]
         before, after = known.replica, following.replica
-        loud = (
-            following.said != known.said
+        is_observable = (
+            following.sent_ids != known.sent_ids
             or following.decided != known.decided
             or (before.view, before.entered) != (after.view, after.entered)
         )
-        found = self._steps[state, message] = ReplicaTransition(number, number != state, loud)
+        found = self._steps[state, message] = ReplicaTransition(
+            number, number != state, is_observable
+        )
         return found
 
     def _intern(self, state: _ReplicaState) -> int:
         timed_out = state.timed_out or state.replica.view > 0
-        key = (replica_digest(state.replica), state.said, state.decided, timed_out)
+        key = (replica_digest(state.replica), state.sent_ids, state.decided, timed_out)
         number = self._numbers.setdefault(key, len(self._states))
         if number == len(self._states):
             self._states.append(state)
@@ -247,13 +249,13 @@ class ReplicaStateGraph:
 
     def _after(self, state: _ReplicaState, event: Event) -> _ReplicaState | None:
         replica = copy_replica(state.replica)
-        said, decided = set(state.said), state.decided
+        sent_ids, decided = set(state.sent_ids), state.decided
         for effect in replica.step(event):
             match effect:
                 case Broadcast() | Send():
                     number = self._wire.number(self._sent(effect))
                     if number is not None:
-                        said.add(number)
+                        sent_ids.add(number)
                 case Execute() if effect.entry.sequence_number <= SLOTS:
                     objection = self._notary.objection_to_entry(effect.entry)
                     if objection:
@@ -266,18 +268,18 @@ class ReplicaStateGraph:
                     return None
                 case _:
                     pass
-        if len(said) > len(state.said):
-            self._check_words(said)
-        return _ReplicaState(replica, frozenset(said), decided, state.timed_out)
+        if len(sent_ids) > len(state.sent_ids):
+            self._check_words(sent_ids)
+        return _ReplicaState(replica, frozenset(sent_ids), decided, state.timed_out)
 
     def _sent(self, effect: Broadcast | Send) -> ModelMessage:
         target = self._ids.index(effect.peer) if isinstance(effect, Send) else BROADCAST
         return ModelMessage(self.me, target, effect.frame)
 
-    def _check_words(self, said: set[int]) -> None:
+    def _check_words(self, sent_ids: set[int]) -> None:
         """Check that the messages sent by an honest replica could not be used to prove it Byzantine."""
         words: dict[tuple[object, ...], bytes] = {}
-        for number in said:
+        for number in sent_ids:
             packet = decode_packet(self._wire.messages[number].frame)
             assert isinstance(packet, (Vote, ProposalPacket)), "nothing else is kept"
             message = self._wire.committee.read(packet.frame)

@@ -30,10 +30,10 @@ class Item(msgspec.Struct, frozen=True):
     One of ``lie``, ``weather``, ``partition``, ``deaf``, ``mute``, ``crash``, ``faces``,
     ``trouble``, ``note``, ``freeze``, ``lose``, ``replace`` or ``upgrade``.
     """
-    places: tuple[int, ...] = ()
+    replica_indexes: tuple[int, ...] = ()
     """Indexes of the affected replicas."""
     lasts_ms: int = 0
-    way: str = ""
+    attack: str = ""
     """The name of the attack, for a ``lie`` item."""
     number: int = 0
     shares: tuple[float, ...] = ()
@@ -45,8 +45,8 @@ class Item(msgspec.Struct, frozen=True):
 
     def in_words(self) -> str:
         """Return a one-line description with the item's time, kind and affected agents."""
-        whom = ", ".join(f"agent-{place}" for place in self.places)
-        rest = " ".join(it for it in (self.way, whom and f"({whom})") if it)
+        whom = ", ".join(f"agent-{index}" for index in self.replica_indexes)
+        rest = " ".join(it for it in (self.attack, whom and f"({whom})") if it)
         span = f" for {self.lasts_ms} ms" if self.lasts_ms else ""
         return f"{self.at_ms:5} ms  {self.kind} {rest}{span}".rstrip()
 
@@ -57,12 +57,12 @@ class Scenario(msgspec.Struct, frozen=True):
     n: int
     f: int
     seed: int
-    liars: tuple[int, ...]
+    byzantine_agents: tuple[int, ...]
     items: tuple[Item, ...]
 
     def only(self, kept: frozenset[int]) -> Scenario:
         """Return a copy of the scenario with only the faults and events that have the given indexes."""
-        items = tuple(item for place, item in enumerate(self.items) if place in kept)
+        items = tuple(item for index, item in enumerate(self.items) if index in kept)
         return msgspec.structs.replace(self, items=items)
 
 
@@ -71,21 +71,23 @@ def draw(n: int, f: int, seed: int, chance: random.Random) -> Scenario:
 
     They are drawn from the given seeded random generator, which the simulation then continues to use.
     """
-    liars = tuple(sorted(chance.sample(range(n), chance.randrange(f + 1) or min(f, seed % 2))))
+    byzantine_agents = tuple(
+        sorted(chance.sample(range(n), chance.randrange(f + 1) or min(f, seed % 2)))
+    )
     items: list[Item] = []
-    for place in liars:
-        items += _attack_items(place, chance)
+    for replica_index in byzantine_agents:
+        items += _attack_items(replica_index, chance)
     items += (_network_conditions(chance) for _ in range(chance.randrange(1, 4)))
     items += (_split(n, chance) for _ in range(chance.randrange(1, 4)))
     items += (_crash(n, chance) for _ in range(chance.randrange(0, 4)))
     items += (Item(chance.randrange(2000), "trouble") for _ in range(1))
     items += (_note(n, number, chance) for number in range(1, NOTES + 1))
-    items += _replacements(n, f, liars, chance)
+    items += _replacements(n, f, byzantine_agents, chance)
     if chance.random() < 0.15:
         items.append(Item(chance.randrange(2000), "freeze", lasts_ms=chance.randrange(200, 1500)))
     if initial_catalogue(seed) is not NEWEST:
         items.append(Item(seed * 37 % 2000, "upgrade"))
-    return Scenario(n, f, seed, liars, tuple(items))
+    return Scenario(n, f, seed, byzantine_agents, tuple(items))
 
 
 def initial_catalogue(seed: int) -> Catalogue:
@@ -96,31 +98,45 @@ def initial_catalogue(seed: int) -> Catalogue:
     return {0: FIRST, 2: SECOND}.get(seed % 4, NEWEST)
 
 
-def _replacements(n: int, f: int, liars: tuple[int, ...], chance: random.Random) -> list[Item]:
+def _replacements(
+    n: int, f: int, byzantine_agents: tuple[int, ...], chance: random.Random
+) -> list[Item]:
     """Randomly decide whether an agent's key is replaced, and return the scenario items for it.
 
     The agent may be honest, Byzantine, or one that loses its disk first.
     """
     if chance.random() >= REPLACEMENT_SHARE:
         return []
-    at_ms, place = chance.randrange(2500), chance.randrange(n)
-    if liars and chance.random() < 0.5:
-        place = chance.choice(liars)
+    at_ms, replica_index = chance.randrange(2500), chance.randrange(n)
+    if byzantine_agents and chance.random() < 0.5:
+        replica_index = chance.choice(byzantine_agents)
     # A lost disk counts toward f, because a replica that forgot its votes must not vote again.
-    loses = len(liars) < f and place not in liars and chance.random() < 0.7
-    found = [Item(at_ms, "replace", (place,), way="lost" if loses else "")]
+    loses = (
+        len(byzantine_agents) < f
+        and replica_index not in byzantine_agents
+        and chance.random() < 0.7
+    )
+    found = [Item(at_ms, "replace", (replica_index,), attack="lost" if loses else "")]
     if loses:
-        found.append(Item(chance.randrange(at_ms + 1), "lose", (place,)))
+        found.append(Item(chance.randrange(at_ms + 1), "lose", (replica_index,)))
     return found
 
 
-def _attack_items(place: int, chance: random.Random) -> list[Item]:
-    ways = chance.sample(ATTACKS, chance.choice((1, 1, 2, 3)))
-    found = [Item(chance.choice((0, 0, 1000)), "lie", (place,), way=way) for way in ways]
-    if AMNESIAC in ways:
-        found += (_crash_of(place, chance) for _ in range(2))
+def _attack_items(replica_index: int, chance: random.Random) -> list[Item]:
+    attacks = chance.sample(ATTACKS, chance.choice((1, 1, 2, 3)))
+    found = [
+        Item(chance.choice((0, 0, 1000)), "lie", (replica_index,), attack=attack)
+        for attack in attacks
+    ]
+    if AMNESIAC in attacks:
+        found += (_crash_of(replica_index, chance) for _ in range(2))
     found += (
-        Item(chance.randrange(FAULT_PHASE_MS), "faces", (place,), number=chance.randrange(1 << 16))
+        Item(
+            chance.randrange(FAULT_PHASE_MS),
+            "faces",
+            (replica_index,),
+            number=chance.randrange(1 << 16),
+        )
         for _ in range(chance.randrange(2))
     )
     return found
@@ -149,9 +165,9 @@ def _crash(n: int, chance: random.Random) -> Item:
     return _crash_of(chance.randrange(n), chance)
 
 
-def _crash_of(place: int, chance: random.Random) -> Item:
+def _crash_of(replica_index: int, chance: random.Random) -> Item:
     return Item(
-        chance.randrange(FAULT_PHASE_MS), "crash", (place,), lasts_ms=chance.randrange(50, 2000),
+        chance.randrange(FAULT_PHASE_MS), "crash", (replica_index,), lasts_ms=chance.randrange(50, 2000),
         number=chance.randrange(5), shares=(chance.random(),),
     )  # fmt: skip
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 
 def shrink(
-    items: int, fails: Callable[[frozenset[int]], bool], most_runs: int = 200
+    items: int, fails: Callable[[frozenset[int]], bool], max_runs: int = 200
 ) -> frozenset[int]:
     """Return a small subset of a scenario's fault indexes with which the simulation still fails.
 
@@ -15,7 +15,7 @@ def shrink(
     """
     kept = list(range(items))
     runs, parts = 0, 2
-    while len(kept) >= 1 and runs < most_runs:
+    while len(kept) >= 1 and runs < max_runs:
         size = max(1, len(kept) // parts)
         for start in range(0, len(kept), size):
             rest = kept[:start] + kept[start + size :]
@@ -23,7 +23,7 @@ def shrink(
             if fails(frozenset(rest)):
                 kept, parts = rest, max(2, parts - 1)
                 break
-            if runs >= most_runs:
+            if runs >= max_runs:
                 break
         else:
             if size == 1:

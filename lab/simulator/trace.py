@@ -20,7 +20,7 @@ class Tracer:
 
     def message(self, receiver: AgentId, seen: PacketTrace, sent_ms: int, now_ms: int) -> None:
         """Record the receipt or rejection of one message."""
-        view, number, digest = seen.place
+        view, number, digest = seen.position
         line = (
             f"{now_ms} {sent_ms} {seen.sender}>{receiver} {seen.kind} {view} "
             f"{number} {seen.refused}\n"

@@ -63,14 +63,14 @@ class TwinsResult(msgspec.Struct):
     """The sequence of partitions that led to the violation."""
 
 
-def partitions(most_groups: int = 2) -> Iterator[Partition]:
+def partitions(max_groups: int = 2) -> Iterator[Partition]:
     """Yield every way to split the network of five replicas into at most the given number of groups."""
 
     def divided(chosen: Partition) -> Iterator[Partition]:
         if len(chosen) == N + 1:
             yield chosen
             return
-        for group in range(min(max(chosen) + 2, most_groups)):
+        for group in range(min(max(chosen) + 2, max_groups)):
             yield from divided((*chosen, group))
 
     yield from divided((0,))
@@ -90,18 +90,20 @@ class Twins:
         self._partitions = tuple(partitions())
         a, b = members.submission(1), members.submission(2)
         begun = []
-        for place in (*range(N), twin):
-            agent = members.ids[place]
+        for replica_index in (*range(N), twin):
+            agent = members.ids[replica_index]
             replica = Replica(
                 committee, agent, members.signers[agent], SETTINGS, ReplicaStartState()
             )
             replica.step(Tick(0))
             begun.append(Instance(agent, replica, ()))
         # The twin gets the submissions in reverse order, so the two conflict when they are primary.
-        self._asked = [(a, b)] * N + [(b, a)]
+        self._submissions = [(a, b)] * N + [(b, a)]
         self._begun = tuple(begun)
 
-    def run(self, rounds: int, tell: Callable[[int, int], None] = lambda *_: None) -> TwinsResult:
+    def run(
+        self, rounds: int, on_progress: Callable[[int, int], None] = lambda *_: None
+    ) -> TwinsResult:
         """Test consensus under every sequence of network partitions of the given length.
 
         The progress callback receives each round's number and how many states the round starts from.
@@ -110,28 +112,28 @@ class Twins:
         seen: dict[tuple[object, ...], None] = {}
         now: list[tuple[tuple[Instance, ...], tuple[str, ...]]] = [(self._begun, ())]
         for number in range(1, rounds + 1):
-            tell(number, len(now))
+            on_progress(number, len(now))
             following = []
             for before, path in now:
                 for partition in self._partitions:
                     tried.played += 1
-                    told = (*path, self._in_words(partition))
+                    extended_path = (*path, self._in_words(partition))
                     try:
                         after = self._round(before, partition, number)
                     except (Violation, ReplicaDiverged, AssertionError) as error:
-                        tried.violation, tried.path = str(error) or repr(error), told
+                        tried.violation, tried.path = str(error) or repr(error), extended_path
                         return tried
                     key = tuple((replica_digest(it.replica), it.ledger) for it in after)
                     if key not in seen:
                         seen[key] = None
                         tried.deciding += any(it.ledger for it in self._honest(after))
-                        following.append((after, told))
+                        following.append((after, extended_path))
             now = following
         tried.states = len(seen)
         return tried
 
     def _honest(self, instances: tuple[Instance, ...]) -> list[Instance]:
-        return [it for place, it in enumerate(instances) if place not in (self._twin, N)]
+        return [it for index, it in enumerate(instances) if index not in (self._twin, N)]
 
     def _round(
         self, before: tuple[Instance, ...], partition: Partition, number: int
@@ -145,12 +147,12 @@ class Twins:
             [it._replace(replica=copy_replica(it.replica)) for it in before], partition
         )
         if number == 1:
-            for place, asked in enumerate(self._asked):
-                for submission in asked:
-                    playing.step(place, Submit(submission))
+            for index, submissions in enumerate(self._submissions):
+                for submission in submissions:
+                    playing.step(index, Submit(submission))
             playing.settle()
-        for place in range(N + 1):
-            playing.step(place, Tick(number * TIMEOUT_TICK_MS))
+        for index in range(N + 1):
+            playing.step(index, Tick(number * TIMEOUT_TICK_MS))
         playing.settle()
         self._check(playing)
         return tuple(playing.instances)
@@ -182,29 +184,29 @@ class _Round:
         self._partition = partition
         self._flying: list[tuple[int, int, bytes]] = []
 
-    def step(self, place: int, event: Event) -> None:
+    def step(self, index: int, event: Event) -> None:
         """Pass an event to one instance and queue the messages that it sends."""
-        it = self.instances[place]
+        it = self.instances[index]
         for effect in it.replica.step(event):
             match effect:
                 case Broadcast():
-                    self._post(place, None, effect.frame)
+                    self._post(index, None, effect.frame)
                 case Send():
-                    self._post(place, effect.peer, effect.frame)
+                    self._post(index, effect.peer, effect.frame)
                 case Execute():
                     it = it._replace(ledger=(*it.ledger, effect.entry.batch))
-                    self.instances[place] = it
+                    self.instances[index] = it
                 case ReportEvidence():
                     self.accused.add(effect.evidence.culprit)
                 case _:
                     pass
 
-    def _post(self, place: int, peer: AgentId | None, frame: bytes) -> None:
-        me = self.instances[place].agent
+    def _post(self, sender_index: int, peer: AgentId | None, frame: bytes) -> None:
+        me = self.instances[sender_index].agent
         for target, other in enumerate(self.instances):
-            reached = self._partition[target] == self._partition[place] and other.agent != me
+            reached = self._partition[target] == self._partition[sender_index] and other.agent != me
             if reached and peer in (None, other.agent):
-                self._flying.append((place, target, frame))
+                self._flying.append((sender_index, target, frame))
 
     def settle(self) -> None:
         """Deliver messages until none are in flight.

@@ -33,23 +33,25 @@ NO_RELEASE = ""
 class BuiltinScenarioRunner:
     """Runner for the built-in soak test scenarios."""
 
-    def __init__(self, watched: ObservedInstance, settings: EngineSettings, folder: Path) -> None:
+    def __init__(
+        self, watched: ObservedInstance, settings: EngineSettings, directory: Path
+    ) -> None:
         self._watched = watched
         self._resources = on_this_machine(settings.resources)
-        self._folder = folder
+        self._directory = directory
 
-    async def play(self, scene: BuiltinSoakScenario) -> str:
+    async def play(self, scenario: BuiltinSoakScenario) -> str:
         """Run a built-in soak test scenario. Return an error message, or an empty string on success."""
         try:
-            match scene.usual:
+            match scenario.usual:
                 case BuiltinScenarioKind.RESTART:
-                    return await self._restart(scene.service)
+                    return await self._restart(scenario.service)
                 case BuiltinScenarioKind.WORK:
-                    return await self._work_on(scene.service)
+                    return await self._work_on(scenario.service)
                 case BuiltinScenarioKind.AGENT:
                     return await self._end_agent()
                 case BuiltinScenarioKind.ENGINE:
-                    return await self._start_anew()
+                    return await self._restart_instance()
         except (StateUnavailableError, CommandError, Malformed, KeyFileError, OSError) as error:
             return str(error)
 
@@ -66,7 +68,7 @@ class BuiltinScenarioRunner:
         if isinstance(binding, Supervisord):
             return await supervisord.restart(binding)
         line = describe_action(binding, RestartService(ServiceName(service), ANY_INSTANCE))
-        return (await shell.run(line, self._folder, RESTART_TIMEOUT_S)).objection
+        return (await shell.run(line, self._directory, RESTART_TIMEOUT_S)).objection
 
     async def _work_on(self, service: str) -> str:
         why = await self._main(
@@ -84,20 +86,20 @@ class BuiltinScenarioRunner:
         line = shlex.join(
             [sys.executable, str(MAIN), *words, "--data-dir", str(self._watched.paths.root)]
         )
-        return (await shell.run(line, self._folder, COMMAND_TIMEOUT_S)).objection
+        return (await shell.run(line, self._directory, COMMAND_TIMEOUT_S)).objection
 
     async def _end_agent(self) -> str:
         before = self._agents()
         if not before:
             return "the engine runs no agents on this node"
         name, pid = next(iter(before.items()))
-        ran = await shell.run(f"kill {pid}", self._folder, RESTART_TIMEOUT_S)
+        ran = await shell.run(f"kill {pid}", self._directory, RESTART_TIMEOUT_S)
         return ran.objection or await self._until_back({name: pid})
 
-    async def _start_anew(self) -> str:
+    async def _restart_instance(self) -> str:
         before = self._agents()
-        asking = OperatorClient(self._watched.paths)
-        await asking.ask(SwitchReleaseRequest(*asking.wished(), NO_RELEASE))
+        client = OperatorClient(self._watched.paths)
+        await client.ask(SwitchReleaseRequest(*client.request_header(), NO_RELEASE))
         return await self._until_back(before)
 
     def _agents(self) -> dict[str, int]:

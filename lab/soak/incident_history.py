@@ -35,12 +35,12 @@ class TrackedIncident(msgspec.Struct):
     opened_ms: int
     suspects: list[tuple[int, str]] = []
     """The time and top suspect of each diagnosis."""
-    deeds: list[RecordedAction] = []
-    asked_ms: int = 0
+    actions: list[RecordedAction] = msgspec.field(name="deeds", default=[])
+    approval_requested_ms: int = msgspec.field(name="asked_ms", default=0)
     """When a plan first waited for approval."""
     observed_ms: int = 0
     """When the swarm first reported a plan that it may not execute in observe mode."""
-    handed_over_ms: int = 0
+    escalated_ms: int = msgspec.field(name="handed_over_ms", default=0)
     closed_ms: int = 0
     status: IncidentStatus = IncidentStatus.OPEN
 
@@ -49,9 +49,9 @@ class TrackedIncident(msgspec.Struct):
 
         Diagnoses after the first repair action, or after ``until_ms``, are ignored.
         """
-        last_ms = min([until_ms, *(it.at_ms for it in self.deeds if it.changed)])
-        heard = [service for at_ms, service in self.suspects if at_ms <= last_ms]
-        return heard[-1] if heard else ""
+        last_ms = min([until_ms, *(it.at_ms for it in self.actions if it.changed)])
+        suspects = [service for at_ms, service in self.suspects if at_ms <= last_ms]
+        return suspects[-1] if suspects else ""
 
     def is_open(self, at_ms: int) -> bool:
         """Check whether the incident was open at ``at_ms``."""
@@ -68,9 +68,9 @@ _TIMESTAMP_FIELDS = {
 class IncidentTracker:
     """A tracker that builds a history of each incident from state machine events."""
 
-    def __init__(self, council: IncidentStateMachine) -> None:
+    def __init__(self, state_machine: IncidentStateMachine) -> None:
         """Track the incidents of the given state machine."""
-        self._council = council
+        self._state_machine = state_machine
         self.found: dict[IncidentKey, TrackedIncident] = {}
 
     @property
@@ -78,9 +78,9 @@ class IncidentTracker:
         """The incidents that are still open."""
         return [it for it in self.found.values() if not it.closed_ms]
 
-    def ordered(self, happenings: Iterable[StateEvent], received_ms: int) -> None:
+    def ordered(self, events: Iterable[StateEvent], received_ms: int) -> None:
         """Process the events that resulted from the next ledger entry."""
-        for it in happenings:
+        for it in events:
             if isinstance(it.operation, StepExecuted) and it.kind == "acted":
                 self._act(it.operation, received_ms)
             if it.incident is None or it.kind == "ignored":
@@ -90,24 +90,24 @@ class IncidentTracker:
                 self._recall(it.incident, received_ms)
             alarm = self.found.get(it.incident)
             if alarm is not None:
-                self._hear(alarm, it, received_ms)
+                self._apply_event(alarm, it, received_ms)
 
     def _recall(self, key: IncidentKey, at_ms: int) -> None:
         """Record a diagnosis that was made before a second agent confirmed the incident."""
-        incident = self._council.incidents.get(key)
-        said = incident.last_diagnosis if incident is not None else None
-        if said is not None and said.hypotheses:
-            self.found[key].suspects.append((at_ms, said.hypotheses[0].service))
+        incident = self._state_machine.incidents.get(key)
+        diagnosis = incident.last_diagnosis if incident is not None else None
+        if diagnosis is not None and diagnosis.hypotheses:
+            self.found[key].suspects.append((at_ms, diagnosis.hypotheses[0].service))
 
-    def _hear(self, alarm: TrackedIncident, it: StateEvent, at_ms: int) -> None:
-        incident = self._council.incidents.get(alarm.key)
+    def _apply_event(self, alarm: TrackedIncident, it: StateEvent, at_ms: int) -> None:
+        incident = self._state_machine.incidents.get(alarm.key)
         if incident is not None:
             alarm.status = incident.status
         if isinstance(it.operation, IncidentDiagnosed) and it.operation.hypotheses:
             alarm.suspects.append((at_ms, it.operation.hypotheses[0].service))
-        turn = _TIMESTAMP_FIELDS.get(it.kind)
-        if turn is not None and not getattr(alarm, turn):
-            setattr(alarm, turn, at_ms)
+        timestamp_field = _TIMESTAMP_FIELDS.get(it.kind)
+        if timestamp_field is not None and not getattr(alarm, timestamp_field):
+            setattr(alarm, timestamp_field, at_ms)
         if it.kind == "closed":
             alarm.closed_ms, alarm.status = at_ms, IncidentStatus(it.note)
 
@@ -117,14 +117,14 @@ class IncidentTracker:
             return
         key, action = found
         taken = ActionTaken(tag_of(action), action.service, str(acted.outcome), None)
-        self.found[key].deeds.append(RecordedAction(at_ms, taken, describe_past_action(action)))
+        self.found[key].actions.append(RecordedAction(at_ms, taken, describe_past_action(action)))
 
     def _certified(self, acted: StepExecuted) -> tuple[IncidentKey, Repair] | None:
         """Return the incident and the repair action that an execution report is about.
 
         Return None if the report matches no known plan that the agents authorized.
         """
-        for incident in self._council.incidents.values():
+        for incident in self._state_machine.incidents.values():
             for attempt in incident.attempts:
                 allowed = attempt.certificate
                 if allowed is not None and certificate_digest(allowed.body) == acted.certificate:

@@ -52,14 +52,14 @@ class ObservedInstance:
         """
         self.paths = paths
         self.screen = EngineStateFollower(paths)
-        self._fold = LedgerFileReplayer(paths.engine_ledger)
-        self._replay = self._fold.replay()
-        self._alarms = IncidentTracker(self._replay.council)
+        self._replayer = LedgerFileReplayer(paths.engine_ledger)
+        self._replay = self._replayer.replay()
+        self._alarms = IncidentTracker(self._replay.state_machine)
 
     @property
     def fleet(self) -> Manifest:
         """The currently monitored services, according to the ledger."""
-        return self._replay.council.manifest
+        return self._replay.state_machine.manifest
 
     @property
     def alarms(self) -> list[TrackedIncident]:
@@ -77,12 +77,12 @@ class ObservedInstance:
         Raises:
             Malformed: The ledger is damaged.
         """
-        for step in self._fold.follow(self._replay):
-            self._alarms.ordered(step.happenings, step.received_ms)
+        for step in self._replayer.follow(self._replay):
+            self._alarms.ordered(step.events, step.received_ms)
 
-    async def until(self, wanted: Callable[[], bool], within_s: float) -> bool:
+    async def until(self, wanted: Callable[[], bool], timeout_s: float) -> bool:
         """Follow the ledger until the given condition holds. Return False on timeout."""
-        deadline = time.monotonic() + within_s
+        deadline = time.monotonic() + timeout_s
         while True:
             self.poll()
             if wanted():
@@ -106,16 +106,16 @@ class ObservedInstance:
         """Resolve all open incidents as the operator. Return an error message for each failure."""
         left = []
         for alarm in self.open:
-            incident = self._replay.council.incidents[alarm.key]
+            incident = self._replay.state_machine.incidents[alarm.key]
 
-            def order(
+            def make_operation(
                 command: CommandId, key: IncidentKey = alarm.key, version: int = incident.version
             ) -> IncidentClosedManually:
-                said = "The soak test removed the fault."
-                return IncidentClosedManually(command, key, version, ManualResolution.MENDED, said)
+                note = "The soak test removed the fault."
+                return IncidentClosedManually(command, key, version, ManualResolution.FIXED, note)
 
             try:
-                await submit_and_wait(OperatorClient(self.paths), order, COMMAND_TIMEOUT_S)
+                await submit_and_wait(OperatorClient(self.paths), make_operation, COMMAND_TIMEOUT_S)
             except (CommandError, Malformed, KeyFileError) as error:
                 left.append(f"{alarm.key}: {error}")
         self.poll()
@@ -125,7 +125,7 @@ class ObservedInstance:
 class MonitoringCostMeter:
     """A meter for the swarm's CPU time and the number of requests that it sends to the fleet."""
 
-    def __init__(self, paths: DataPaths, requests: str, folder: Path) -> None:
+    def __init__(self, paths: DataPaths, requests: str, directory: Path) -> None:
         """Set up the meter for the Incident Commander instance with the given data directory.
 
         ``requests`` is a shell command that prints how many requests the swarm has sent to the
@@ -133,27 +133,31 @@ class MonitoringCostMeter:
         """
         self._paths = paths
         self._requests = requests
-        self._folder = folder
+        self._directory = directory
         self._began_s = 0.0
         self._used: dict[int, float] = {}
-        self._asked: int | None = None
+        self._initial_request_count: int | None = None
 
     async def begin(self) -> None:
         """Start measuring."""
-        self._asked = await self._count()
-        self._began_s, self._used = time.monotonic(), self._processor_s()
+        self._initial_request_count = await self._count()
+        self._began_s, self._used = time.monotonic(), self._cpu_s()
 
     async def end(self) -> MonitoringCost:
         """Return the swarm's CPU time and request count since ``begin`` was called."""
-        used, asked = self._processor_s(), await self._count()
+        used, request_count = self._cpu_s(), await self._count()
         span_s = time.monotonic() - self._began_s
-        processor_s = sum(max(0.0, it - self._used.get(pid, 0.0)) for pid, it in used.items())
-        if asked is None or self._asked is None or asked < self._asked:
+        cpu_s = sum(max(0.0, it - self._used.get(pid, 0.0)) for pid, it in used.items())
+        if (
+            request_count is None
+            or self._initial_request_count is None
+            or request_count < self._initial_request_count
+        ):
             # A lower count than before means that the request log was rotated.
-            return MonitoringCost(span_s, processor_s)
-        return MonitoringCost(span_s, processor_s, span_s, asked - self._asked)
+            return MonitoringCost(span_s, cpu_s)
+        return MonitoringCost(span_s, cpu_s, span_s, request_count - self._initial_request_count)
 
-    def _processor_s(self) -> dict[int, float]:
+    def _cpu_s(self) -> dict[int, float]:
         found = {}
         for pid in pids_of(self._paths):
             with suppress(OSError):
@@ -163,5 +167,5 @@ class MonitoringCostMeter:
     async def _count(self) -> int | None:
         if not self._requests:
             return None
-        ran = await shell.run(self._requests, self._folder, COUNT_TIMEOUT_S)
-        return int(ran.said) if ran.said.isdecimal() else None
+        ran = await shell.run(self._requests, self._directory, COUNT_TIMEOUT_S)
+        return int(ran.last_line) if ran.last_line.isdecimal() else None

@@ -24,18 +24,18 @@ class SoakProgress(msgspec.Struct, frozen=True):
 
     results: dict[str, SoakScenarioResult] = {}
     """Results keyed by a digest of the scenario's definition, so that an edited scenario runs again."""
-    standing: str = ""
+    pending_undo: str = msgspec.field(name="standing", default="")
     """The undo command of the active scenario, or an empty string if none is active."""
 
 
-def scenario_digest(scene: SoakScenario) -> str:
+def scenario_digest(scenario: SoakScenario) -> str:
     """Return a hash of a scenario's definition, so that an edited scenario is run again."""
-    return digest_of("scene", msgspec.json.encode(scene)).hex()[:16]
+    return digest_of("scene", msgspec.json.encode(scenario)).hex()[:16]
 
 
-def progress_file_path(file: Path, run: Path) -> Path:
+def progress_file_path(file: Path, data_dir: Path) -> Path:
     """Return the path of the progress file for a soak test file and an instance's data directory."""
-    name = digest_of("day", f"{file.resolve()}\n{run.resolve()}".encode()).hex()[:16]
+    name = digest_of("day", f"{file.resolve()}\n{data_dir.resolve()}".encode()).hex()[:16]
     return platformdirs.user_state_path("incident-commander") / "days" / f"{file.stem}-{name}.json"
 
 
@@ -48,22 +48,22 @@ class SoakProgressFile:
         stored = self._store.load(self._name)
         self.sofar = stored.recording if stored else SoakProgress()
 
-    def known(self, scene: SoakScenario) -> SoakScenarioResult | None:
+    def known(self, scenario: SoakScenario) -> SoakScenarioResult | None:
         """Return a scenario's saved result, or None if the scenario has not run in its current form."""
-        return self.sofar.results.get(scenario_digest(scene))
+        return self.sofar.results.get(scenario_digest(scenario))
 
     def stand(self, undo: str) -> None:
         """Save a fault's undo command before injecting it. An empty string clears the command."""
-        self._write(msgspec.structs.replace(self.sofar, standing=undo))
+        self._write(msgspec.structs.replace(self.sofar, pending_undo=undo))
 
-    def add(self, scene: SoakScenario, result: SoakScenarioResult) -> None:
+    def add(self, scenario: SoakScenario, result: SoakScenarioResult) -> None:
         """Save a scenario's result to the progress file, replacing any earlier result."""
-        results = {**self.sofar.results, scenario_digest(scene): result}
+        results = {**self.sofar.results, scenario_digest(scenario): result}
         self._write(msgspec.structs.replace(self.sofar, results=results))
 
     def forget(self) -> None:
         """Discard the saved results but keep a pending undo command."""
-        self._write(SoakProgress(standing=self.sofar.standing))
+        self._write(SoakProgress(pending_undo=self.sofar.pending_undo))
 
     def _write(self, sofar: SoakProgress) -> None:
         self.sofar = sofar

@@ -42,7 +42,7 @@ class SoakScenario(msgspec.Struct, frozen=True, kw_only=True):
     """Whether it is fault-free work in a maintenance window. Incidents are allowed; actions are not."""
     blame: str | tuple[str, ...] = ()
     """The services that count as a correct root cause."""
-    mends: str | tuple[str, ...] = ()
+    fixes: str | tuple[str, ...] = msgspec.field(name="mends", default=())
     """The remedies that count as correct, written as ``fixes`` in a file.
 
     Each is ``restart`` or another repair of a blamed service, ``people`` (escalation) or ``itself``
@@ -59,9 +59,9 @@ class SoakScenario(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def remedies(self) -> tuple[str, ...]:
         """The remedies that count as correct, such as a restart or an escalation, as a tuple."""
-        return (self.mends,) if isinstance(self.mends, str) else self.mends
+        return (self.fixes,) if isinstance(self.fixes, str) else self.fixes
 
-    def mended_by(self, action: str, service: str) -> bool:
+    def managed_by(self, action: str, service: str) -> bool:
         """Check whether the catalog action ``action`` on ``service`` is an acceptable remedy."""
         named = {"restart-service" if it == RESTART else it for it in self.remedies}
         return action in named and service in self.blamed
@@ -121,7 +121,7 @@ class BuiltinSoakScenario(SoakScenario, frozen=True, kw_only=True):
 class SoakTestConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The contents of a soak test file."""
 
-    scene: tuple[CustomSoakScenario, ...] = ()
+    scenario: tuple[CustomSoakScenario, ...] = msgspec.field(name="scene", default=())
     works: Line = ""
     """A command that exits with 0 while users are served. It detects the start and end of impact."""
     requests: Line = ""
@@ -160,9 +160,7 @@ def builtin_scenarios(manifest: Manifest, settings: EngineSettings) -> list[Buil
     ]  # fmt: skip
     # Do maintenance on the least critical service: avoid the entry service and stateful ones.
     spared: set[str] = {it.name for it in manifest.service if it.stateful}
-    spared.add(
-        settings.promise.service if settings.promise is not None else entry_service(manifest)
-    )
+    spared.add(settings.probe.service if settings.probe is not None else entry_service(manifest))
     by_cost = sorted(names, key=lambda it: (it in spared, len(manifest.callers_of(it))))
     for name in by_cost[:1]:
         about = f"{name} is restarted twice in a maintenance window"
@@ -203,10 +201,10 @@ def soak_scenarios(
     usual = builtin_scenarios(manifest, settings)
     _check(day, manifest, [it.name for it in usual])
     kept = [it for it in usual if it.name not in day.without]
-    faults = [it for it in day.scene if not (it.quiet or it.planned)]
+    faults = [it for it in day.scenario if not (it.quiet or it.planned)]
     quiet: list[CustomSoakScenario | BuiltinSoakScenario] = [
         *kept,
-        *(it for it in day.scene if it.quiet or it.planned),
+        *(it for it in day.scenario if it.quiet or it.planned),
     ]
     return _interleave(quiet, faults)
 
@@ -225,17 +223,17 @@ def _interleave(
 
 
 def _check(day: SoakTestConfig, manifest: Manifest, usual: Sequence[str]) -> None:
-    names = [*usual, *(it.name for it in day.scene)]
+    names = [*usual, *(it.name for it in day.scenario)]
     twice = next((it for it in names if names.count(it) > 1), None)
     if twice is not None:
         raise Malformed(f"two scenarios are named {twice}; rename one")
     unknown = next((it for it in day.without if it not in usual), None)
     if unknown is not None:
         raise Malformed(f"without has {unknown!r}; choose from {', '.join(usual)}")
-    for scene in day.scene:
-        stranger = next((it for it in scene.blamed if manifest.spec(it) is None), None)
-        if stranger is not None:
+    for scenario in day.scenario:
+        unknown_service = next((it for it in scenario.blamed if manifest.spec(it) is None), None)
+        if unknown_service is not None:
             known = ", ".join(it.name for it in manifest.service)
             raise Malformed(
-                f"{scene.name} blames the unknown service {stranger!r}; the fleet has {known}"
+                f"{scenario.name} blames the unknown service {unknown_service!r}; the fleet has {known}"
             )

@@ -15,14 +15,14 @@ NOTHING = "–"
 _GLYPHS = {True: "✓", False: "✖", None: "○"}
 _OUTCOME_LABELS = {
     SoakOutcome.PEACE: "no alarm",
-    SoakOutcome.VAIN: "false alarm",
+    SoakOutcome.FALSE_ALARM: "false alarm",
     SoakOutcome.MISSED: "missed",
-    SoakOutcome.MENDED: "fixed",
-    SoakOutcome.HANDED_OVER: "escalated",
-    SoakOutcome.ASKED: "approval required",
+    SoakOutcome.FIXED: "fixed",
+    SoakOutcome.ESCALATED: "escalated",
+    SoakOutcome.APPROVAL_REQUESTED: "approval required",
     SoakOutcome.OBSERVED: "only observed",
     SoakOutcome.OVER: "recovered by itself",
-    SoakOutcome.NOT_MENDED: "not fixed",
+    SoakOutcome.NOT_FIXED: "not fixed",
     SoakOutcome.NOT_KNOWN: "inconclusive",
 }
 """Display names of the outcomes, whose values keep their spelling in JSON output."""
@@ -32,7 +32,7 @@ class MonitoringCost(msgspec.Struct, frozen=True):
     """The swarm's CPU time and request count while scenarios ran."""
 
     span_s: float = 0.0
-    processor_s: float = 0.0
+    cpu_s: float = msgspec.field(name="processor_s", default=0.0)
     counted_s: float = 0.0
     """The part of ``span_s`` during which the swarm's requests to the fleet were counted."""
     requests: int = 0
@@ -41,7 +41,7 @@ class MonitoringCost(msgspec.Struct, frozen=True):
         """Return the sum of both costs."""
         return MonitoringCost(
             self.span_s + other.span_s,
-            self.processor_s + other.processor_s,
+            self.cpu_s + other.cpu_s,
             self.counted_s + other.counted_s,
             self.requests + other.requests,
         )
@@ -56,7 +56,7 @@ def _row(it: SoakVerdict) -> tuple[str, ...]:
     blamed = [f"{name} ✖" if name in it.wrongly else name for name in it.blamed]
     return (
         _GLYPHS[it.right],
-        it.scene,
+        it.scenario,
         NOTHING if it.noticed_s is None else format_time_span(round(1_000 * it.noticed_s)),
         ", ".join(blamed) or (NOTHING if it.noticed_s is None else "none"),
         ", ".join(it.done) or NOTHING,
@@ -67,12 +67,12 @@ def _row(it: SoakVerdict) -> tuple[str, ...]:
 def describe_outcome(it: SoakVerdict) -> str:
     """Return a short description of a scenario's outcome."""
     words = [_OUTCOME_LABELS[it.answer]]
-    if it.quiet and it.answer is SoakOutcome.VAIN:
-        words = [pluralize(it.in_vain, "false alarm")] if it.in_vain else []
-    elif it.in_vain:
-        words.append(f"{pluralize(it.in_vain, 'false alarm')} afterwards")
-    if it.mended_s is not None:
-        words[0] += f" after {format_time_span(round(1_000 * it.mended_s))}"
+    if it.quiet and it.answer is SoakOutcome.FALSE_ALARM:
+        words = [pluralize(it.false_alarms, "false alarm")] if it.false_alarms else []
+    elif it.false_alarms:
+        words.append(f"{pluralize(it.false_alarms, 'false alarm')} afterwards")
+    if it.fixed_s is not None:
+        words[0] += f" after {format_time_span(round(1_000 * it.fixed_s))}"
     if it.needless:
         words.append(pluralize(it.needless, "needless action"))
     if it.why:
@@ -87,14 +87,14 @@ def summary_lines(results: Sequence[SoakVerdict], cost: MonitoringCost) -> Itera
         return sum(it.answer in answers for it in results)
 
     wrong = [
-        pluralize(sum(it.in_vain for it in results), "false alarm"),
+        pluralize(sum(it.false_alarms for it in results), "false alarm"),
         pluralize(sum(it.needless for it in results), "needless action"),
         f"{count(SoakOutcome.MISSED)} missed",
         f"{sum(bool(it.wrongly) for it in results)} wrongly blamed",
-        f"{count(SoakOutcome.NOT_MENDED)} not fixed",
+        f"{count(SoakOutcome.NOT_FIXED)} not fixed",
     ]
-    good = [f"{count(SoakOutcome.MENDED)} fixed", f"{count(SoakOutcome.HANDED_OVER)} escalated"]
-    for answer in (SoakOutcome.ASKED, SoakOutcome.OBSERVED, SoakOutcome.OVER):
+    good = [f"{count(SoakOutcome.FIXED)} fixed", f"{count(SoakOutcome.ESCALATED)} escalated"]
+    for answer in (SoakOutcome.APPROVAL_REQUESTED, SoakOutcome.OBSERVED, SoakOutcome.OVER):
         good += [f"{count(answer)} {_OUTCOME_LABELS[answer]}"] if count(answer) else []
     quiet = sum(it.quiet for it in results)
     yield (
@@ -104,20 +104,20 @@ def summary_lines(results: Sequence[SoakVerdict], cost: MonitoringCost) -> Itera
     )
     noticed = [1_000 * it.noticed_s for it in results if it.noticed_s is not None]
     if noticed:
-        usual, most = (
+        usual, longest = (
             format_time_span(round(median(noticed))),
             format_time_span(round(max(noticed))),
         )
-        yield f"noticed after {usual} (median), {most} at most"
+        yield f"noticed after {usual} (median), {longest} at most"
     yield f"monitoring costs {_costs(cost)}"
 
 
 def _costs(cost: MonitoringCost) -> str:
-    asked = "requests are not counted (set `requests` in the file to count them)"
+    requests_text = "requests are not counted (set `requests` in the file to count them)"
     if cost.counted_s:
-        asked = (
+        requests_text = (
             f"{60 * cost.requests / cost.counted_s:.0f} requests a minute to the monitored services"
         )
-    if not cost.processor_s:
-        return f"{asked}; its CPU time is unknown"
-    return f"{100 * cost.processor_s / cost.span_s:.0f} % of one core; {asked}"
+    if not cost.cpu_s:
+        return f"{requests_text}; its CPU time is unknown"
+    return f"{100 * cost.cpu_s / cost.span_s:.0f} % of one core; {requests_text}"

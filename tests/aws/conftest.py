@@ -33,8 +33,10 @@ BUILD = "0123abcd"
 
 @pytest.fixture(scope="session")
 def local() -> Environment:
-    place = load_environment("local")
-    return replace(place, owner=msgspec.structs.replace(place.owner, operators=OPERATORS))
+    environment = load_environment("local")
+    return replace(
+        environment, owner=msgspec.structs.replace(environment.owner, operators=OPERATORS)
+    )
 
 
 @pytest.fixture(scope="session")

@@ -29,7 +29,7 @@ CLOUDWATCH = {
 }
 
 
-def heard(posted: dict[str, Any]) -> list[AlertRecord | None]:
+def parsed_alerts(posted: dict[str, Any]) -> list[AlertRecord | None]:
     """Return the alerts that the engine parses from what the webhook forwards."""
     alarms, _ = parse_alarms(posted)
     return [alarm_in(json.dumps(alarm), {}, "ServiceName") for alarm in alarms]
@@ -38,7 +38,7 @@ def heard(posted: dict[str, Any]) -> list[AlertRecord | None]:
 def test_alerts_of_prometheus_and_grafana_begin_and_end() -> None:
     resolved = FIRING | {"status": "resolved", "endsAt": "2026-01-31T12:05:00Z"}
 
-    first, second = heard({"version": "4", "alerts": [FIRING, resolved]})
+    first, second = parsed_alerts({"version": "4", "alerts": [FIRING, resolved]})
 
     assert first == AlertRecord(NOON.timestamp() + 0.123456, "orders", "Slow", True, "f1")
     assert second == AlertRecord(LATER.timestamp(), "orders", "Slow", False, "f1")
@@ -55,7 +55,7 @@ def test_alerts_of_prometheus_and_grafana_begin_and_end() -> None:
     ids=["bare", "of a topic", "by hand"],
 )
 def test_alarms_of_cloudwatch_pass(posted: dict[str, Any]) -> None:
-    assert heard(posted) == [AlertRecord(NOON.timestamp(), "orders", "slow", False, "slow")]
+    assert parsed_alerts(posted) == [AlertRecord(NOON.timestamp(), "orders", "slow", False, "slow")]
 
 
 @pytest.mark.parametrize(

@@ -77,14 +77,14 @@ class Deployed:
     @property
     def paths(self) -> DataPaths:
         """The engine's data directory."""
-        return find_engine_instance(self.aws.folder, BUILD).paths
+        return find_engine_instance(self.aws.directory, BUILD).paths
 
     @property
-    def council(self) -> IncidentStateMachine:
+    def state_machine(self) -> IncidentStateMachine:
         """The current state machine, built from the engine's verified copy of the ledger."""
         self.watch.poll()
-        assert self.watch.council is not None
-        return self.watch.council
+        assert self.watch.state_machine is not None
+        return self.watch.state_machine
 
     def pid(self, words: str) -> int:
         """Return the PID of the task whose command contains ``words``, or 0 while it is down."""
@@ -106,8 +106,8 @@ class Deployed:
 
     def executed(self, agent: str) -> int:
         """Return the position that an agent's own ledger has reached."""
-        [folder] = self.aws.folder.glob(f"volumes/*/own/{agent}")
-        ledger = open_ledger(DataPaths(folder, folder).agents / agent / "ledger.sqlite")
+        [directory] = self.aws.directory.glob(f"volumes/*/own/{agent}")
+        ledger = open_ledger(DataPaths(directory, directory).agents / agent / "ledger.sqlite")
         try:
             return max((entry.sequence_number for entry, _ in ledger.read_stamped()), default=0)
         finally:
@@ -118,30 +118,30 @@ class Deployed:
         try:
             await until(condition, deadline_s)
         except AssertionError as late:
-            raise AssertionError(f"{late}\n{self.story()}") from None
+            raise AssertionError(f"{late}\n{self.debug_summary()}") from None
 
-    def story(self) -> str:
+    def debug_summary(self) -> str:
         """Summarise the newest incident, each member's progress and the actuator's last log lines."""
         lines = []
-        for incident in list(self.council.incidents.values())[-1:]:
+        for incident in list(self.state_machine.incidents.values())[-1:]:
             lines.append(f"{incident.key}: {incident.status}")
             for attempt in incident.attempts:
-                said = [
+                verdicts = [
                     f"{agent} {given.verdict}"
                     for proposal in attempt.proposals.values()
                     for agent, given in proposal.assessments.items()
                 ]
                 elapsed = {str(step): sorted(by) for step, by in attempt.elapsed.items()}
                 lines.append(
-                    f"  attempt {attempt.number}: diagnosed by {[*attempt.diagnoses]}, {said}, "
+                    f"  attempt {attempt.number}: diagnosed by {[*attempt.diagnoses]}, {verdicts}, "
                     f"signed by {[*attempt.signatures]}, {attempt.outcomes}, elapsed {elapsed}"
                 )
-        agents = [it.id for it in self.council.genesis.agents]
+        agents = [it.id for it in self.state_machine.genesis.agents]
         lines.append(f"executed: { {it: self.executed(it) for it in agents} }")
         lines += [line for it in agents for line in self.log_of(f"--id\0{it}").splitlines()[-2:]]
         return "\n".join([*lines, *self.log_of(ACTUATOR).splitlines()[-4:]])
 
-    def fall_ill(self) -> int:
+    def make_unhealthy(self) -> int:
         """Make the monitored service fail its requests, and return its PID."""
         sick = self.pid(WATCHED)
         os.kill(sick, signal.SIGUSR2)
@@ -149,8 +149,8 @@ class Deployed:
 
     async def recovered(self, sick: int, closed: int) -> None:
         """Wait until incident number ``closed`` + 1 is closed by replacing the task ``sick``."""
-        await self.until(lambda: self.council.closed > closed, 90)
-        incident = list(self.council.incidents.values())[-1]
+        await self.until(lambda: self.state_machine.closed > closed, 90)
+        incident = list(self.state_machine.incidents.values())[-1]
         assert incident.status is IncidentStatus.RECOVERED
         assert '"outcome": "done"' in self.log_of(ACTUATOR)
         assert self.pid(WATCHED) not in {0, sick}
@@ -158,10 +158,10 @@ class Deployed:
     def operator(self, word: str) -> subprocess.CompletedProcess[str]:
         """Freeze or unfreeze directly at the actuator, as an operator does without an engine."""
         command = Path(f"/proc/{self.pid(ACTUATOR)}/cmdline").read_bytes().split(b"\0")
-        door = command[command.index(b"--freeze-at") + 1].decode()
+        freeze_address = command[command.index(b"--freeze-at") + 1].decode()
         return subprocess.run(
             [sys.executable, str(REPOSITORY / "main.py"), word, "--data-dir", str(self.paths.root),
-             "--actuator", door, "--key", str(self.engines.key_file(NAMES.prefix))],
+             "--actuator", freeze_address, "--key", str(self.engines.key_file(NAMES.prefix))],
             capture_output=True, text=True, check=False,
         )  # fmt: skip
 
@@ -170,29 +170,29 @@ class Deployed:
 async def deployed(
     local_assembly: Path, engines: SavedEngines, tmp_path_factory: pytest.TempPathFactory
 ) -> AsyncGenerator[Deployed]:
-    folder = tmp_path_factory.mktemp("application")
-    async with LocalAws(folder / "aws") as aws:
-        await cdk(aws, folder, "bootstrap", f"aws://{LOCAL_ACCOUNT}/{REGION}")
-        outputs = folder / "outputs.json"
+    directory = tmp_path_factory.mktemp("application")
+    async with LocalAws(directory / "aws") as aws:
+        await cdk(aws, directory, "bootstrap", f"aws://{LOCAL_ACCOUNT}/{REGION}")
+        outputs = directory / "outputs.json"
         await cdk(
             aws,
-            folder,
+            directory,
             *("deploy", "--all", "--app", str(local_assembly), "--require-approval", "never"),
             *("--concurrency", "4", "--outputs-file", str(outputs)),
         )
         # The deployment's health check: all agents are healthy and a quorum is ready.
-        await asyncio.to_thread(check_emulated_swarm, aws.folder, BUILD)
-        watch = LedgerTail(find_engine_instance(aws.folder, BUILD).paths)
+        await asyncio.to_thread(check_emulated_swarm, aws.directory, BUILD)
+        watch = LedgerTail(find_engine_instance(aws.directory, BUILD).paths)
         yield Deployed(aws, json.loads(outputs.read_bytes()), watch, engines)
 
 
-async def cdk(aws: RunningEmulator, folder: Path, *words: str) -> None:
-    environment = {**os.environ, **aws.environment(), "HOME": str(folder)}
+async def cdk(aws: RunningEmulator, directory: Path, *words: str) -> None:
+    environment = {**os.environ, **aws.environment(), "HOME": str(directory)}
     ended = await asyncio.to_thread(
         subprocess.run,
         [*cdk_command(), *words, *QUIET],
         env=environment,
-        cwd=folder,
+        cwd=directory,
         capture_output=True,
         text=True,
         check=False,
@@ -243,12 +243,14 @@ async def test_the_health_endpoint_and_the_webhook_respond(deployed: Deployed) -
 async def test_the_llm_worker_receives_its_guardrail_and_knowledge_base(deployed: Deployed) -> None:
     guardrail = deployed.aws.client("bedrock").list_guardrails()["guardrails"]
     [made] = [it["id"] for it in guardrail if it["name"] == "ic-local-scribe"]
-    [orders] = deployed.aws.folder.glob("volumes/*/own/engine/**/scribe/orders.json")
+    [orders] = deployed.aws.directory.glob("volumes/*/own/engine/**/scribe/orders.json")
 
-    told = json.loads(orders.read_bytes())
+    worker_config = json.loads(orders.read_bytes())
 
-    assert told["guardrail"] == f"{made}:1"
-    named = deployed.aws.client("ssm").get_parameter(Name=told["knowledge_base"])["Parameter"]
+    assert worker_config["guardrail"] == f"{made}:1"
+    named = deployed.aws.client("ssm").get_parameter(Name=worker_config["knowledge_base"])[
+        "Parameter"
+    ]
     assert named["Value"] == deployed.outputs["Ic-local-Bedrock"]["KnowledgeBaseId"]
 
 
@@ -285,14 +287,14 @@ async def test_the_operator_views_and_freezes_through_the_tunnel_with_a_key_no_t
             return frozen[-1:] == wanted
 
         following = asyncio.create_task(engine.link(seen).run())
-        for order, stands in ((Operator.freeze, True), (Operator.thaw, False)):
-            say = partial(order, engine.operator(), SystemClock().unix_ms())
-            reply = await engine.say(say)
+        for make_operation, is_frozen in ((Operator.freeze, True), (Operator.unfreeze, False)):
+            make_command = partial(make_operation, engine.operator(), SystemClock().unix_ms())
+            reply = await engine.send_command(make_command)
             assert reply.accepted, reply.reason
-            await until(partial(is_shown, [stands]), 30)
+            await until(partial(is_shown, [is_frozen]), 30)
         following.cancel()
 
-    assert not [*deployed.aws.folder.glob("volumes/**/operator.key")]
+    assert not [*deployed.aws.directory.glob("volumes/**/operator.key")]
     with pytest.raises(ConnectionRefusedError):
         socket.create_connection(("127.0.0.1", port))
 
@@ -300,8 +302,8 @@ async def test_the_operator_views_and_freezes_through_the_tunnel_with_a_key_no_t
 async def test_the_swarm_fixes_outages_after_an_agent_a_bus_server_and_the_actuator_are_killed(
     deployed: Deployed, local, monkeypatch, tmp_path
 ) -> None:
-    await deployed.recovered(deployed.fall_ill(), closed=0)
-    [incident] = deployed.council.incidents.values()
+    await deployed.recovered(deployed.make_unhealthy(), closed=0)
+    [incident] = deployed.state_machine.incidents.values()
     assert incident.attempt.certificate is not None
     assert incident.attempt.outcomes == {0: OutcomeKind.DONE}
 
@@ -314,13 +316,13 @@ async def test_the_swarm_fixes_outages_after_an_agent_a_bus_server_and_the_actua
     # The restarted actuator accepts an operator's freeze without an engine, and then executes no
     # certificate.
     await until(lambda: deployed.operator("freeze").stdout.startswith("frozen"), 30)
-    sick = deployed.fall_ill()
+    sick = deployed.make_unhealthy()
     # The fault has returned soon after its fix, so the actuator needs the operator's signature.
     asks = IncidentStatus.AWAITING_APPROVAL
     await deployed.until(
-        lambda: any(it.status is asks for it in deployed.council.open_incidents), 90
+        lambda: any(it.status is asks for it in deployed.state_machine.open_incidents), 90
     )
-    [incident] = deployed.council.open_incidents
+    [incident] = deployed.state_machine.open_incidents
     plan = incident.attempt.live.plan
     assert plan.approval_reasons == ("fault-returned",)
     shown = DisplayedPlan(
@@ -331,7 +333,9 @@ async def test_the_swarm_fixes_outages_after_an_agent_a_bus_server_and_the_actua
         incident.attempt.number,
     )
     with tunnel(deployed, local, monkeypatch, tmp_path) as (engine, _):
-        reply = await engine.say(partial(engine.operator().approve, shown, SystemClock().unix_ms()))
+        reply = await engine.send_command(
+            partial(engine.operator().approve, shown, SystemClock().unix_ms())
+        )
         assert reply.accepted, reply.reason
     await deployed.until(lambda: "order_not_now" in deployed.log_of(ACTUATOR), 90)
     assert deployed.pid(WATCHED) == sick

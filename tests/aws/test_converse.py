@@ -13,7 +13,7 @@ from tests.little_model import CONTEXT_TOKENS, little_model
 
 pytestmark = [pytest.mark.fleet, pytest.mark.slow, pytest.mark.timeout(600)]
 
-WITHIN_S = 240.0
+TIMEOUT_S = 240.0
 SCHEMA: dict[str, object] = {
     "type": "object",
     "properties": {"word": {"type": "string", "maxLength": 12}},
@@ -32,15 +32,15 @@ async def test_one_model_answers_through_both_protocols(
 ) -> None:
     with little_model() as address:
         monkeypatch.setenv("MINISTACK_BEDROCK_PROXY_URL", address)
-        monkeypatch.setenv("MINISTACK_BEDROCK_PROXY_TIMEOUT_SECONDS", str(WITHIN_S))
+        monkeypatch.setenv("MINISTACK_BEDROCK_PROXY_TIMEOUT_SECONDS", str(TIMEOUT_S))
         async with aiohttp.ClientSession() as session:
-            model = OpenAiModel(f"{address}/v1", "", lambda: "", session, WITHIN_S)
+            model = OpenAiModel(f"{address}/v1", "", lambda: "", session, TIMEOUT_S)
             reply = await model.write(PROMPT)
             assert reply.is_whole, reply
             assert reply.text.startswith("{")
             assert reply.usage is not None
             assert 10 < reply.usage.input <= PROMPT.tokens
-            assert 0 < reply.usage.output <= PROMPT.most_tokens
+            assert 0 < reply.usage.output <= PROMPT.max_tokens
 
             long = Prompt("", "word " * (CONTEXT_TOKENS + 100), SCHEMA, ROOM)
             with pytest.raises(LlmCallError) as refused:
@@ -49,18 +49,18 @@ async def test_one_model_answers_through_both_protocols(
 
         async with LocalAws(tmp_path / "aws") as aws:
             bedrock = ConverseModel(
-                "us.anthropic.claude-haiku-5-5", lambda: aws.client("bedrock-runtime"), WITHIN_S
+                "us.anthropic.claude-haiku-5-5", lambda: aws.client("bedrock-runtime"), TIMEOUT_S
             )
             reply = await bedrock.write(PROMPT)
             assert reply.is_whole, reply
             assert reply.usage is not None
             # The emulator reports the token usage of the model's own server.
-            assert 0 < reply.usage.output <= PROMPT.most_tokens
+            assert 0 < reply.usage.output <= PROMPT.max_tokens
 
             guarded = ConverseModel(
                 "us.anthropic.claude-haiku-5-5",
                 lambda: aws.client("bedrock-runtime"),
-                WITHIN_S,
+                TIMEOUT_S,
                 "nosuch:1",
             )
             with pytest.raises(LlmCallError, match="Bedrock returned"):

@@ -82,13 +82,13 @@ def bedrock_agent(aws: RunningEmulator) -> bool:
     control.prepare_agent(agentId=agent)
     alias = control.create_agent_alias(agentId=agent, agentAliasName="l")["agentAlias"]
 
-    def said(question: str) -> str:
+    def reply_to(question: str) -> str:
         answer = data.invoke_agent(
             agentId=agent, agentAliasId=alias["agentAliasId"], sessionId="s1", inputText=question
         )
         return "".join(event["chunk"]["bytes"].decode() for event in answer["completion"])
 
-    return "mock" not in said("What is 2 + 2?").lower()
+    return "mock" not in reply_to("What is 2 + 2?").lower()
 
 
 def opensearchserverless(aws: RunningEmulator) -> bool:

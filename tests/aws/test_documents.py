@@ -37,7 +37,7 @@ def test_parameters_are_filled_in_and_defaults_taken() -> None:
 
 
 @pytest.mark.parametrize(
-    ("given_parameters", "complaint"),
+    ("given_parameters", "message"),
     [
         ({}, "unit is missing"),
         ({"unit": ["a b"]}, "does not match"),
@@ -47,14 +47,14 @@ def test_parameters_are_filled_in_and_defaults_taken() -> None:
     ],
 )
 def test_invalid_parameters_are_rejected(
-    given_parameters: dict[str, list[str]], complaint: str
+    given_parameters: dict[str, list[str]], message: str
 ) -> None:
-    with pytest.raises(BadParameters, match=complaint):
+    with pytest.raises(BadParameters, match=message):
         render_script(read_content(document()), given_parameters)
 
 
 @pytest.mark.parametrize(
-    ("text", "complaint"),
+    ("text", "message"),
     [
         ("", "not a command document"),
         ("[]", "not a command document"),
@@ -65,8 +65,8 @@ def test_invalid_parameters_are_rejected(
         ),
     ],
 )
-def test_an_invalid_document_is_rejected(text: str, complaint: str) -> None:
-    with pytest.raises(ValueError, match=complaint):
+def test_an_invalid_document_is_rejected(text: str, message: str) -> None:
+    with pytest.raises(ValueError, match=message):
         read_content(text)
 
 

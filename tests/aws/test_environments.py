@@ -25,11 +25,11 @@ from tests.aws.conftest import OWNERS
 
 @pytest.mark.parametrize("name", NAMES)
 def test_every_environment_can_be_made(name: str) -> None:
-    place = load_environment(name, OWNERS)
+    environment = load_environment(name, OWNERS)
 
-    assert place.name == name
-    assert place.emulated == (name == "local")
-    assert len(place.placement.zone_of) == place.agents
+    assert environment.name == name
+    assert environment.emulated == (name == "local")
+    assert len(environment.placement.zone_of) == environment.agents
 
 
 def test_prod_is_guarded(prod: Environment) -> None:
@@ -56,7 +56,7 @@ def test_an_environment_cannot_be_changed(local: Environment) -> None:
 
 
 @pytest.mark.parametrize(
-    ("changes", "complaint"),
+    ("changes", "message"),
     [
         ({"name": "Prod!"}, "lowercase letters"),
         ({"owner": AccountSettings()}, "no account"),
@@ -71,9 +71,9 @@ def test_an_environment_cannot_be_changed(local: Environment) -> None:
     ],
 )
 def test_contradictions_are_refused(
-    prod: Environment, changes: dict[str, object], complaint: str
+    prod: Environment, changes: dict[str, object], message: str
 ) -> None:
-    with pytest.raises(ValueError, match=complaint):
+    with pytest.raises(ValueError, match=message):
         dataclasses.replace(prod, **changes)  # type: ignore[arg-type]
 
 
@@ -94,7 +94,7 @@ def test_an_unknown_name_is_refused() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "complaint"),
+    ("text", "message"),
     [
         ("[prod]\naccount = '12'", r"\[prod\] account: '12' is not twelve digits"),
         ("[prod]\nregion = 'Mars'", r"\[prod\] region: 'Mars' is not a region"),
@@ -109,11 +109,11 @@ def test_an_unknown_name_is_refused() -> None:
         ("prod = 5", "accounts"),
     ],
 )
-def test_a_wrong_file_gets_one_clear_error(tmp_path: Path, text: str, complaint: str) -> None:
+def test_a_wrong_file_gets_one_clear_error(tmp_path: Path, text: str, message: str) -> None:
     path = tmp_path / "accounts.toml"
     path.write_text(text)
 
-    with pytest.raises(Malformed, match=complaint) as caught:
+    with pytest.raises(Malformed, match=message) as caught:
         read_account_settings(path)
 
     assert str(path) in str(caught.value)

@@ -19,17 +19,17 @@ TOKEN = "the-session's"
 KNOWN = {"host": ["127.0.0.1:4566"], TOKEN_HEADER: [TOKEN]}
 
 
-def asked(headers, path="/", query="", method="POST"):
+def rejection_for(headers, path="/", query="", method="POST"):
     return rejection_reason(EmulatorRequestInfo(method, path, query, headers), TOKEN)
 
 
 def test_a_request_with_the_token_is_accepted():
-    assert asked(KNOWN) == ""
-    assert asked({**KNOWN, "host": ["localhost:4566"]}) == ""
-    assert asked({**KNOWN, "host": ["abc123.execute-api.localhost:4566"]}) == ""
+    assert rejection_for(KNOWN) == ""
+    assert rejection_for({**KNOWN, "host": ["localhost:4566"]}) == ""
+    assert rejection_for({**KNOWN, "host": ["abc123.execute-api.localhost:4566"]}) == ""
     signed = f"X-Amz-Signature=00&X-Amz-Security-Token={TOKEN.replace(chr(39), '%27')}"
-    assert asked({"host": ["127.0.0.1:4566"]}, query=signed) == ""
-    assert asked({"host": ["127.0.0.1:4566"], "authorization": [TOKEN]}) == ""
+    assert rejection_for({"host": ["127.0.0.1:4566"]}, query=signed) == ""
+    assert rejection_for({"host": ["127.0.0.1:4566"], "authorization": [TOKEN]}) == ""
 
 
 @pytest.mark.parametrize(
@@ -46,7 +46,7 @@ def test_a_request_with_the_token_is_accepted():
     ],
 )
 def test_all_other_requests_are_rejected(headers, why):
-    assert why in asked(headers)
+    assert why in rejection_for(headers)
 
 
 def test_an_emulator_without_a_token_rejects_every_request():
@@ -54,12 +54,14 @@ def test_an_emulator_without_a_token_rejects_every_request():
 
 
 def test_only_the_health_check_needs_no_token():
-    stranger = {"host": KNOWN["host"]}
+    anonymous_headers = {"host": KNOWN["host"]}
 
-    assert asked(stranger, "/_ministack/health", method="GET") == ""
-    assert asked({**stranger, "origin": ["http://x"]}, "/_ministack/health", method="GET")
-    assert asked(stranger, "/_ministack/health")
-    assert asked(stranger, "/_ministack/reset")
+    assert rejection_for(anonymous_headers, "/_ministack/health", method="GET") == ""
+    assert rejection_for(
+        {**anonymous_headers, "origin": ["http://x"]}, "/_ministack/health", method="GET"
+    )
+    assert rejection_for(anonymous_headers, "/_ministack/health")
+    assert rejection_for(anonymous_headers, "/_ministack/reset")
 
 
 def answered(running: RunningEmulator, headers: dict[str, str]) -> int:
@@ -82,7 +84,7 @@ async def test_the_running_emulator_requires_its_own_token(tmp_path: Path):
         assert answered(running, {TOKEN_HEADER: running.token}) == HTTPStatus.OK
         web_page = {TOKEN_HEADER: running.token, "Origin": "http://page.example"}
         assert answered(running, web_page) == HTTPStatus.FORBIDDEN
-        stranger = boto3.Session().client(
+        unknown_client = boto3.Session().client(
             "sts",
             region_name=REGION,
             endpoint_url=running.endpoint,
@@ -90,8 +92,8 @@ async def test_the_running_emulator_requires_its_own_token(tmp_path: Path):
             aws_secret_access_key="local",
         )
         with pytest.raises(ClientError, match="AWS_SESSION_TOKEN is missing"):
-            stranger.get_caller_identity()
-        mode = (running.folder / TOKEN_FILE).stat().st_mode
+            unknown_client.get_caller_identity()
+        mode = (running.directory / TOKEN_FILE).stat().st_mode
         assert stat.S_IMODE(mode) == 0o600
 
 
@@ -108,7 +110,7 @@ async def test_credentials_issued_by_the_emulator_are_accepted(tmp_path: Path):
         buckets.create_bucket(Bucket="made-with-a-role")
 
         # A task has no credentials of its own and requests those of its role.
-        told = tmp_path / "told"
+        output_file = tmp_path / "told"
         program = (
             "import boto3, pathlib, sys\n"
             "names = [it['Name'] for it in boto3.client('s3').list_buckets()['Buckets']]\n"
@@ -125,10 +127,12 @@ async def test_credentials_issued_by_the_emulator_are_accepted(tmp_path: Path):
                 {
                     "name": "asks",
                     "image": "shell",
-                    "command": [sys.executable, "-c", program, str(told)],
+                    "command": [sys.executable, "-c", program, str(output_file)],
                     "environment": [{"name": "AWS_REGION", "value": REGION}],
                 }
             ],
         )
         ecs.run_task(cluster="one", taskDefinition="asks")
-        await until(lambda: told.exists() and told.read_text() == "made-with-a-role", 30)
+        await until(
+            lambda: output_file.exists() and output_file.read_text() == "made-with-a-role", 30
+        )

@@ -53,24 +53,24 @@ async def test_an_alarm_is_remediated_on_aws_and_the_ledger_copy_verifies(
 
         def is_fixed() -> bool:
             watch.poll()
-            return watch.council is not None and watch.council.closed > 0
+            return watch.state_machine is not None and watch.state_machine.closed > 0
 
         await until(is_fixed, 90)
-        assert watch.council is not None
-        [incident] = watch.council.incidents.values()
+        assert watch.state_machine is not None
+        [incident] = watch.state_machine.incidents.values()
         assert incident.status is IncidentStatus.RECOVERED
         assert incident.attempt.outcomes == {0: OutcomeKind.DONE}
-        [well] = task_pids(aws)
-        assert well != sick
+        [healthy_pid] = task_pids(aws)
+        assert healthy_pid != sick
         # The benchmark checks the 2 s target. This limit is loose so that a busy machine passes.
         assert delay_s(aws, queue, paths) < 15.0
         await _copy_verifies(aws, paths)
-        told = aws.client("kinesis")
-        shard = told.describe_stream(StreamName="events")["StreamDescription"]["Shards"][0]
-        at = told.get_shard_iterator(
+        kinesis = aws.client("kinesis")
+        shard = kinesis.describe_stream(StreamName="events")["StreamDescription"]["Shards"][0]
+        at = kinesis.get_shard_iterator(
             StreamName="events", ShardId=shard["ShardId"], ShardIteratorType="TRIM_HORIZON"
         )["ShardIterator"]
-        records = told.get_records(ShardIterator=at)["Records"]
+        records = kinesis.get_records(ShardIterator=at)["Records"]
         assert any(b'"what":"acted"' in record["Data"] for record in records)
     finally:
         assert engine.stdin is not None

@@ -28,14 +28,14 @@ def test_an_image_is_known_by_its_repository_whatever_its_tag() -> None:
 
 
 def test_a_mount_point_maps_to_its_directory_and_the_longest_match_wins(tmp_path: Path) -> None:
-    run, own = tmp_path / "run", tmp_path / "own"
-    volumes = Volumes([f"{run}:/run:rw", f"{own}:/run/agents/a:rw"])
+    run_dir, own = tmp_path / "run", tmp_path / "own"
+    volumes = Volumes([f"{run_dir}:/run:rw", f"{own}:/run/agents/a:rw"])
 
-    assert volumes.here("/run") == str(run)
+    assert volumes.here("/run") == str(run_dir)
     assert volumes.here("/run/agents/a/key") == f"{own}/key"
     assert volumes.here("/runner") == "/runner"
     assert volumes.here("--flag") == "--flag"
-    assert run.is_dir()
+    assert run_dir.is_dir()
 
 
 @pytest.mark.parametrize("system", ["..", "a/b", "a:b", "."])
@@ -56,13 +56,13 @@ def test_a_root_directory_cannot_escape_to_a_parent(tmp_path: Path) -> None:
 def test_two_access_points_with_the_same_path_share_one_directory(tmp_path: Path) -> None:
     paths = {"fsap-1": "/run", "fsap-2": "/run", "fsap-3": "/own/engine", "fsap-4": "/../up"}
 
-    def folder(point: str) -> Path | None:
+    def directory(point: str) -> Path | None:
         settings = {"fileSystemId": "fs-1", "authorizationConfig": {"accessPointId": point}}
         return volume_directory({"efsVolumeConfiguration": settings}, tmp_path, paths.__getitem__)
 
-    assert folder("fsap-1") == folder("fsap-2") == tmp_path / "fs-1" / "run"
-    assert folder("fsap-3") == tmp_path / "fs-1" / "own" / "engine"
-    assert folder("fsap-4") is None
+    assert directory("fsap-1") == directory("fsap-2") == tmp_path / "fs-1" / "run"
+    assert directory("fsap-3") == tmp_path / "fs-1" / "own" / "engine"
+    assert directory("fsap-4") is None
 
 
 def test_a_task_has_a_loopback_address_and_names_resolve_to_other_tasks() -> None:

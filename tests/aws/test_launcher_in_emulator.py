@@ -133,11 +133,11 @@ async def test_a_task_runs_our_program_with_its_volume_and_leaves_its_exit_code(
 
     await until(ended, 30)
 
-    folder = aws.folder / "volumes" / "fs-1" / "fsap-1"
-    [log] = (aws.folder / "tasks").glob("*/log")
+    directory = aws.directory / "volumes" / "fs-1" / "fsap-1"
+    [log] = (aws.directory / "tasks").glob("*/log")
     assert ended()["containers"][0]["exitCode"] not in {0, None}
-    assert folder.is_dir()
-    assert f"{folder}/none.sqlite" in log.read_text()
+    assert directory.is_dir()
+    assert f"{directory}/none.sqlite" in log.read_text()
 
 
 async def test_an_unknown_image_does_not_run(aws: RunningEmulator) -> None:
@@ -172,9 +172,9 @@ async def test_a_document_of_ours_runs_in_an_instance(aws: RunningEmulator) -> N
 
     await until(done, 60)
 
-    [told] = (aws.folder / "tasks").glob("*/told")
+    [output_file] = (aws.directory / "tasks").glob("*/told")
     assert done()["StandardOutputContent"] == "told hello\n"
-    assert told.read_text() == "hello\n"
+    assert output_file.read_text() == "hello\n"
 
 
 async def test_a_parameter_that_would_reach_the_shell_is_refused(aws: RunningEmulator) -> None:

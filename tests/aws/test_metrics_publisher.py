@@ -117,7 +117,7 @@ def expect_metrics(stubbed: Stubbed, **values: float) -> None:
 
 async def test_a_missing_quorum_is_reported_after_there_has_been_one(stubbed: Stubbed) -> None:
     answers = iter((None, False, True, False))
-    telling = MetricsPublisher(
+    publisher = MetricsPublisher(
         HOME, lambda name: stubbed[name][0], lambda: next(answers), Noon(), random.Random(1)
     )
     expect_metrics(stubbed, Heartbeat=1.0)
@@ -125,30 +125,30 @@ async def test_a_missing_quorum_is_reported_after_there_has_been_one(stubbed: St
     expect_metrics(stubbed, Heartbeat=1.0, QuorumMissing=0.0)
     expect_metrics(stubbed, Heartbeat=1.0, QuorumMissing=1.0)
 
-    assert [await telling.measure() for _ in range(4)] == [True] * 4
+    assert [await publisher.measure() for _ in range(4)] == [True] * 4
 
 
 async def test_a_swarm_that_never_reaches_quorum_is_also_reported(stubbed: Stubbed) -> None:
     clock = Noon()
-    telling = MetricsPublisher(
+    publisher = MetricsPublisher(
         HOME, lambda name: stubbed[name][0], lambda: False, clock, random.Random(1)
     )
     clock.at_s += STARTUP_GRACE_S
     expect_metrics(stubbed, Heartbeat=1.0, QuorumMissing=1.0)
 
-    assert await telling.measure()
+    assert await publisher.measure()
 
 
 async def test_a_rejected_call_is_recorded_and_followed_by_a_backoff(stubbed: Stubbed) -> None:
     stubbed["dynamodb"][1].add_client_error("put_item", "ThrottlingException")
-    telling = publisher(stubbed, quorum=True)
+    metrics = publisher(stubbed, quorum=True)
 
-    assert not await telling.beat()
+    assert not await metrics.beat()
 
-    assert telling.circuits["state"].failures_on_end == 1
-    assert telling.circuits["state"].why.startswith("ThrottlingException")
-    assert telling.circuits["state"].wait_s(5.0) > 0
-    assert telling.circuits["metrics"].failures == 0
+    assert metrics.circuits["state"].failures_on_end == 1
+    assert metrics.circuits["state"].why.startswith("ThrottlingException")
+    assert metrics.circuits["state"].wait_s(5.0) > 0
+    assert metrics.circuits["metrics"].failures == 0
 
 
 async def test_heartbeat_and_metrics_are_published_at_once_and_stop_on_request(
@@ -156,15 +156,15 @@ async def test_heartbeat_and_metrics_are_published_at_once_and_stop_on_request(
 ) -> None:
     stubbed["dynamodb"][1].add_response("put_item", {})
     stubbed["cloudwatch"][1].add_response("put_metric_data", {})
-    telling = publisher(stubbed, quorum=True)
+    metrics = publisher(stubbed, quorum=True)
 
-    running = asyncio.create_task(telling.run())
+    running = asyncio.create_task(metrics.run())
     await until(lambda: all_published(stubbed), 10)
     running.cancel()
 
     with pytest.raises(asyncio.CancelledError):
         await running
-    assert [circuit.failures for circuit in telling.circuits.values()] == [0, 0]
+    assert [circuit.failures for circuit in metrics.circuits.values()] == [0, 0]
 
 
 def test_only_our_own_tasks_have_an_aws_environment() -> None:

@@ -55,12 +55,12 @@ def table_for_ledger(aws: RunningEmulator, name: str) -> Client:
     return client
 
 
-def _resolved_ledger(folder: Path, extra: int = 0) -> tuple[Notary, Path]:
+def _resolved_ledger(directory: Path, extra: int = 0) -> tuple[Notary, Path]:
     """Build the ledger of a resolved incident, followed by ``extra`` null batches."""
     harness = ClusterHarness()
     harness.run_to_acted(restart())
     harness.recover()
-    notary = Notary(harness, folder)
+    notary = Notary(harness, directory)
     first = len(notary.entries) + 1
     notary.entries += [notary.entry(number) for number in range(first, first + extra)]
     return notary, notary.database()
@@ -125,12 +125,12 @@ class Treacherous:
     def __getattr__(self, name: str) -> Client:
         call = getattr(self._client, name)
 
-        def treacherous(**asked: object) -> object:
+        def treacherous(**request: object) -> object:
             fate = self._chance.random()
             if fate < 0.2:
                 self.failures += 1
                 raise EndpointConnectionError(endpoint_url="http://nowhere")
-            answer = call(**asked)
+            answer = call(**request)
             if fate > 0.8:
                 self.failures += 1
                 raise ClientError({"Error": {"Code": "ThrottlingException"}}, name)

@@ -53,21 +53,23 @@ from tests.tool_model_server import check_shape
 DEV = OWNERS["dev"]
 
 
-def with_owner(place: Environment, **changes: Any) -> Environment:
-    return replace(place, owner=msgspec.structs.replace(place.owner, **changes))
+def with_owner(environment: Environment, **changes: Any) -> Environment:
+    return replace(environment, owner=msgspec.structs.replace(environment.owner, **changes))
 
 
 @pytest.fixture(scope="module")
 def dev_assembly(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Synthesise an account's first environment with all pay-per-use Bedrock features."""
-    place = with_owner(
+    environment = with_owner(
         load_environment("dev", OWNERS),
         bedrock_agents=True,
         guardrail=True,
         knowledge_base="s3-vectors",
     )
-    place = replace(place, scribe=LlmConfig(bedrock=True, strong="anthropic.claude-opus-5-5"))
-    return synthesise(place, BUILD, tmp_path_factory.mktemp("dev"))
+    environment = replace(
+        environment, llm_worker=LlmConfig(bedrock=True, fallback_model="anthropic.claude-opus-5-5")
+    )
+    return synthesise(environment, BUILD, tmp_path_factory.mktemp("dev"))
 
 
 # --- Bedrock ----------------------------------------------------------------------------------
@@ -168,19 +170,19 @@ def test_the_created_resources_are_passed_to_the_llm_worker_automatically(
 ) -> None:
     task = one(dev_assembly, "AWS::ECS::TaskDefinition", Family="ic-dev-engine")
     [engine] = task["Properties"]["ContainerDefinitions"]
-    told = {it["Name"]: it["Value"] for it in engine["Environment"]}
+    variables = {it["Name"]: it["Value"] for it in engine["Environment"]}
     parameter = one(
         dev_assembly, "AWS::SSM::Parameter", Name="/incident-commander/dev/knowledge-base"
     )
 
-    assert "GuardrailVersion" in json.dumps(told[GUARDRAIL])
-    assert told[KNOWLEDGE_BASE] == parameter["Properties"]["Name"]
+    assert "GuardrailVersion" in json.dumps(variables[GUARDRAIL])
+    assert variables[KNOWLEDGE_BASE] == parameter["Properties"]["Name"]
     reads = [
         it for name, it in statements(dev_assembly) if name == "ic-dev-engine" and "ssm" in str(it)
     ]
     assert {arn.partition(":parameter")[2] for it in reads for arn in listed(it["Resource"])} == {
-        told[KNOWLEDGE_BASE],
-        told[HARNESS],
+        variables[KNOWLEDGE_BASE],
+        variables[HARNESS],
     }
     made = with_deployment_defaults(
         LlmConfig(bedrock=True), {GUARDRAIL: "abc123:4", KNOWLEDGE_BASE: "KB12345678"}
@@ -194,39 +196,39 @@ def test_the_created_resources_are_passed_to_the_llm_worker_automatically(
 
 def test_the_plan_lists_usage_based_costs(dev_assembly: Path) -> None:
     templates = [json.loads(it.read_bytes()) for it in sorted(dev_assembly.glob("*.template.json"))]
-    cost = cost_of({str(place): ({}, it) for place, it in enumerate(templates)}, 400.0)
-    told = "\n".join(cost_lines(cost))
+    cost = cost_of({str(index): ({}, it) for index, it in enumerate(templates)}, 400.0)
+    cost_text = "\n".join(cost_lines(cost))
 
     assert (
         "us.anthropic.claude-haiku-5-5: 0.11 USD per million input tokens, 0.55 per million output"
-        in told
+        in cost_text
     )
-    assert "at most 50 USD a month" in told
-    assert "guardrail ic-dev-scribe: 0.40 USD per million characters" in told
-    assert "harness ic_dev_investigator: AgentCore Runtime bills" in told
-    assert "knowledge base ic-dev-knowledge: 0.06 USD per GB-month" in told
+    assert "at most 50 USD a month" in cost_text
+    assert "guardrail ic-dev-scribe: 0.40 USD per million characters" in cost_text
+    assert "harness ic_dev_investigator: AgentCore Runtime bills" in cost_text
+    assert "knowledge base ic-dev-knowledge: 0.06 USD per GB-month" in cost_text
 
 
 @pytest.mark.parametrize(
-    ("models", "region", "said"),
+    ("llm", "region", "message"),
     [
         (LlmConfig(bedrock=True), "us-east-1", ""),
         (LlmConfig(bedrock=True), "eu-west-1", ""),
         (LlmConfig(bedrock=True, model="us.a.b"), "eu-west-1", "us.a.b cannot be called"),
-        (LlmConfig(bedrock=True, model="eu.a.b", strong="global.a.c"), "eu-west-1", ""),
+        (LlmConfig(bedrock=True, model="eu.a.b", fallback_model="global.a.c"), "eu-west-1", ""),
         (LlmConfig(url="http://127.0.0.1:1/v1"), "eu-west-1", "Set bedrock = true in [llm]"),
         (None, "us-east-1", "Set bedrock = true in [llm]"),
     ],
 )
 def test_an_unusable_configuration_is_rejected_before_deployment(
-    models: LlmConfig | None, region: str, said: str
+    llm: LlmConfig | None, region: str, message: str
 ) -> None:
-    place = with_owner(load_environment("dev", OWNERS), guardrail=True, region=region)
+    environment = with_owner(load_environment("dev", OWNERS), guardrail=True, region=region)
 
-    objection = llm_settings_problem(place, models)
+    objection = llm_settings_problem(environment, llm)
 
-    assert said in objection
-    assert bool(said) == bool(objection)
+    assert message in objection
+    assert bool(message) == bool(objection)
 
 
 def test_a_custom_inference_profile_is_allowed_and_no_other() -> None:
@@ -304,15 +306,17 @@ def test_the_llm_worker_can_read_the_parameter_that_names_the_harness(dev_assemb
 def test_the_harness_may_call_only_the_configured_models_with_its_guardrail(
     dev_assembly: Path,
 ) -> None:
-    may = [resolved(it) for name, it in statements(dev_assembly) if name == "ic-dev-harness"]
-    calls = [it for it in may if "bedrock:InvokeModel" in it["Action"]]
+    harness_statements = [
+        resolved(it) for name, it in statements(dev_assembly) if name == "ic-dev-harness"
+    ]
+    calls = [it for it in harness_statements if "bedrock:InvokeModel" in it["Action"]]
     engine = [it for name, it in statements(dev_assembly) if name == "ic-dev-engine"]
 
-    assert {action for it in may for action in listed(it["Action"])} == {
+    assert {action for it in harness_statements for action in listed(it["Action"])} == {
         *("bedrock:InvokeModel", "bedrock:InvokeModelWithResponseStream", "bedrock:ApplyGuardrail"),
         *("kms:Decrypt", "ecr-public:GetAuthorizationToken", "sts:GetServiceBearerToken"),
     }
-    assert [it["Action"] for it in may if it["Resource"] == "*"] == [
+    assert [it["Action"] for it in harness_statements if it["Resource"] == "*"] == [
         ["ecr-public:GetAuthorizationToken", "sts:GetServiceBearerToken"]
     ]
     assert [it["Resource"] for it in calls] == [
@@ -355,11 +359,13 @@ def test_the_emulated_environment_has_no_harness(local_assembly: Path) -> None:
 def test_the_bedrock_agents_setting_is_accepted_with_any_llm_settings(
     llm: LlmConfig | None, has_harness: bool
 ) -> None:
-    place = replace(with_owner(load_environment("dev", OWNERS), bedrock_agents=True), scribe=llm)
-    scopes = resource_scopes_for(ResourceNames(place), "engine")
+    environment = replace(
+        with_owner(load_environment("dev", OWNERS), bedrock_agents=True), llm_worker=llm
+    )
+    scopes = resource_scopes_for(ResourceNames(environment), "engine")
 
-    assert llm_settings_problem(place, llm) == ""
-    assert place.has_harness == has_harness
+    assert llm_settings_problem(environment, llm) == ""
+    assert environment.has_harness == has_harness
     needs_access = bool(llm and llm.bedrock)
     assert (AwsResourceScope.HARNESS in scopes) == needs_access
     assert (AwsResourceScope.GUARDRAILS in scopes) == needs_access
@@ -372,10 +378,10 @@ def test_the_plan_has_no_note_if_the_setting_creates_a_harness(dev_assembly: Pat
 
 
 def test_the_harness_uses_the_guardrail_that_the_llm_settings_name(tmp_path: Path) -> None:
-    place = with_owner(load_environment("dev", OWNERS), bedrock_agents=True)
-    place = replace(place, scribe=LlmConfig(bedrock=True, guardrail="abc123:1"))
+    environment = with_owner(load_environment("dev", OWNERS), bedrock_agents=True)
+    environment = replace(environment, llm_worker=LlmConfig(bedrock=True, guardrail="abc123:1"))
     app = cdk.App(outdir=str(tmp_path))
-    part = StackContext(app, place, BUILD, tmp_path, tmp_path)
+    part = StackContext(app, environment, BUILD, tmp_path, tmp_path)
     build_harness(part, build_security(part))
 
     assembly = Path(app.synth().directory)
@@ -432,12 +438,12 @@ def test_only_one_environment_creates_the_account_wide_resources() -> None:
     # IAM is global, but API Gateway is regional.
     other_region = msgspec.structs.replace(DEV, region="eu-west-1")
     assert makes("prod", {**OWNERS, "prod": other_region}) == (False, True)
-    told = msgspec.structs.replace(DEV, github_provider=True)
-    assert makes("prod", {**OWNERS, "prod": told}) == (True, False)
+    with_provider = msgspec.structs.replace(DEV, github_provider=True)
+    assert makes("prod", {**OWNERS, "prod": with_provider}) == (True, False)
 
 
 @pytest.mark.parametrize(
-    ("wanted", "there", "ours", "said"),
+    ("wanted", "there", "ours", "message"),
     [
         (True, False, False, ""),
         (True, True, True, ""),
@@ -448,12 +454,12 @@ def test_only_one_environment_creates_the_account_wide_resources() -> None:
     ],
 )
 def test_an_unsuitable_account_is_reported_with_the_fix(
-    wanted: bool, there: bool, ours: bool, said: str
+    wanted: bool, there: bool, ours: bool, message: str
 ) -> None:
     objection = singleton_problem("x", "it", wanted=wanted, there=there, ours=ours)
 
-    assert said in objection
-    assert bool(objection) == bool(said)
+    assert message in objection
+    assert bool(objection) == bool(message)
 
 
 def test_the_account_is_checked_before_anything_is_deployed() -> None:

@@ -138,8 +138,8 @@ def test_every_component_has_the_permissions_that_its_calls_need(prod_assembly: 
 
 def test_every_function_may_do_what_its_calls_need(prod_assembly: Path) -> None:
     roles = allowed(prod_assembly)
-    folder = REPOSITORY / "infra" / "functions"
-    needed = {path.name: calls_in(path) for path in folder.glob("*.py") if calls_in(path)}
+    directory = REPOSITORY / "infra" / "functions"
+    needed = {path.name: calls_in(path) for path in directory.glob("*.py") if calls_in(path)}
 
     assert set(needed) == set(FUNCTIONS)
     for module, actions in needed.items():
@@ -151,13 +151,13 @@ def test_a_task_without_tags_can_still_be_described(prod_assembly: Path) -> None
     """StopTask removes a task's tags, and the outcome is read from that same task."""
     task = "arn:aws:ecs:us-west-2:111122223333:task/fleet/0123456789abcdef"
     for part in ("actuator", "agent", "engine"):
-        [looking] = [
+        [describe_statement] = [
             statement
             for statement in allowed(prod_assembly)[f"ic-prod-{part}"]
             if "ecs:DescribeTasks" in listed(statement["Action"])
         ]
-        assert "Condition" not in looking
-        assert any(fnmatchcase(task, pattern) for pattern in listed(looking["Resource"]))
+        assert "Condition" not in describe_statement
+        assert any(fnmatchcase(task, pattern) for pattern in listed(describe_statement["Resource"]))
 
 
 def test_the_workflow_role_can_read_everything_that_is_checked(prod_assembly: Path) -> None:

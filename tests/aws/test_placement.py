@@ -32,22 +32,22 @@ def test_every_agent_is_in_one_zone_and_zones_are_evenly_filled(agents: int, cou
 def test_zone_loss_is_survived_if_the_remaining_agents_form_a_quorum(
     agents: int, count: int
 ) -> None:
-    traitors = (agents - 1) // 3
-    placement = place_agents(agents, traitors, zones(count))
+    max_byzantine = (agents - 1) // 3
+    placement = place_agents(agents, max_byzantine, zones(count))
 
     left = min(agents - list(placement.zone_of.values()).count(zone) for zone in zones(count))
-    assert placement.survives_zone_loss == (left >= quorum_of(agents, traitors))
-    assert placement.spare_after_zone_loss == left - quorum_of(agents, traitors)
+    assert placement.survives_zone_loss == (left >= quorum_of(agents, max_byzantine))
+    assert placement.spare_after_zone_loss == left - quorum_of(agents, max_byzantine)
 
 
 @pytest.mark.parametrize(
-    ("agents", "traitors", "count", "survives"),
+    ("agents", "max_byzantine", "count", "survives"),
     [(5, 1, 3, False), (5, 1, 5, True), (10, 3, 3, False), (10, 3, 4, True)],
 )
 def test_zone_loss_tolerance_of_the_deployed_swarm_sizes(
-    agents: int, traitors: int, count: int, survives: bool
+    agents: int, max_byzantine: int, count: int, survives: bool
 ) -> None:
-    assert place_agents(agents, traitors, zones(count)).survives_zone_loss is survives
+    assert place_agents(agents, max_byzantine, zones(count)).survives_zone_loss is survives
 
 
 def test_two_quorums_still_share_an_honest_agent_when_any_zone_is_lost() -> None:

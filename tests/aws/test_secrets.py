@@ -105,12 +105,12 @@ async def run_until_tested(paths: DataPaths) -> set[str]:
         stdin=asyncio.subprocess.PIPE,
     )
     try:
-        with closing(NotifierConnection(paths.teller_socket)) as connection:
+        with closing(NotifierConnection(paths.notifier_socket)) as connection:
             while True:
                 await asyncio.sleep(0.1)
                 with suppress(OSError):
                     status = EngineStatusReport(SystemClock().unix_ms(), "shop", "ab" * 32, 0)
-                    tests = (await connection.tell(status)).tests
+                    tests = (await connection.send_status(status)).tests
                     if all(it.delivered_ms for it in tests):
                         return {it.channel for it in tests}
     finally:
@@ -136,9 +136,9 @@ async def test_notifier_tests_channels_once_with_fetched_secrets(
             *(f"telegram = {telegram.CHAT}", f"discord = {discord.CHANNEL}"),
         )
         text += "[secrets]\n" + "".join(f'{it} = "secretsmanager:all#{it}"\n' for it in values)
-        write_notifier_config(paths, config := NotifierProcessConfig(parsed(text).tell))
+        write_notifier_config(paths, config := NotifierProcessConfig(parsed(text).notify))
         paths.settings.write_text(text)
-        assert await asyncio.wait_for(run_until_tested(paths), 40) == set(config.ways)
+        assert await asyncio.wait_for(run_until_tested(paths), 40) == set(config.channel_names)
         assert [it["status"] for it in office.pagerduty.alerts] == ["resolved"]
         events.clear()
         await asyncio.wait_for(run_until_tested(paths), 40)
@@ -168,14 +168,14 @@ async def test_process_reads_only_its_own_secrets(aws: RunningEmulator) -> None:
     aws.client("secretsmanager").create_secret(Name="a", SecretString='{"password": "hunter2"}')
     settings = parsed(USERS + 'DB = "secretsmanager:a#password"\nLLM = "secretsmanager:a#password"')
     store = settings.checks.datastore["db"]
-    assert settings.models is not None
+    assert settings.llm is not None
     AWS_SECRETS.add(settings.secret_references("checks"))
     assert await asyncio.to_thread(configured_password, store) == "hunter2"
     assert "hunter2" not in os.environ.values()
     with pytest.raises(Malformed, match="is empty"):
-        read_key(settings.models)
+        read_key(settings.llm)
     AWS_SECRETS.add(settings.secret_references("llm"))
-    assert read_key(settings.models) == "hunter2"
+    assert read_key(settings.llm) == "hunter2"
     for name, reason in (("a#token", "the value is not a JSON"), ("b#token", "ResourceNotFound")):
         AWS_SECRETS.add(parsed(USERS + f'DB = "secretsmanager:{name}"').secret_references())
         with pytest.raises(CheckUnavailableError) as caught:
@@ -210,7 +210,7 @@ async def test_ingest_follows_a_late_and_rotated_token(
             await until(lambda wanted=value: token() == wanted)
             assert await status(value) == 200
         assert await status("a" * 32) == 401
-    assert not paths.door_token.exists()
+    assert not paths.ingest_token.exists()
 
 
 @pytest.mark.fleet

@@ -41,13 +41,13 @@ pytestmark = [
 
 class DistributedProduct(ConnectedProduct):
     def __init__(self, machines: Machines, account: Account) -> None:
-        super().__init__(machines.folder, account)
+        super().__init__(machines.directory, account)
         self._machines = machines
-        self._place = EngineLocator(machines.shared, apart=machines.private("engine"))
-        self._link = self._place.link(self._on_event, StreamSubscription(2, (Lane.TIMELINE,)))
+        self._locator = EngineLocator(machines.shared, apart=machines.private("engine"))
+        self._link = self._locator.link(self._on_event, StreamSubscription(2, (Lane.TIMELINE,)))
 
     async def _start(self) -> None:
-        config = self._machines.folder / "swarm.toml"
+        config = self._machines.directory / "swarm.toml"
         config.write_text(self._settings.read_text())
         self._machines.start()
         register(self._machines.paths("engine"), os.getpid())
@@ -60,7 +60,7 @@ class DistributedProduct(ConnectedProduct):
         return {name for name, it in self._state.services.items() if it.health is Health.OK}
 
     async def walk(self) -> str:
-        async with connected_link(self._place) as (link, _):
+        async with connected_link(self._locator) as (link, _):
             return "\n".join((await link.queries.diagnose(WalkQuery())).lines)
 
 
@@ -74,18 +74,18 @@ def machines(tmp_path: Path) -> Iterator[Machines]:
         swarm = Machines(Path(name), has_users=True)
         yield swarm
         swarm.stop()
-        for file in filter(Path.is_file, swarm.folder.iterdir()):
+        for file in filter(Path.is_file, swarm.directory.iterdir()):
             shutil.copy(file, tmp_path)
 
 
 async def _redeploy_with_alias(machines: Machines, product: DistributedProduct) -> None:
     """Restart the engine with other settings, and apply them as an admin with a tunnel would."""
-    config, paths = machines.folder / "swarm.toml", machines.paths("engine")
+    config, paths = machines.directory / "swarm.toml", machines.paths("engine")
     text = with_alias(config.read_text(), "orders", "bookings")
     assert text is not None
     config.write_text(text.replace('mode = "observe"', 'mode = "policy"'))
     engines = SavedEngines()
-    engines.folder.mkdir(mode=0o700, parents=True)
+    engines.directory.mkdir(mode=0o700, parents=True)
     shutil.copy(paths.operator_key, engines.key_file("prod"))
 
     async def fleet(*words: str) -> str:
@@ -108,7 +108,7 @@ async def _redeploy_with_alias(machines: Machines, product: DistributedProduct) 
 
 async def test_an_outage_is_explained_and_undone_across_hosts(machines: Machines) -> None:
     delays = Delays(metric_s=0, trail_s=0)
-    async with running_account(SampleAccount, machines.folder, delays) as account:
+    async with running_account(SampleAccount, machines.directory, delays) as account:
         product = DistributedProduct(machines, account)
         seen = product.observations
         async with product.monitoring():

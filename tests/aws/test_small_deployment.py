@@ -12,7 +12,7 @@ import pytest
 
 from engine.cli.common.engine_state import connected_link
 from engine.cli.common.finding import DoctorStatus
-from engine.cli.doctor.aws import examine_aws_rights
+from engine.cli.doctor.aws import examine_aws_permissions
 from engine.config.loader import read_settings
 from engine.stream.commands import DisplayedPlan
 from engine.stream.remote import find_remote_engine
@@ -97,7 +97,7 @@ async def approve(store):
         engine = find_remote_engine(f"ic-small@wss://127.0.0.1:{port}", engines=SavedEngines())
         async with connected_link(engine) as (_, state):
             plan = DisplayedPlan.of(state.incident)
-        reply = await engine.say(
+        reply = await engine.send_command(
             lambda: engine.operator().approve(plan, time.time_ns() // 1_000_000)
         )
     assert reply.accepted, reply
@@ -128,7 +128,7 @@ async def test_from_connect_to_destroy(sandbox, tmp_path):
     assert await deploy(f"--email oncall@example.com --vpc {sandbox.vpc}") <= {"monitoring"}
     assert inbound_rules(account) == rules
 
-    read_only = store.folder(store.good()).assembly
+    read_only = store.directory(store.good()).assembly
     assert denied_calls(read_only, account) == []
 
     await run("connect --aws --yes --no-start --mode ask")
@@ -138,7 +138,7 @@ async def test_from_connect_to_destroy(sandbox, tmp_path):
 
     assert [
         it.status
-        for it in examine_aws_rights(read_settings(settings)[0], "small")
+        for it in examine_aws_permissions(read_settings(settings)[0], "small")
         if it.status is not DoctorStatus.OPTIONAL
     ] == [DoctorStatus.OK]
 
@@ -165,7 +165,7 @@ async def test_from_connect_to_destroy(sandbox, tmp_path):
         it for it in stored if it.is_file() and account.stores.password.encode() in it.read_bytes()
     ]
 
-    assert denied_calls(store.folder(store.good()).assembly, account) == []
+    assert denied_calls(store.directory(store.good()).assembly, account) == []
     assert "ecs:UpdateService" in {it.operation for it in denied_calls(read_only, account)}
 
     await run("deploy destroy small --confirm small")

@@ -221,7 +221,7 @@ def test_only_one_repository_and_environment_can_deploy(prod_assembly: Path) -> 
     [audience] = trust["Condition"]["StringEquals"].values()
     [names] = trust["Condition"]["StringLike"].values()
     assert audience == "sts.amazonaws.com"
-    for job, may in (
+    for job, is_allowed in (
         ("repo:example/incident-commander:environment:prod", True),
         # Repositories created since 2026-07-15 have numeric IDs in the subject.
         ("repo:example@17/incident-commander@4711:environment:prod", True),
@@ -230,7 +230,7 @@ def test_only_one_repository_and_environment_can_deploy(prod_assembly: Path) -> 
         ("repo:example2@18/incident-commander@4713:environment:prod", False),
         ("repo:example/incident-commander:pull_request", False),
     ):
-        assert any(fnmatchcase(job, name) for name in names) is may, job
+        assert any(fnmatchcase(job, name) for name in names) is is_allowed, job
     assert allowed["Action"] == "sts:AssumeRole"
     assert all(":role/cdk-hnb659fds-" in arn for arn in listed(allowed["Resource"]))
 
@@ -356,7 +356,7 @@ def containers(assembly: Path) -> Iterator[dict[str, Any]]:
 def test_every_task_command_is_accepted_by_our_command_line(
     prod: Environment, prod_assembly: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    said = set()
+    container_commands = set()
     for container in containers(prod_assembly):
         for variable in container["Environment"]:
             monkeypatch.setenv(variable["Name"], variable["Value"])
@@ -364,7 +364,7 @@ def test_every_task_command_is_accepted_by_our_command_line(
 
         args = make_parser().parse_args(words)
 
-        said.add((container["Name"], words[1]))
+        container_commands.add((container["Name"], words[1]))
         assert (str(args.run_dir), str(args.private_dir)) == (SHARED_DIR, PRIVATE_DIR)
         mounts = {mount["ContainerPath"] for mount in container["MountPoints"]}
         assert {SHARED_DIR, PRIVATE_DIR} <= mounts
@@ -372,8 +372,10 @@ def test_every_task_command_is_accepted_by_our_command_line(
             assert [urlsplit(server).hostname for server in args.bus] == [
                 f"bus-{number}.ic-prod.internal" for number in (1, 2, 3)
             ]
-    assert {name for name, command in said if command == "agent"} == set(prod.placement.zone_of)
-    assert {command for _, command in said} == {"engine", "actuator", "agent", "bus"}
+    assert {name for name, command in container_commands if command == "agent"} == set(
+        prod.placement.zone_of
+    )
+    assert {command for _, command in container_commands} == {"engine", "actuator", "agent", "bus"}
 
 
 def test_every_host_name_in_use_is_registered(prod_assembly: Path) -> None:
@@ -395,10 +397,10 @@ def test_the_emulated_swarm_has_the_same_structure_as_one_in_an_account(
 ) -> None:
     """Only the sizes, the image name and one extra monitored service differ."""
 
-    def shape(assembly: Path, place: Environment) -> dict[str, list[str]]:
+    def shape(assembly: Path, environment: Environment) -> dict[str, list[str]]:
         return {
             container["Name"]: [
-                word.replace(f"ic-{place.name}", "ic").replace(f"/{place.name}/", "/")
+                word.replace(f"ic-{environment.name}", "ic").replace(f"/{environment.name}/", "/")
                 for word in container["Command"]
             ]
             for container in containers(assembly)

@@ -51,8 +51,8 @@ from infra.screens.tunnel import (
 from tests.until import wait_until
 
 pytestmark = pytest.mark.timeout(300)
-HEARD = DeployedEngineIdentity(Digest(b"c" * 32), "-----BEGIN CERTIFICATE-----")
-WAY = TunnelNetwork("subnet-1", "sg-1")
+ENGINE_IDENTITY = DeployedEngineIdentity(Digest(b"c" * 32), "-----BEGIN CERTIFICATE-----")
+TUNNEL_NETWORK = TunnelNetwork("subnet-1", "sg-1")
 
 
 # --- operator and engine identity -----------------------------------------------------------------
@@ -61,27 +61,27 @@ WAY = TunnelNetwork("subnet-1", "sg-1")
 def test_an_operator_is_identified_by_the_key_in_the_accounts_file_at_bootstrap(
     prod: Environment, engines: SavedEngines
 ) -> None:
-    register_engine(prod, HEARD, engines)
+    register_engine(prod, ENGINE_IDENTITY, engines)
 
     known = engines.read("ic-prod")
-    assert (known.person, known.cluster, known.certificate) == ("ana", *HEARD)
+    assert (known.person, known.cluster, known.certificate) == ("ana", *ENGINE_IDENTITY)
     assert known.url == "wss://127.0.0.1:8713"
     assert operator_setup_hint(prod, engines) == ""
 
 
 def test_an_unknown_user_gets_instructions_for_access(prod: Environment, tmp_path: Path) -> None:
-    strangers = SavedEngines(tmp_path)
+    unregistered_engines = SavedEngines(tmp_path)
 
     with pytest.raises(Malformed, match="--do access invite"):
-        register_engine(prod, HEARD, strangers)
-    told = operator_setup_hint(prod, strangers)
-    line = told.partition("operators = ")[2]
+        register_engine(prod, ENGINE_IDENTITY, unregistered_engines)
+    hint = operator_setup_hint(prod, unregistered_engines)
+    line = hint.partition("operators = ")[2]
     # The suggested line is valid in the accounts file.
     [(name, key)] = msgspec.toml.decode(f"operators = {line}")["operators"].items()
     owner = msgspec.structs.replace(prod.owner, operators={name: key})
     assert owner.objection() == ""
-    register_engine(replace(prod, owner=owner), HEARD, strangers)
-    assert strangers.read("ic-prod").person == name
+    register_engine(replace(prod, owner=owner), ENGINE_IDENTITY, unregistered_engines)
+    assert unregistered_engines.read("ic-prod").person == name
 
 
 def test_an_existing_environment_without_operators_deploys_with_a_warning(
@@ -108,7 +108,7 @@ def test_without_an_operator_at_bootstrap_the_error_explains_that_nobody_can_inv
     with pytest.raises(
         Malformed, match=r"lists no operators\. .* deploy apply prod; .* --do access enrol"
     ):
-        register_engine(unnamed, HEARD, SavedEngines(tmp_path))
+        register_engine(unnamed, ENGINE_IDENTITY, SavedEngines(tmp_path))
 
 
 def with_heartbeat(item: dict[str, Any] | None) -> AwsAccountClient:
@@ -125,8 +125,11 @@ def test_a_missing_silent_or_older_engine_each_gets_its_own_error(prod: Environm
     with pytest.raises(CloudFailed, match="deploy apply prod"):
         read_engine_identity(with_heartbeat(now), prod)
 
-    said = {"cluster": {"S": HEARD.cluster.hex()}, "certificate": {"S": HEARD.certificate}}
-    assert read_engine_identity(with_heartbeat(now | said), prod) == HEARD
+    identity_attributes = {
+        "cluster": {"S": ENGINE_IDENTITY.cluster.hex()},
+        "certificate": {"S": ENGINE_IDENTITY.certificate},
+    }
+    assert read_engine_identity(with_heartbeat(now | identity_attributes), prod) == ENGINE_IDENTITY
 
 
 # --- through Systems Manager --------------------------------------------------------------------------------
@@ -165,37 +168,37 @@ class Account:
 
     def __init__(self) -> None:
         self.meta = SimpleNamespace(region_name="us-west-2", endpoint_url="https://ssm.invalid")
-        self.asked: list[tuple[str, dict[str, Any]]] = []
+        self.requests: list[tuple[str, dict[str, Any]]] = []
         self.poll_s = 0.01
-        self.looks = 0
+        self.polls = 0
 
     def client(self, _: str) -> Account:
         return self
 
     def outputs(self, _: object) -> dict[str, str]:
-        return {"TunnelSubnet": WAY.subnet, "TunnelGroup": WAY.group}
+        return {"TunnelSubnet": TUNNEL_NETWORK.subnet, "TunnelGroup": TUNNEL_NETWORK.group}
 
-    def run_task(self, **asked: Any) -> dict[str, Any]:
-        self.asked.append(("run", asked))
+    def run_task(self, **request: Any) -> dict[str, Any]:
+        self.requests.append(("run", request))
         return {"tasks": [{"taskArn": "arn:aws:ecs:us-west-2:1:task/ic-prod-tunnel/t1"}]}
 
     def describe_tasks(self, **_: Any) -> dict[str, Any]:
-        self.looks += 1
-        if self.looks == 1:
+        self.polls += 1
+        if self.polls == 1:
             return {"tasks": []}
         agent = {
             "name": "ExecuteCommandAgent",
-            "lastStatus": "RUNNING" if self.looks > 2 else "PENDING",
+            "lastStatus": "RUNNING" if self.polls > 2 else "PENDING",
         }
         container = {"runtimeId": "t1-9", "managedAgents": [agent]}
         return {"tasks": [{"lastStatus": "RUNNING", "containers": [container]}]}
 
-    def start_session(self, **asked: Any) -> dict[str, str]:
-        self.asked.append(("session", asked))
+    def start_session(self, **request: Any) -> dict[str, str]:
+        self.requests.append(("session", request))
         return {"SessionId": "s", "TokenValue": "secret", "StreamUrl": "wss://ssm.invalid"}
 
-    def stop_task(self, **asked: Any) -> None:
-        self.asked.append(("stop", asked))
+    def stop_task(self, **request: Any) -> None:
+        self.requests.append(("stop", request))
 
 
 def free_port() -> int:
@@ -218,9 +221,9 @@ def test_a_port_is_forwarded_through_the_task_until_the_ui_client_closes(
     ):
         socket.create_connection(("127.0.0.1", port)).close()
 
-    assert [what for what, _ in account.asked] == ["run", "session", "stop"]
-    assert account.looks > 2  # A task runs before its SSM agent does.
-    session = account.asked[1][1]
+    assert [what for what, _ in account.requests] == ["run", "session", "stop"]
+    assert account.polls > 2  # A task runs before its SSM agent does.
+    session = account.requests[1][1]
     assert session == start_session_request("t1", "t1-9", names, port)
     assert session["Target"] == "ecs:ic-prod-tunnel_t1_t1-9"
     assert session["Parameters"]["host"] == ["engine.ic-prod.internal"]
@@ -250,17 +253,17 @@ def test_a_session_that_fails_to_start_reports_the_plugin_output(
     ):
         pytest.fail("there is no way")
 
-    assert account.asked[-1][0] == "stop"
+    assert account.requests[-1][0] == "stop"
 
 
 def test_ctrl_c_during_task_startup_stops_the_task_once_its_id_is_known(
     prod: Environment, tmp_path: Path
 ) -> None:
     class Slow(Account):
-        def run_task(self, **asked: Any) -> dict[str, Any]:
+        def run_task(self, **request: Any) -> dict[str, Any]:
             os.kill(os.getpid(), signal.SIGINT)
             time.sleep(0.01)
-            return super().run_task(**asked)
+            return super().run_task(**request)
 
     account = Slow()
 
@@ -276,17 +279,17 @@ def test_ctrl_c_during_task_startup_stops_the_task_once_its_id_is_known(
     ):
         pytest.fail("it was not wanted any more")
 
-    assert [what for what, _ in account.asked] == ["run", "stop"]
+    assert [what for what, _ in account.requests] == ["run", "stop"]
 
 
 def test_a_task_that_could_not_be_stopped_is_stopped_by_the_next_tunnel(
     prod: Environment, local: Environment, tmp_path: Path
 ) -> None:
     class Expired(Account):
-        def stop_task(self, **asked: Any) -> None:
+        def stop_task(self, **request: Any) -> None:
             raise ClientError({"Error": {"Code": "ExpiredTokenException"}}, "StopTask")
 
-    account, told = Account(), list[str]()
+    account, messages = Account(), list[str]()
     with socket.create_server(("127.0.0.1", 0)) as engine:
         port = engine.getsockname()[1]
         # The emulator's task forwards the port itself, so something is already listening.
@@ -295,17 +298,17 @@ def test_a_task_that_could_not_be_stopped_is_stopped_by_the_next_tunnel(
             ResourceNames(local),
             port,
             tmp_path / "log",
-            told.append,
+            messages.append,
         ):
             pass
-        assert "cannot stop the tunnel task" in told[-1]
+        assert "cannot stop the tunnel task" in messages[-1]
         with (
             open_tunnel(
                 cast("AwsAccountClient", account),
                 ResourceNames(local),
                 port,
                 tmp_path / "log",
-                told.append,
+                messages.append,
             ),
             # A second caller must not treat this task as abandoned.
             pytest.raises(CloudFailed, match="another terminal"),
@@ -319,19 +322,19 @@ def test_a_task_that_could_not_be_stopped_is_stopped_by_the_next_tunnel(
         ):
             pytest.fail("there are two")
 
-    assert [what for what, _ in account.asked] == ["stop", "run", "stop"]
+    assert [what for what, _ in account.requests] == ["stop", "run", "stop"]
 
 
 def test_an_open_tunnel_does_not_block_the_deletion_of_its_cluster(
     prod: Environment,
 ) -> None:
     """ECS does not delete a cluster that still has a task."""
-    asked: list[tuple[str, object]] = []
+    calls: list[tuple[str, object]] = []
     pages = SimpleNamespace(paginate=lambda **_: [{"taskArns": ["t1"]}, {"taskArns": ["t2"]}])
     ecs = SimpleNamespace(
         get_paginator=lambda _: pages,
-        stop_task=lambda **it: asked.append(("stop", it["task"])),
-        get_waiter=lambda _: SimpleNamespace(wait=lambda **it: asked.append(("gone", it["tasks"]))),
+        stop_task=lambda **it: calls.append(("stop", it["task"])),
+        get_waiter=lambda _: SimpleNamespace(wait=lambda **it: calls.append(("gone", it["tasks"]))),
     )
 
     stop_tunnels(
@@ -340,11 +343,15 @@ def test_an_open_tunnel_does_not_block_the_deletion_of_its_cluster(
         lambda _: None,
     )
 
-    assert asked == [("stop", "t1"), ("gone", ["t1"]), ("stop", "t2"), ("gone", ["t2"])]
+    assert calls == [("stop", "t1"), ("gone", ["t1"]), ("stop", "t2"), ("gone", ["t2"])]
 
 
 def test_the_manual_steps_match_those_of_the_command(prod: Environment) -> None:
-    steps = [shlex.split(it) for it in manual_steps(ResourceNames(prod), WAY, 8713) if it[0] != "#"]
+    steps = [
+        shlex.split(it)
+        for it in manual_steps(ResourceNames(prod), TUNNEL_NETWORK, 8713)
+        if it[0] != "#"
+    ]
 
     assert [step[:3] for step in steps] == [
         ["aws", "ecs", "run-task"],
@@ -373,7 +380,7 @@ def ran(
     for name, stand_in in {
         "SavedEngines": lambda: engines,
         "connect_to_account": lambda *_: Account(),
-        "read_engine_identity": lambda *_: HEARD,
+        "read_engine_identity": lambda *_: ENGINE_IDENTITY,
         "require_plugin": lambda: None,
         "open_tunnel": lambda *_: nullcontext(),
         "_run_command": start,
@@ -387,7 +394,8 @@ def ran(
         args = parser.parse_args(["screens", "prod", *options])
         started.clear()
         assert (
-            screens.connect_to_deployment(args, prod, DeployRunStore(engines.folder, "prod")) == 0
+            screens.connect_to_deployment(args, prod, DeployRunStore(engines.directory, "prod"))
+            == 0
         )
         return started
 
@@ -465,6 +473,6 @@ def test_a_session_that_stops_forwarding_is_replaced(
     forwarding = PortForwardingSession(cast("AwsAccountClient", account), session, tmp_path / "log")
 
     with forwarding.kept():
-        wait_until(lambda: len(account.asked) >= 2)
+        wait_until(lambda: len(account.requests) >= 2)
 
-    assert [what for what, _ in account.asked[:2]] == ["session", "session"]
+    assert [what for what, _ in account.requests[:2]] == ["session", "session"]

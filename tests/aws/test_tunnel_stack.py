@@ -15,7 +15,7 @@ def test_the_tunnel_task_has_no_key_no_volume_and_only_session_permissions(
 ) -> None:
     task = one(prod_assembly, "AWS::ECS::TaskDefinition", Family="ic-prod-tunnel")["Properties"]
     [container] = task["ContainerDefinitions"]
-    may = {
+    allowed_actions = {
         action
         for role, statement in statements(prod_assembly)
         if role == "ic-prod-tunnel"
@@ -25,7 +25,7 @@ def test_the_tunnel_task_has_no_key_no_volume_and_only_session_permissions(
     assert "Volumes" not in task
     assert "Environment" not in container
     assert "Secrets" not in container
-    assert {action.partition(":")[0] for action in may} == {"ssmmessages"}
+    assert {action.partition(":")[0] for action in allowed_actions} == {"ssmmessages"}
     # The task stops by itself, in case the caller's machine has crashed.
     assert (container["EntryPoint"], container["Command"]) == (["sleep"], ["28800"])
 
@@ -84,19 +84,19 @@ def test_an_environment_from_an_earlier_release_gets_the_tunnel_outputs(
 
 def test_the_viewer_policy_allows_exactly_what_the_command_needs(prod_assembly: Path) -> None:
     policy = one(prod_assembly, "AWS::IAM::ManagedPolicy", ManagedPolicyName="ic-prod-screens")
-    rights = policy["Properties"]["PolicyDocument"]["Statement"]
-    actions = {action for it in rights for action in listed(it["Action"])}
+    policy_statements = policy["Properties"]["PolicyDocument"]["Statement"]
+    actions = {action for it in policy_statements for action in listed(it["Action"])}
 
     # In addition to its own calls, the command reads the stack's outputs and needs the table's KMS
     # key.
     beside = {"cloudformation:DescribeStacks", "iam:PassRole", "kms:Decrypt"}
     of_plugin = {"ssm:ResumeSession", "ssm:TerminateSession", "ssmmessages:OpenDataChannel"}
     assert actions == needed_actions(["infra/screens"]) | beside | of_plugin
-    assert "*" not in [resource for it in rights for resource in listed(it["Resource"])]
+    assert "*" not in [resource for it in policy_statements for resource in listed(it["Resource"])]
     # The policy is attached to nobody by default, and it gives no access to the swarm's tasks.
     assert not {"Users", "Groups", "Roles"} & policy["Properties"].keys()
-    assert "ic-prod-swarm" not in json.dumps(rights)
-    [table] = [it for it in rights if it["Action"] == "dynamodb:GetItem"]
+    assert "ic-prod-swarm" not in json.dumps(policy_statements)
+    [table] = [it for it in policy_statements if it["Action"] == "dynamodb:GetItem"]
     assert HEARTBEAT_KEY in json.dumps(table["Condition"])
 
 

@@ -155,10 +155,10 @@ def test_the_jobs_follow_each_other(workflow: dict[Any, Any]) -> None:
 def test_what_is_planned_and_applied_is_what_was_synthesised(workflow: dict[Any, Any]) -> None:
     assert "sha256sum" in commands(workflow, "synth")
     for job in ("compare", "plan", "deploy"):
-        said = commands(workflow, job)
-        assert "sha256sum --check --strict" in said
-        assert "--assembly assembly" in said
-        assert "infra.app" not in said
+        script = commands(workflow, job)
+        assert "sha256sum --check --strict" in script
+        assert "--assembly assembly" in script
+        assert "infra.app" not in script
 
 
 def test_only_the_plan_that_was_shown_is_applied(workflow: dict[Any, Any]) -> None:

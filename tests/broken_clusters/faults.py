@@ -67,8 +67,8 @@ ASKS = {"resources": {"requests": {"cpu": "50m"}}}
 
 
 def claim(name: str, **spec: Any) -> Thing:
-    asked = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
-    return thing("PersistentVolumeClaim", name, spec=asked | spec)
+    default_spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    return thing("PersistentVolumeClaim", name, spec=default_spec | spec)
 
 
 def policy(name: str, **spec: Any) -> Thing:
@@ -92,8 +92,8 @@ def autoscaler(name: str) -> Thing:
     return thing("HorizontalPodAutoscaler", name, "autoscaling/v1", spec=spec)
 
 
-def budget(name: str, least: int) -> Thing:
-    spec = {"minAvailable": least, "selector": {"matchLabels": {"app": name}}}
+def budget(name: str, min_available: int) -> Thing:
+    spec = {"minAvailable": min_available, "selector": {"matchLabels": {"app": name}}}
     return thing("PodDisruptionBudget", name, "policy/v1beta1", spec=spec)
 
 
@@ -110,7 +110,7 @@ def gate(name: str, namespace: str) -> Thing:
         "resources": ["pods"],
         "operations": ["CREATE"],
     }
-    asked = {
+    webhook = {
         "name": f"{name}.example.com",
         "clientConfig": {"service": {"name": name, "namespace": namespace}},
         "rules": [rule],
@@ -119,7 +119,10 @@ def gate(name: str, namespace: str) -> Thing:
         "admissionReviewVersions": ["v1"],
     }
     return thing(
-        "ValidatingWebhookConfiguration", name, "admissionregistration.k8s.io/v1", webhooks=[asked]
+        "ValidatingWebhookConfiguration",
+        name,
+        "admissionregistration.k8s.io/v1",
+        webhooks=[webhook],
     )
 
 
@@ -421,8 +424,10 @@ def near(label: str) -> Thing:
 
 
 def on(key: str, *values: str) -> Thing:
-    wish = {"matchExpressions": [{"key": key, "operator": "In", "values": list(values)}]}
-    required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [wish]}}
+    selector_term = {"matchExpressions": [{"key": key, "operator": "In", "values": list(values)}]}
+    required = {
+        "requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [selector_term]}
+    }
     return {"affinity": {"nodeAffinity": required}}
 
 
@@ -430,7 +435,7 @@ def wants(**requests: str) -> Thing:
     return app(resources={"requests": requests})
 
 
-BY_PLACES = {
+BY_PLACEMENT = {
     "node-selector": case("Deployment api", shop(api=api(app(), nodeSelector={"disk": "fast"}))),
     "node-affinity": case(
         "Deployment front", shop(front=workload("front", app(), **on("zone", "west")))

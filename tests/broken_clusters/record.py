@@ -18,7 +18,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from tests.broken_clusters.faults import BY_NODES, BY_PLACES, BY_PODS, Case, case
+from tests.broken_clusters.faults import BY_NODES, BY_PLACEMENT, BY_PODS, Case, case
 from tests.broken_clusters.healthy import HEALTHY
 from tests.broken_clusters.shop import Thing, shop
 from tests.broken_clusters.snapshots import Snapshot, read, write
@@ -26,8 +26,8 @@ from tests.broken_clusters.snapshots import Snapshot, read, write
 AT_ONCE = 22
 """Number of namespaces recorded at the same time."""
 CHANGED_AFTER_S = 25
-CONTROLLED_WITHIN_S = 60
-LOOKED_AT_AFTER_S = 90
+CONTROLLER_TIMEOUT_S = 60
+SECOND_SNAPSHOT_AFTER_S = 90
 """Time of the second snapshot. By then every failure has lasted more than a minute."""
 KINDS = (
     *(f"apps/v1/{it}" for it in ("deployments", "replicasets", "statefulsets", "daemonsets")),
@@ -45,14 +45,14 @@ CONTROL = "control"
 WORKERS = ("node-2", "node-3")
 
 
-def say(*words: object) -> None:
+def print_progress(*words: object) -> None:
     sys.stderr.write(f"{' '.join(map(str, words))}\n")
 
 
 def kubectl(*argv: str) -> str:
     run = subprocess.run(["kubectl", *argv], capture_output=True, text=True)
     if run.returncode:
-        say(" ".join(argv), run.stderr.strip()[:300])
+        print_progress(" ".join(argv), run.stderr.strip()[:300])
     return run.stdout
 
 
@@ -69,7 +69,7 @@ class Api:
         self._token = config["users"][0]["user"]["token"]
 
     def ask(self, method: str, path: str, given: object = None, kind: str = "json") -> Any:
-        asked = urllib.request.Request(
+        request = urllib.request.Request(
             f"{self._server}/{path}",
             json.dumps(given).encode() if given is not None else None,
             {"Authorization": f"Bearer {self._token}", "Content-Type": f"application/{kind}"},
@@ -77,10 +77,10 @@ class Api:
         )
         trusting = ssl._create_unverified_context()
         try:
-            with urllib.request.urlopen(asked, context=trusting, timeout=20) as answer:
+            with urllib.request.urlopen(request, context=trusting, timeout=20) as answer:
                 return json.load(answer)
         except OSError as error:
-            say(method, path, error)
+            print_progress(method, path, error)
             return {}
 
     def apply(self, thing: Thing) -> None:
@@ -93,12 +93,12 @@ class Api:
             else f"{kind}s"
         )
         metadata = thing["metadata"]
-        within = f"namespaces/{metadata['namespace']}/" if "namespace" in metadata else ""
+        namespace_prefix = f"namespaces/{metadata['namespace']}/" if "namespace" in metadata else ""
         root = f"apis/{version}" if "/" in version else f"api/{version}"
         if kind == "service":  # A Service only gets its IP from a plain create.
-            self.ask("POST", f"{root}/{within}{many}", thing)
+            self.ask("POST", f"{root}/{namespace_prefix}{many}", thing)
             return
-        path = f"{root}/{within}{many}/{metadata['name']}?fieldManager=record&force=true"
+        path = f"{root}/{namespace_prefix}{many}/{metadata['name']}?fieldManager=record&force=true"
         self.ask("PATCH", path, thing, "apply-patch+yaml")
 
 
@@ -174,7 +174,7 @@ def running(pod: Thing) -> Thing:
 
 def wait_for_controllers() -> None:
     """Wait for the default service account. Without running controllers no pods are created."""
-    api, until_s = Api(), time.monotonic() + CONTROLLED_WITHIN_S
+    api, until_s = Api(), time.monotonic() + CONTROLLER_TIMEOUT_S
     while not api.ask("GET", "api/v1/namespaces/default/serviceaccounts").get("items"):
         if time.monotonic() > until_s:
             sys.exit("This cluster's controllers do not work: start it anew.")
@@ -186,16 +186,16 @@ def begin(cases: Mapping[str, Case]) -> None:
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": it, "labels": {"name": it}}}
         for it in map(namespace, cases)
     )
-    apply(within(namespace(name), one) for name, it in cases.items() for one in it.things)
+    apply(in_namespace(namespace(name), one) for name, it in cases.items() for one in it.things)
 
 
 def change(cases: Mapping[str, Case]) -> None:
     """Apply the changes in order, because a limit must exist before the objects it limits."""
-    for place in range(max(len(it.after) for it in cases.values())):
+    for step_index in range(max(len(it.after) for it in cases.values())):
         apply(
-            within(namespace(name), it.after[place])
+            in_namespace(namespace(name), it.after[step_index])
             for name, it in cases.items()
-            if place < len(it.after)
+            if step_index < len(it.after)
         )
 
 
@@ -203,7 +203,7 @@ def namespace(name: str) -> str:
     return f"case-{name}"
 
 
-def within(name: str, thing: Thing) -> Thing:
+def in_namespace(name: str, thing: Thing) -> Thing:
     if thing["kind"].endswith("WebhookConfiguration"):
         return thing  # The object is cluster-scoped.
     return thing | {"metadata": thing["metadata"] | {"namespace": name}}
@@ -215,14 +215,14 @@ def apply(things: Iterable[Thing]) -> None:
         api.apply(it)
 
 
-def look(cases: Mapping[str, Case], suffix: str = "") -> list[Snapshot]:
+def take_snapshots(cases: Mapping[str, Case], suffix: str = "") -> list[Snapshot]:
     """Take a snapshot of all cases at once, in the format of ``kubectl get``."""
     api, now = Api(), moment()
     found: defaultdict[str, list[Thing]] = defaultdict(list)
     for path in (*(f"apis/{it}" for it in KINDS), *(f"api/v1/{it}" for it in CORE)):
-        told = api.ask("GET", path)
-        kind = {"kind": told["kind"].removesuffix("List"), "apiVersion": told["apiVersion"]}
-        for it in told["items"]:
+        listing = api.ask("GET", path)
+        kind = {"kind": listing["kind"].removesuffix("List"), "apiVersion": listing["apiVersion"]}
+        for it in listing["items"]:
             found[it["metadata"].get("namespace", "")].append(kind | it)
     return [
         Snapshot(
@@ -244,10 +244,10 @@ def broken(cases: Mapping[str, Case]) -> list[Snapshot]:
         begin(some)
         time.sleep(CHANGED_AFTER_S)
         change(some)
-        time.sleep(LOOKED_AT_AFTER_S)
-        found += look(some)
+        time.sleep(SECOND_SNAPSHOT_AFTER_S)
+        found += take_snapshots(some)
         end(some)
-        say(moment(), len(found), "of", len(cases))
+        print_progress(moment(), len(found), "of", len(cases))
     return found
 
 
@@ -262,8 +262,8 @@ def healthy(cases: Mapping[str, Case]) -> list[Snapshot]:
             change(cases)
             is_changed = True
         time.sleep(max(0.0, began_s + at_s - time.monotonic()))
-        found += look(cases, f"-{at_s}")
-        say(moment(), len(found))
+        found += take_snapshots(cases, f"-{at_s}")
+        print_progress(moment(), len(found))
     end(cases)
     return found
 
@@ -291,15 +291,15 @@ def on_nodes() -> list[Snapshot]:
     return found
 
 
-def main(folder: str, what: str, *names: str) -> None:
-    file = Path(folder) / f"{what}.json.xz"
+def main(directory: str, what: str, *names: str) -> None:
+    file = Path(directory) / f"{what}.json.xz"
     wait_for_controllers()
     Nodes(CONTROL, *(WORKERS if what == "places" else ())).start()
     time.sleep(3)
     if what == "healthy":
         found = healthy(HEALTHY)
     elif what == "places":
-        found = [*broken(BY_PLACES), *on_nodes()]
+        found = [*broken(BY_PLACEMENT), *on_nodes()]
     else:
         kept = read(file) if names else []
         found = [it for it in kept if it.name not in names]

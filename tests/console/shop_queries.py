@@ -71,7 +71,7 @@ class ShopQueries:
     """Answers queries from lists that a test can change, and records every query."""
 
     def __init__(self) -> None:
-        self.asked: list[StreamQuery] = []
+        self.queries: list[StreamQuery] = []
         self.failure = ""
         self.diagnostics = Diagnostics(
             ("Processes of payments:", "  pid 41 gunicorn", "  pid 42 cron")
@@ -98,7 +98,7 @@ class ShopQueries:
         }
 
     def _record(self, query: StreamQuery) -> None:
-        self.asked.append(query)
+        self.queries.append(query)
         if self.failure:
             raise QueryFailed(self.failure)
 

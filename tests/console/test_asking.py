@@ -23,7 +23,7 @@ async def test_a_question_is_answered_and_the_answer_gets_better(tmp_path: Path)
 
     stage = Stage(tmp_path)
     async with stage.engine(incident_states.calm()):
-        app = ConsoleApp(stage.place, zone=UTC, answer=answer)
+        app = ConsoleApp(stage.locator, zone=UTC, answer=answer)
         async with app.run_test(size=(140, 45)) as pilot:
             await until(lambda: app.store.live == incident_states.calm())
             await press(pilot, "e", *"payments", "enter")
@@ -43,7 +43,7 @@ async def test_one_key_rates_whether_the_llm_answer_helped(tmp_path: Path) -> No
 
     stage = Stage(tmp_path)
     async with stage.engine(incident_states.calm()):
-        app = ConsoleApp(stage.place, zone=UTC, answer=answer)
+        app = ConsoleApp(stage.locator, zone=UTC, answer=answer)
         async with app.run_test(size=(140, 45)) as pilot:
             await until(lambda: app.store.live == incident_states.calm())
             await press(pilot, "e", *"orders", "enter")
@@ -60,7 +60,7 @@ async def test_an_unanswerable_question_shows_the_reason(tmp_path: Path, monkeyp
     stage = Stage(tmp_path)
     async with stage.engine(incident_states.calm()):
         app = ConsoleApp(
-            stage.place,
+            stage.locator,
             zone=UTC,
             answer=lambda text, width: generate_answers(Path("none"), text, width),
         )

@@ -16,7 +16,7 @@ from controlroom.console.app import ConsoleApp, ExitChoice
 from controlroom.console.modals import ChoiceDialog, Details, NoteInput
 from controlroom.console.panel import Panel
 from controlroom.shared.recording_player import RecordingSource
-from engine.consensus.cluster import genesis as constitution
+from engine.consensus.cluster import genesis as genesis_module
 from engine.consensus.cluster.genesis import AgentMember, Genesis
 from engine.core.codec import NO_DIGEST, decode
 from engine.core.paths import DataPaths
@@ -64,18 +64,18 @@ def waiting_plan() -> ScreenState:
 class Stage:
     """A data directory, a hub that acts as the engine, and a console connected to it."""
 
-    def __init__(self, folder: Path) -> None:
-        self.paths = DataPaths(folder / "run").make()
+    def __init__(self, directory: Path) -> None:
+        self.paths = DataPaths(directory / "run").make()
         self.key = Ed25519Signer.load_or_create(self.paths.operator_key)
         members = tuple(
-            AgentMember(AgentId(AuthorId(name)), AgentRole(role), bytes([place]) * 32)
-            for place, (name, role) in enumerate(incident_states.AGENTS.items())
+            AgentMember(AgentId(AuthorId(name)), AgentRole(role), bytes([index]) * 32)
+            for index, (name, role) in enumerate(incident_states.AGENTS.items())
         )
         operators = {AuthorId("anna"): self.key.public_key}
         digests = (NO_DIGEST, NO_DIGEST, NO_DIGEST)
         genesis = Genesis("shop", b"n" * 32, 1, 5, 1, members, operators, b"a" * 32, b"", *digests)
-        constitution.write(genesis, self.paths.genesis)
-        self.place = EngineLocator(root=self.paths.root)
+        genesis_module.write(genesis, self.paths.genesis)
+        self.locator = EngineLocator(root=self.paths.root)
         self.commands: list[Operation] = []
         self.refuse_with = ""
 
@@ -100,7 +100,7 @@ class Stage:
         self, size: tuple[int, int] = (140, 45), *, started_by_up: bool = False
     ) -> AsyncGenerator[tuple[ConsoleApp, Pilot[ExitChoice]]]:
         """Run only the console."""
-        app = ConsoleApp(self.place, zone=UTC, started_by_up=started_by_up)
+        app = ConsoleApp(self.locator, zone=UTC, started_by_up=started_by_up)
         async with app.run_test(size=size) as pilot:
             await pilot.pause()
             yield app, pilot
@@ -143,9 +143,9 @@ async def press(pilot: Pilot[ExitChoice], *keys: str) -> None:
 
 
 async def test_a_replay_is_labelled_and_accepts_no_commands() -> None:
-    frames = tuple(RecordedState(0, state) for state in incident_states.story())
-    place = RecordingSource(StreamRecording("ledger.sqlite", frames), time.monotonic_ns)
-    app = ConsoleApp(place, zone=UTC)
+    frames = tuple(RecordedState(0, state) for state in incident_states.all_states())
+    source = RecordingSource(StreamRecording("ledger.sqlite", frames), time.monotonic_ns)
+    app = ConsoleApp(source, zone=UTC)
     async with app.run_test(size=(140, 45)) as pilot:
         await until(lambda: app.store.live is frames[-1].state)
         await until(lambda: "▷ replay" in text_of(app, "top"))
@@ -174,9 +174,11 @@ async def test_an_incident_from_an_engine_without_briefs_is_shown_at_every_size(
 
 
 async def test_the_agents_view_has_the_votes_the_certificate_and_the_ledger(stage: Stage) -> None:
-    state = incident_states.story()[-1]
-    liar = replace(state.agents["prediction-1"], convicted=True)
-    async with stage.both(replace(state, agents={**state.agents, liar.id: liar})) as (
+    state = incident_states.all_states()[-1]
+    quarantined_agent = replace(state.agents["prediction-1"], quarantined=True)
+    async with stage.both(
+        replace(state, agents={**state.agents, quarantined_agent.id: quarantined_agent})
+    ) as (
         _,
         app,
         pilot,
@@ -337,9 +339,9 @@ async def test_one_key_acknowledges_an_incident(stage: Stage) -> None:
         await press(pilot, "w")
         await until(lambda: stage.commands)
 
-        (said,) = stage.commands
-        assert isinstance(said, IncidentAcknowledged)
-        assert said.person == ""
+        (operation,) = stage.commands
+        assert isinstance(operation, IncidentAcknowledged)
+        assert operation.person == ""
 
 
 async def test_refuse_take_over_and_note_are_signed_and_sent(stage: Stage) -> None:
@@ -400,7 +402,7 @@ async def test_keys_that_do_not_currently_apply_do_nothing(stage: Stage) -> None
 
 
 async def test_pause_holds_the_screen_while_the_engine_goes_on(stage: Stage) -> None:
-    frames = incident_states.story()
+    frames = incident_states.all_states()
     async with stage.both(frames[0]) as (hub, app, pilot):
         await press(pilot, "p")
         for frame in frames[1:4]:
@@ -418,7 +420,7 @@ async def test_pause_holds_the_screen_while_the_engine_goes_on(stage: Stage) -> 
 
 
 async def test_y_copies_the_chosen_entry_whole(stage: Stage) -> None:
-    async with stage.both(incident_states.story()[4]) as (_, app, pilot):
+    async with stage.both(incident_states.all_states()[4]) as (_, app, pilot):
         await press(pilot, "5")
         await until(lambda: "diagnosed" in text_of(app, "votes"))
         await press(pilot, "up", "y")
@@ -428,7 +430,7 @@ async def test_y_copies_the_chosen_entry_whole(stage: Stage) -> None:
 
 
 async def test_enter_shows_an_entry_with_its_evidence(stage: Stage) -> None:
-    async with stage.both(incident_states.story()[4]) as (_, app, pilot):
+    async with stage.both(incident_states.all_states()[4]) as (_, app, pilot):
         await press(pilot, "5")
         await until(lambda: "diagnosed" in text_of(app, "votes"))
         await press(pilot, "up", "enter")
@@ -466,7 +468,7 @@ async def test_ctrl_c_leaves_and_a_second_one_stops_what_up_started(stage: Stage
 
 
 async def test_keys_can_be_remapped(stage: Stage) -> None:
-    app = ConsoleApp(stage.place, keymap={"quit": "x"})
+    app = ConsoleApp(stage.locator, keymap={"quit": "x"})
     async with app.run_test() as pilot:
         await press(pilot, "q")
         assert app.return_value is None

@@ -41,7 +41,7 @@ def row(environment: str = "local", **changes: object) -> DeployRow:
         plan="",
         needs_name=environment == "prod",
         reason="",
-        said="",
+        output="",
         checked_ms=1_790_000_000_000,
         drift="none",
         hazards=("broken deletion S.Table: AWS::DynamoDB::Table Table is deleted",),
@@ -72,10 +72,12 @@ class DeployStage:
         )
 
         try:
-            order = self.desk.take(command.payload, command.seen, time.time_ns() // 1_000_000)
+            deploy_command = self.desk.take(
+                command.payload, command.seen, time.time_ns() // 1_000_000
+            )
         except Malformed as error:
             return CommandReply(command.id, False, str(error))
-        self.orders.append(order)
+        self.orders.append(deploy_command)
         return CommandReply(command.id, True)
 
 
@@ -114,8 +116,8 @@ async def test_one_key_deploys_to_local(deploys: DeployStage) -> None:
         await press(pilot, "a")
         await until(lambda: bool(deploys.orders))
 
-        (order,) = deploys.orders
-        assert (order.verb, order.environment) == (DeployVerb.APPLY, "local")
+        (deploy_command,) = deploys.orders
+        assert (deploy_command.verb, deploy_command.environment) == (DeployVerb.APPLY, "local")
 
 
 async def test_production_is_approved_by_its_name_and_nothing_else(deploys: DeployStage) -> None:
@@ -167,16 +169,19 @@ async def test_production_is_planned_approved_checked_and_rolled_back_by_keys_al
         await ordered(3)
         await press(pilot, "b")
         await until(lambda: isinstance(app.screen, NameInput))
-        asked = whole_screen(app)
-        assert "run 4, build bad" in asked
-        assert "back to    run 3" in asked
+        screen_text = whole_screen(app)
+        assert "run 4, build bad" in screen_text
+        assert "back to    run 3" in screen_text
         await type_name()
         await ordered(4)
         past = "ok run 5 11-23 06:50Z rollback: rolled back, build 4f3efd4"
         hub.publish(with_deploys(row(), replace(prod, run=5, history=(past, *prod.history))))
         await until(lambda: "run 5 11-23 06:50Z rollback" in whole_screen(app))
 
-    assert [(order.verb, order.environment, order.typed_name) for order in deploys.orders] == [
+    assert [
+        (deploy_command.verb, deploy_command.environment, deploy_command.typed_name)
+        for deploy_command in deploys.orders
+    ] == [
         (DeployVerb.PLAN, "prod", ""),
         (DeployVerb.APPROVE, "prod", "prod"),
         (DeployVerb.HEALTH, "prod", ""),
@@ -199,7 +204,7 @@ async def test_local_is_rolled_back_after_confirmation(deploys: DeployStage) -> 
         await until(lambda: isinstance(app.screen, ChoiceDialog))
         await press(pilot, "y")
         await until(lambda: bool(deploys.orders))
-        assert [order.verb for order in deploys.orders] == [DeployVerb.ROLLBACK]
+        assert [deploy_command.verb for deploy_command in deploys.orders] == [DeployVerb.ROLLBACK]
 
 
 async def test_an_approval_of_a_plan_that_was_replaced_is_void(deploys: DeployStage) -> None:
@@ -248,7 +253,7 @@ def test_the_available_commands_depend_on_the_row() -> None:
 def test_a_command_is_valid_once_for_a_minute_and_for_the_plan_shown(tmp_path: Path) -> None:
     stage = Stage(tmp_path)
     genesis = read_genesis(stage.paths.genesis)
-    operator = stage.place.operator()
+    operator = stage.locator.operator()
     desk = DirectCommandVerifier(genesis, Ed25519Verifier())
     now_ms = 1_790_000_000_000
     command = operator.deploy(DeployVerb.APPROVE, "dev", now_ms, plan=PLAN)
@@ -265,14 +270,14 @@ def test_a_command_is_valid_once_for_a_minute_and_for_the_plan_shown(tmp_path: P
 def test_ledger_submissions_and_deploy_commands_are_not_interchangeable(tmp_path: Path) -> None:
     stage = Stage(tmp_path)
     genesis = read_genesis(stage.paths.genesis)
-    operator = stage.place.operator()
+    operator = stage.locator.operator()
     desk = DirectCommandVerifier(genesis, Ed25519Verifier())
 
     with pytest.raises(Malformed):
         desk.take(operator.freeze(1).payload, "", 1)
-    stranger = DirectCommandVerifier(replace_operators(genesis), Ed25519Verifier())
+    other_verifier = DirectCommandVerifier(replace_operators(genesis), Ed25519Verifier())
     with pytest.raises(Malformed, match="not signed by an operator"):
-        stranger.take(operator.deploy(DeployVerb.PLAN, "dev", 1).payload, "", 1)
+        other_verifier.take(operator.deploy(DeployVerb.PLAN, "dev", 1).payload, "", 1)
 
 
 def replace_operators(genesis: Genesis) -> Genesis:

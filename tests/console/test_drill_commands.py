@@ -114,7 +114,7 @@ def test_the_available_drills_depend_on_the_state() -> None:
 def test_a_command_is_valid_once_for_a_minute_and_only_from_an_operator(tmp_path: Path) -> None:
     stage = Stage(tmp_path)
     genesis = read_genesis(stage.paths.genesis)
-    operator = stage.place.operator()
+    operator = stage.locator.operator()
     desk = DirectCommandVerifier(genesis, Ed25519Verifier())
     now_ms = incident_states.START_MS
     command = operator.drill("quiet", 7, now_ms)

@@ -24,12 +24,12 @@ if TYPE_CHECKING:
 class Two:
     """Two engines and a console connected to both."""
 
-    def __init__(self, folder: Path) -> None:
-        self.stages = {name: Stage(folder / name) for name in ("books", "shop")}
+    def __init__(self, directory: Path) -> None:
+        self.stages = {name: Stage(directory / name) for name in ("books", "shop")}
 
     def known(self) -> list[FleetEndpoint]:
         """The endpoints of both engines, whether or not they are running."""
-        return [FleetEndpoint(name, name, stage.place) for name, stage in self.stages.items()]
+        return [FleetEndpoint(name, name, stage.locator) for name, stage in self.stages.items()]
 
     @asynccontextmanager
     async def console(self) -> AsyncGenerator[tuple[FleetsApp, Pilot[ExitChoice]]]:
@@ -37,7 +37,7 @@ class Two:
         watch = FleetPoller(self.known, lambda: incident_states.START_MS)
         app = FleetsApp(
             watch,
-            lambda it: ConsoleTarget(it.place),
+            lambda it: ConsoleTarget(it.locator),
             zone=UTC,
             unix_ms=lambda: incident_states.START_MS,
         )

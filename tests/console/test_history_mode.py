@@ -36,7 +36,7 @@ async def history(tmp_path: Path, ledger: Path, state: ScreenState, size=(140, 4
     stage = Stage(tmp_path)
     async with stage.engine(state):
         app = ConsoleApp(
-            stage.place, zone=UTC, past=lambda: IncidentHistory(ledger, tmp_path / "cache")
+            stage.locator, zone=UTC, past=lambda: IncidentHistory(ledger, tmp_path / "cache")
         )
         async with app.run_test(size=size) as pilot:
             await until(lambda: app.store.live == state)
@@ -105,7 +105,7 @@ async def test_unreadable_history_is_reported(tmp_path: Path) -> None:
     stage = Stage(tmp_path)
     async with stage.engine(incident_states.calm()):
         app = ConsoleApp(
-            stage.place, zone=UTC, past=lambda: IncidentHistory(tmp_path / "none", tmp_path)
+            stage.locator, zone=UTC, past=lambda: IncidentHistory(tmp_path / "none", tmp_path)
         )
         async with app.run_test(size=(140, 45)) as pilot:
             await press(pilot, "h")
@@ -117,10 +117,10 @@ async def test_unreadable_history_is_reported(tmp_path: Path) -> None:
 
 def playback(*lengths: int) -> Playback:
     """Return a playback with one frame per second and timelines of the given lengths."""
-    rows = incident_states.story()[-1].timeline
+    rows = incident_states.all_states()[-1].timeline
     frames = (
-        RecordedState(place * SECOND, ScreenState(at_ms=1_000 * place, timeline=rows[:length]))
-        for place, length in enumerate(lengths)
+        RecordedState(index * SECOND, ScreenState(at_ms=1_000 * index, timeline=rows[:length]))
+        for index, length in enumerate(lengths)
     )
     return Playback(StreamRecording("ledger.sqlite", tuple(frames)))
 
@@ -128,21 +128,21 @@ def playback(*lengths: int) -> Playback:
 def test_a_playback_begins_with_the_first_thing_that_happened() -> None:
     it = playback(0, 0, 1, 1, 2)
 
-    assert (it.place, it.last) == (2, 4)
+    assert (it.index, it.last) == (2, 4)
     assert it.shown.at_ms == 2_000
 
 
 def test_a_playback_begins_with_its_own_incident_where_another_one_ends_before() -> None:
-    [shown, *_] = [it for it in incident_states.story() if it.incident is not None]
+    [shown, *_] = [it for it in incident_states.all_states() if it.incident is not None]
     former = replace(shown.incident, key="shop/cart#1")
     states = (ScreenState(incident=it) for it in (former, former, shown.incident, shown.incident))
-    frames = tuple(RecordedState(place * SECOND, state) for place, state in enumerate(states))
+    frames = tuple(RecordedState(index * SECOND, state) for index, state in enumerate(states))
 
-    assert Playback(StreamRecording("ledger.sqlite", frames), shown.incident.key).place == 2
+    assert Playback(StreamRecording("ledger.sqlite", frames), shown.incident.key).index == 2
 
 
 @pytest.mark.parametrize(
-    ("move", "places"),
+    ("move", "positions"),
     [
         (lambda it: it.step(1), [3, 4, 4]),
         (lambda it: it.step(-1), [1, 0, 0]),
@@ -152,15 +152,15 @@ def test_a_playback_begins_with_its_own_incident_where_another_one_ends_before()
     ],
 )
 def test_seeking_stays_within_the_recording(
-    move: Callable[[Playback], None], places: list[int]
+    move: Callable[[Playback], None], positions: list[int]
 ) -> None:
     it = playback(0, 0, 1, 1, 2)
     found = []
-    for _ in places:
+    for _ in positions:
         move(it)
-        found.append(it.place)
+        found.append(it.index)
 
-    assert found == places
+    assert found == positions
 
 
 def test_playback_runs_at_the_original_speed_and_stops_at_the_end() -> None:
@@ -168,13 +168,13 @@ def test_playback_runs_at_the_original_speed_and_stops_at_the_end() -> None:
 
     it.toggle(10 * SECOND)
     it.tick(10 * SECOND + SECOND // 2)
-    assert it.place == 1
+    assert it.index == 1
     it.tick(11 * SECOND)
-    assert (it.place, it.playing) == (2, True)
+    assert (it.index, it.playing) == (2, True)
     it.tick(60 * SECOND)
-    assert (it.place, it.playing) == (3, False)
+    assert (it.index, it.playing) == (3, False)
 
     it.toggle(70 * SECOND)
-    assert (it.place, it.playing) == (0, True)
+    assert (it.index, it.playing) == (0, True)
     it.toggle(70 * SECOND)
     assert not it.playing

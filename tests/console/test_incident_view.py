@@ -63,16 +63,23 @@ def with_brief(**fields: object) -> ScreenState:
 # --- the Incident view ----------------------------------------------------------------------------
 
 
-async def test_the_first_small_screen_says_what_is_broken_why_and_what_to_press(
+async def test_the_first_small_screen_shows_what_is_broken_why_and_what_to_press(
     stage: Stage,
 ) -> None:
     state = replace(waiting(), beside={other(2).key: other(2)}, notices=("a page failed",))
     async with stage.both(state, SMALL) as (_, app, _):
         await until(lambda: "Press a to approve" in words(app) and COMMAND in words(app))
 
-        order = (BRIEF.headline, BRIEF.impact, BRIEF.cause, "(on db1)", COMMAND, BRIEF.risk)
-        places = [words(app).index(it) for it in order]
-        assert places == sorted(places)
+        expected_order = (
+            BRIEF.headline,
+            BRIEF.impact,
+            BRIEF.cause,
+            "(on db1)",
+            COMMAND,
+            BRIEF.risk,
+        )
+        positions = [words(app).index(it) for it in expected_order]
+        assert positions == sorted(positions)
         assert BRIEF.warnings[0] in words(app)
         await until(lambda: "SEV1 #1" in text_of(app, "top"))
 
@@ -97,7 +104,7 @@ async def test_a_long_command_can_be_read_to_its_end_before_it_is_approved(stage
 
 
 async def test_the_prompt_names_the_keys_that_the_user_has_chosen(stage: Stage) -> None:
-    app = ConsoleApp(stage.place, keymap={"approve": "A", "history.leave": "Z"})
+    app = ConsoleApp(stage.locator, keymap={"approve": "A", "history.leave": "Z"})
     async with stage.engine(waiting()), app.run_test(size=SMALL) as pilot:
         await until(lambda: "Press A to approve" in words(app))
         await press(pilot, "7", "Z")
@@ -209,7 +216,7 @@ async def test_an_operator_declares_rates_and_closes_an_incident(stage: Stage) -
     assert isinstance(resolved, IncidentClosedManually)
     assert (false_alarm.how, resolved.how) == (
         ManualResolution.FALSE_ALARM,
-        ManualResolution.MENDED,
+        ManualResolution.FIXED,
     )
 
 
@@ -257,7 +264,7 @@ async def test_an_undo_shows_the_exact_command_of_the_undo(stage: Stage) -> None
 
 
 @pytest.mark.parametrize(("key", "text"), [("a", IF_UNANSWERED), ("r", IF_REJECTED)])
-async def test_a_question_about_a_fix_says_what_happens_without_an_approval(
+async def test_a_question_about_a_fix_explains_what_happens_without_an_approval(
     stage: Stage, key: str, text: str
 ) -> None:
     async with stage.both(waiting()) as (_, app, pilot):
@@ -279,8 +286,8 @@ async def test_only_the_notice_that_the_prompt_repeats_is_hidden(stage: Stage) -
 async def test_a_requested_action_is_the_one_whose_command_was_displayed(stage: Stage) -> None:
     plans = [restart("cart", 1), restart("cart", 2)]
     actions = [
-        OfferedAction(f"Restart {place}", f"restart-{place}", "web1", "Low risk.", encode(plan))
-        for place, plan in enumerate(plans)
+        OfferedAction(f"Restart {index}", f"restart-{index}", "web1", "Low risk.", encode(plan))
+        for index, plan in enumerate(plans)
     ]
     async with stage.both(quiet(), SMALL) as (_, app, pilot):
         app.call_later(app.view_context.sender.request_action, "cart", actions)
@@ -389,7 +396,7 @@ async def test_the_selection_stays_on_its_service_in_a_large_fleet(stage: Stage)
         assert app.screen.query_one("#services", Panel).chosen == "s001"
 
 
-async def test_a_filter_that_is_typed_in_one_burst_loses_no_letter(stage: Stage) -> None:
+async def test_a_filter_that_is_typed_in_one_burst_loses_no_character(stage: Stage) -> None:
     async with stage.both(waiting(), SMALL) as (_, app, pilot):
         await press(pilot, "1")
         await until(lambda: "gateway" in text_of(app, "services"))

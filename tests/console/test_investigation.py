@@ -22,7 +22,7 @@ async def test_one_key_starts_an_investigation_and_follows_it(tmp_path: Path) ->
     stage, row = Stage(tmp_path), waiting().incident
     assert row is not None
     async with stage.engine(waiting()) as hub:
-        app = ConsoleApp(stage.place, zone=UTC, investigate=start)
+        app = ConsoleApp(stage.locator, zone=UTC, investigate=start)
         async with app.run_test(size=(140, 45)) as pilot:
             await until(lambda: "Press a to approve" in words(app))
             await press(pilot, "2", "I")

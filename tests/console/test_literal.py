@@ -25,7 +25,7 @@ async def test_a_notice_shows_brackets_and_the_console_goes_on(tmp_path: Path):
     )
     over = replace(incident_states.calm(), drill=DrillRow(running=False, last=HOSTILE))
     stage = Stage(tmp_path)
-    app = ConsoleApp(stage.place)
+    app = ConsoleApp(stage.locator)
     async with stage.engine(running) as hub, app.run_test(notifications=True) as pilot:
         await until(lambda: app.store.live == running)
         hub.publish(over)

@@ -35,7 +35,7 @@ OPEN = QuestionRow(
 )
 
 
-class Asked:
+class PromptingConsole:
     """A console that prompts for service names, and the answers that it sent."""
 
     def __init__(self, hub: Hub, app: ConsoleApp, pilot: Pilot[ExitChoice]) -> None:
@@ -52,9 +52,9 @@ class Asked:
 
 
 @asynccontextmanager
-async def asked(
-    folder: Path, *rows: QuestionRow, refuse: str = "", can_answer: bool = True
-) -> AsyncGenerator[Asked]:
+async def prompting_console(
+    directory: Path, *rows: QuestionRow, refuse: str = "", can_answer: bool = True
+) -> AsyncGenerator[PromptingConsole]:
     answers: list[tuple[str, str]] = []
 
     def name_sender(service: str, name: str) -> str:
@@ -63,19 +63,19 @@ async def asked(
             raise ValueError(refuse)
         return "counts from epoch 1 on"
 
-    stage = Stage(folder)
+    stage = Stage(directory)
     state = replace(incident_states.calm(), questions={row.name: row for row in rows})
     async with stage.engine(state) as hub:
-        app = ConsoleApp(stage.place, name_sender=name_sender if can_answer else None)
+        app = ConsoleApp(stage.locator, name_sender=name_sender if can_answer else None)
         async with app.run_test(size=(140, 45)) as pilot:
             await until(lambda: app.store.live == state)
-            found = Asked(hub, app, pilot)
+            found = PromptingConsole(hub, app, pilot)
             found.answers = answers
             yield found
 
 
 async def test_one_key_accepts_the_suggestion_and_closes_the_question(tmp_path: Path) -> None:
-    async with asked(tmp_path, LIKELY) as it:
+    async with prompting_console(tmp_path, LIKELY) as it:
         await it.press("i", "is that payments?  i yes, x no, o another  (it answers at")
 
         assert it.answers == [("payments", "bookings-api")]
@@ -84,7 +84,7 @@ async def test_one_key_accepts_the_suggestion_and_closes_the_question(tmp_path: 
 
 
 async def test_one_key_rejects_the_suggestion_and_shows_the_next_name(tmp_path: Path) -> None:
-    async with asked(tmp_path, LIKELY, OPEN) as it:
+    async with prompting_console(tmp_path, LIKELY, OPEN) as it:
         await it.press("x", "bookings-api")
 
         assert it.answers == [("", "bookings-api")]
@@ -94,7 +94,7 @@ async def test_one_key_rejects_the_suggestion_and_shows_the_next_name(tmp_path: 
 async def test_a_key_does_not_answer_a_question_that_came_after_it_was_pressed(
     tmp_path: Path,
 ) -> None:
-    async with asked(tmp_path, LIKELY, OPEN) as it:
+    async with prompting_console(tmp_path, LIKELY, OPEN) as it:
         await it.press("x", "bookings-api")
         await press(it.pilot, "x")
 
@@ -102,7 +102,7 @@ async def test_a_key_does_not_answer_a_question_that_came_after_it_was_pressed(
 
 
 async def test_without_a_likely_match_the_user_chooses_a_service(tmp_path: Path) -> None:
-    async with asked(tmp_path, OPEN) as it:
+    async with prompting_console(tmp_path, OPEN) as it:
         await it.press("i", "i choose a service, x ignore")
         await until(lambda: "Which service sends telemetry as [red]zeus?" in whole_screen(it.app))
         services = sorted(it.app.store.live.services)
@@ -112,7 +112,7 @@ async def test_without_a_likely_match_the_user_chooses_a_service(tmp_path: Path)
 
 
 async def test_a_failed_command_shows_the_reason_and_the_question_returns(tmp_path: Path) -> None:
-    async with asked(tmp_path, LIKELY, refuse="the engine does not answer") as it:
+    async with prompting_console(tmp_path, LIKELY, refuse="the engine does not answer") as it:
         await it.press("i", "bookings-api")
 
         await until(
@@ -122,8 +122,8 @@ async def test_a_failed_command_shows_the_reason_and_the_question_returns(tmp_pa
 
 
 async def test_the_command_is_shown_if_no_key_can_answer(tmp_path: Path) -> None:
-    async with asked(tmp_path, LIKELY, can_answer=False) as it:
-        await until(lambda: LIKELY.order in text_of(it.app, "banners"))
+    async with prompting_console(tmp_path, LIKELY, can_answer=False) as it:
+        await until(lambda: LIKELY.command in text_of(it.app, "banners"))
 
 
 def test_the_plain_console_asks_once_with_the_command_to_paste() -> None:
@@ -132,5 +132,5 @@ def test_the_plain_console_asks_once_with_the_command_to_paste() -> None:
 
     (line,) = describe_changes(ScreenState(), first)
 
-    assert line.endswith(f"{LIKELY.text}  {LIKELY.order}")
+    assert line.endswith(f"{LIKELY.text}  {LIKELY.command}")
     assert not describe_changes(first, later)

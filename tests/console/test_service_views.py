@@ -59,7 +59,7 @@ class Desk(NamedTuple):
     async def press(self, *keys: str) -> None:
         await press(self.pilot, *keys)
 
-    async def is_told(self, text: str) -> None:
+    async def wait_for_message(self, text: str) -> None:
         await until(lambda: any(text in note.message for note in self.app._notifications))
 
 
@@ -189,7 +189,7 @@ async def test_a_viewer_sees_the_log_but_not_the_processes(stage, queries, tmp_p
         token = tmp_path / "viewer"
         token.touch(0o600)
         token.write_text(sign(read_token(stage.paths.stream_token), Grant(AccessScope.VIEWER)))
-        stage.place = EngineLocator(url=stage.place.target().url, token_file=token)
+        stage.locator = EngineLocator(url=stage.locator.target().url, token_file=token)
         async with stage.console(SIZES[1]) as (app, pilot):
             desk = Desk(hub, app, pilot)
             await until(lambda: app.store.live.services)
@@ -211,7 +211,7 @@ async def test_a_hidden_view_sends_no_queries(stage, queries) -> None:
         assert not [it for it in queries.asked if isinstance(it, LogQuery | ServiceQuery)]
 
 
-async def test_a_failed_refresh_keeps_the_answer_and_says_so(stage, queries) -> None:
+async def test_a_failed_refresh_keeps_the_answer_and_reports_the_failure(stage, queries) -> None:
     async with payments(stage, queries) as desk:
         queries.failure = "the disk is gone"
         await desk.sees("not up to date: the disk is gone", "All 2 connections")
@@ -221,7 +221,7 @@ async def test_the_reason_why_no_action_is_offered_is_shown(stage, queries) -> N
     async with payments(stage, queries) as desk:
         await desk.sees("All 2 connections")
         await desk.press("A")
-        await desk.is_told("the policy permits no action")
+        await desk.wait_for_message("the policy permits no action")
 
 
 async def test_a_change_in_the_details_opens_its_diff(stage, queries) -> None:
@@ -250,7 +250,7 @@ async def test_a_change_is_shown_with_its_verdict_and_diff(stage, queries, size)
         await desk.press("down")
         await desk.sees("no diff was recorded")
         await desk.press("u")
-        await desk.is_told("The previous release is gone.")
+        await desk.wait_for_message("The previous release is gone.")
         assert stage.commands == []
 
 
@@ -309,10 +309,10 @@ async def test_any_experiment_is_started_and_its_times_appear(stage, queries, mo
         desk.hub.publish(replace(idle, drill=DrillRow(True, choices=CHOICES, times=times)))
         await desk.sees("9 s ago", "● detection      2.4 s", "○ recovery     not yet")
         await desk.press("b")
-        await desk.is_told("a drill is already running")
+        await desk.wait_for_message("a drill is already running")
 
 
-async def test_a_fleet_without_drills_is_told_how_to_get_them(stage, queries) -> None:
+async def test_a_fleet_without_drills_shows_how_to_get_them(stage, queries) -> None:
     async with opened(stage, queries, DRILLS, size=SIZES[0]) as desk:
         await desk.sees("Drills are not allowed", "lab soak FILE")
 
@@ -346,7 +346,7 @@ async def test_a_console_without_the_ledger_opens_an_incident_instead(stage, que
 
     async with open_hub(stage.paths, epoch=1, on_command=stage.take, queries=queries) as hub:
         hub.publish(shop())
-        app = ConsoleApp(stage.place, past=no_ledger)
+        app = ConsoleApp(stage.locator, past=no_ledger)
         async with app.run_test(size=SIZES[1]) as pilot:
             desk = Desk(hub, app, pilot)
             await until(lambda: not app.store.is_empty)

@@ -50,9 +50,9 @@ def queue(name: str, **properties: object) -> dict[str, Any]:
     }
 
 
-def small_assembly(folder: Path, stack: str, template: dict[str, Any]) -> Path:
+def small_assembly(directory: Path, stack: str, template: dict[str, Any]) -> Path:
     """Write a cloud assembly of one stack in the CDK's format."""
-    folder.mkdir(parents=True)
+    directory.mkdir(parents=True)
     body = json.dumps(template, indent=1).encode()
     name = f"{hashlib.sha256(body).hexdigest()}.json"
     file = f"{stack}.template.json"
@@ -84,10 +84,10 @@ def small_assembly(folder: Path, stack: str, template: dict[str, Any]) -> Path:
             },
         },
     }
-    (folder / "manifest.json").write_text(json.dumps(manifest))
-    (folder / f"{stack}.assets.json").write_text(json.dumps(assets))
-    (folder / file).write_bytes(body)
-    return folder
+    (directory / "manifest.json").write_text(json.dumps(manifest))
+    (directory / f"{stack}.assets.json").write_text(json.dumps(assets))
+    (directory / file).write_bytes(body)
+    return directory
 
 
 class Small:
@@ -95,17 +95,17 @@ class Small:
 
     def __init__(self, running: RunningEmulator, root: Path, name: str) -> None:
         self.build = "build-1"
-        self.emulator = running.folder
+        self.emulator = running.directory
         self.root = root
         self.name = name
         self.shelf = DeployRunStore(root, "local").make()
         self.variables = running.environment()
-        self.said: list[str] = []
+        self.lines: list[str] = []
         self.make_cloud: Callable[[boto3.Session], AwsAccountClient] = lambda session: (
             AwsAccountClient(session, poll_s=0.1)
         )
         self.make_cdk: Callable[[Path], CdkRunner] = lambda log: CdkRunner(self.variables, log)
-        self.place: Environment = replace(load_environment("local"), bake_s=0)
+        self.environment: Environment = replace(load_environment("local"), bake_s=0)
         self.cloud = self.make_cloud(boto3.Session(region_name="us-east-1"))
 
     def template(self, template: dict[str, Any]) -> Path:
@@ -118,7 +118,7 @@ class Small:
         kind: DeployKind,
         assembly: Path | None = None,
         *,
-        well: Callable[[], bool] = lambda: True,
+        is_healthy: Callable[[], bool] = lambda: True,
         answer: Callable[[str], DeployApproved | DeployStopped | None] = lambda _: None,
         given_up: Sequence[str] = (),
         **desired: str,
@@ -127,13 +127,13 @@ class Small:
         cloud = self.make_cloud(boto3.Session(region_name="us-east-1"))
 
         def health(
-            asked: AwsAccountClient, _assembly: Path, _build: str
+            account_client: AwsAccountClient, _assembly: Path, _build: str
         ) -> tuple[DeployCheckResult, ...]:
             try:
-                asked.client("sqs").get_queue_url(QueueName=self.name)
+                account_client.client("sqs").get_queue_url(QueueName=self.name)
             except ClientError as error:
                 return (DeployCheckResult("queue", DeployCheckVerdict.FAILED, str(error)),)
-            verdict = DeployCheckVerdict.OK if well() else DeployCheckVerdict.FAILED
+            verdict = DeployCheckVerdict.OK if is_healthy() else DeployCheckVerdict.FAILED
             return (DeployCheckResult("queue", verdict, "it is there"),)
 
         script = DeploymentSpec(
@@ -146,13 +146,13 @@ class Small:
 
         def steps(progressed: Callable[[DeployProgress], None]) -> DeployStepExecutor:
             return DeployStepExecutor(
-                self.place,
+                self.environment,
                 self.shelf,
                 cloud,
                 self.make_cdk,
                 script,
                 source,
-                self.said.append,
+                self.lines.append,
                 progressed,
             )
 
@@ -160,7 +160,7 @@ class Small:
             return answer(digest)
 
         conductor = DeploymentRunner(
-            self.place, self.shelf, cloud, source, steps, self.said.append, ask
+            self.environment, self.shelf, cloud, source, steps, self.lines.append, ask
         )
         return conductor.conduct(DeploymentRequest(kind, **desired))  # type: ignore[arg-type]
 

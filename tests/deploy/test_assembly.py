@@ -36,9 +36,9 @@ def artifact(*after: str, **properties: object) -> dict[str, Any]:
     }
 
 
-def write(folder: Path, artifacts: object) -> Path:
-    (folder / "manifest.json").write_text(json.dumps({"artifacts": artifacts}))
-    return folder
+def write(directory: Path, artifacts: object) -> Path:
+    (directory / "manifest.json").write_text(json.dumps({"artifacts": artifacts}))
+    return directory
 
 
 def test_stacks_are_ordered_after_their_dependencies(tmp_path: Path) -> None:
@@ -98,11 +98,11 @@ def test_the_digest_is_over_all_files_but_what_the_cdk_leaves_behind(tmp_path: P
 
 
 class Bucket(dict[str, bytes]):
-    def put_object(self, **asked: Any) -> None:
-        self[asked["Key"]] = asked["Body"]
+    def put_object(self, **request: Any) -> None:
+        self[request["Key"]] = request["Body"]
 
-    def get_object(self, **asked: Any) -> dict[str, io.BytesIO]:
-        return {"Body": io.BytesIO(self[asked["Key"]])}
+    def get_object(self, **request: Any) -> dict[str, io.BytesIO]:
+        return {"Body": io.BytesIO(self[request["Key"]])}
 
 
 def test_the_last_good_assembly_is_restored_from_the_account_unchanged(tmp_path: Path) -> None:

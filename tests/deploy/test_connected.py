@@ -105,7 +105,7 @@ def test_the_deployed_copy_has_a_topic_but_no_profile_or_comment(file):
 
     settings = read_settings(copy)[0]
     assert (settings.aws[0].profile, settings.resources["orders"].profile) == ("", "")
-    assert settings.tell.sns == "arn:aws:sns:eu-west-1:111122223333:ic-prod-people"
+    assert settings.notify.sns == "arn:aws:sns:eu-west-1:111122223333:ic-prod-people"
     assert settings.agents == 10
     assert "hunter2" not in copy.read_text()
     assert file.read_text() == SETTINGS

@@ -43,7 +43,7 @@ from tests.until import until
 PLAN = "ab" * 32
 
 
-def order(verb: DeployVerb, environment: str = "local", **more: str) -> DeployCommand:
+def deploy_command(verb: DeployVerb, environment: str = "local", **more: str) -> DeployCommand:
     return DeployCommand(
         Digest(b"c" * 32),
         AuthorId("anna"),
@@ -62,15 +62,17 @@ def shelf(tmp_path: Path) -> DeployRunStore:
 
 
 def write(shelf: DeployRunStore, *events: AnyDeployEvent | DeployProgress) -> None:
-    folder = shelf.new()
-    began = DeployStarted(folder.number, DeployKind.APPLY, "local", "here", "b1", True, False, 0, 0)
+    directory = shelf.new()
+    began = DeployStarted(
+        directory.number, DeployKind.APPLY, "local", "here", "b1", True, False, 0, 0
+    )
     for event in (began, *events):
-        folder.append(DeployJournalLine(1_790_000_000_000, 1, event))
+        directory.append(DeployJournalLine(1_790_000_000_000, 1, event))
     change = PlannedResourceChange("Table", "AWS::DynamoDB::Table", "Remove")
     hazard = Hazard(HazardLevel.DANGER, "deletion", "S", "Table", "it is deleted")
     stack = StackPlan("S", new=False, changes=(change,))
     plan = DeployPlan("local", "here", "aa", (stack,), (hazard,), IdleCostEstimate(0, 0, 1, ()))
-    write_durably(folder.plan, msgspec.json.encode(plan))
+    write_durably(directory.plan, msgspec.json.encode(plan))
 
 
 BEFORE = (PreflightCompleted(()), AssemblySynthesised("aa"), DeployPlanned(PLAN, 1, ("S",), 1))
@@ -79,7 +81,7 @@ BEFORE = (PreflightCompleted(()), AssemblySynthesised("aa"), DeployPlanned(PLAN,
 def test_a_plan_that_waits_is_shown_with_its_hazards(shelf: DeployRunStore) -> None:
     write(shelf, *BEFORE)
     desk = LocalDeployer(shelf.root)
-    desk.look()
+    desk.poll()
 
     row = desk.rows["local"]
     assert (row.phase, row.plan, row.busy) == ("approval", PLAN, False)
@@ -92,13 +94,13 @@ def test_progress_and_reasons_are_shown_and_only_what_changed_is_read_again(
 ) -> None:
     write(shelf, PreflightCompleted(()), DeployStepFailed("the CDK does not run", "make venv"))
     desk = LocalDeployer(shelf.root)
-    desk.look()
+    desk.poll()
     first = desk.rows
-    desk.look()
+    desk.poll()
     assert desk.rows is first
 
     write(shelf, *BEFORE, DeployProgress("S", "Table", "T", "DELETE_FAILED", "no", 0, 1, 12.0))
-    desk.look()
+    desk.poll()
     row = desk.rows["local"]
     assert row.stacks == ("broken S 0/1 DELETE_FAILED Table, about 12 s left",)
     assert "refused" in row.history[1]
@@ -109,7 +111,7 @@ def test_after_a_rollback_the_restored_build_is_shown(shelf: DeployRunStore) -> 
     write(shelf, *BEFORE)
     began = DeployStarted(2, DeployKind.APPLY, "local", "here", "b2", False, False, 0, good=1)
     failed = DeployHealthChecked((DeployCheckResult("http", DeployCheckVerdict.FAILED, "503"),))
-    folder = shelf.new()
+    directory = shelf.new()
     for event in (
         began,
         *BEFORE,
@@ -118,9 +120,9 @@ def test_after_a_rollback_the_restored_build_is_shown(shelf: DeployRunStore) -> 
         DeployStepSucceeded(),
         DeployHealthChecked(()),
     ):
-        folder.append(DeployJournalLine(1_790_000_000_000, 1, event))
+        directory.append(DeployJournalLine(1_790_000_000_000, 1, event))
     desk = LocalDeployer(shelf.root)
-    desk.look()
+    desk.poll()
 
     row = desk.rows["local"]
     assert (row.phase, row.build) == ("rolled back", "b1")
@@ -139,7 +141,7 @@ def test_an_inconclusive_check_neither_worsens_health_nor_shows_green(
     report = HealthReport(1, "local", "b1", findings, {}, ("S.Table",))
     write_durably(shelf.health, msgspec.json.encode(report))
     desk = LocalDeployer(shelf.root)
-    desk.look()
+    desk.poll()
 
     row = desk.rows["local"]
     assert row.health is Health.OK
@@ -166,7 +168,7 @@ def test_a_paused_environment_is_shown_as_paused_and_not_as_broken(shelf: Deploy
     report = HealthReport(1, "local", "b1", findings, {}, ())
     write_durably(shelf.health, msgspec.json.encode(report))
     desk = LocalDeployer(shelf.root)
-    desk.look()
+    desk.poll()
 
     row = desk.rows["local"]
     assert (row.phase, row.health) == ("paused", Health.OK)
@@ -176,7 +178,7 @@ def test_a_paused_environment_is_shown_as_paused_and_not_as_broken(shelf: Deploy
 def test_an_unconfigured_or_unreadable_environment_shows_the_reason(shelf: DeployRunStore) -> None:
     (shelf.path / "good.json").write_text("{")
     desk = LocalDeployer(shelf.root)
-    desk.look()
+    desk.poll()
 
     assert "good.json" in desk.rows["local"].target
     assert "account is not set" in desk.rows["prod"].target
@@ -185,10 +187,10 @@ def test_an_unconfigured_or_unreadable_environment_shows_the_reason(shelf: Deplo
 async def test_commands_that_cannot_start_report_the_reason(shelf: DeployRunStore) -> None:
     desk = LocalDeployer(shelf.root)
 
-    assert "unknown environment" in await desk.order(order(DeployVerb.PLAN, "../etc"))
-    assert "account is not set" in await desk.order(order(DeployVerb.APPLY, "prod"))
+    assert "unknown environment" in await desk.submit(deploy_command(DeployVerb.PLAN, "../etc"))
+    assert "account is not set" in await desk.submit(deploy_command(DeployVerb.APPLY, "prod"))
     with local_lock(shelf.lock, DeployLockHolder("ben@desk", 1, 1, 0)):
-        assert "is already running" in await desk.order(order(DeployVerb.APPLY))
+        assert "is already running" in await desk.submit(deploy_command(DeployVerb.APPLY))
 
 
 async def test_a_command_runs_as_a_separate_process_whose_output_is_kept(
@@ -196,18 +198,18 @@ async def test_a_command_runs_as_a_separate_process_whose_output_is_kept(
 ) -> None:
     desk = LocalDeployer(shelf.root)
 
-    assert await desk.order(order(DeployVerb.HEALTH)) == ""
-    desk.look()
-    assert desk.rows["local"].said == "starting health"
+    assert await desk.submit(deploy_command(DeployVerb.HEALTH)) == ""
+    desk.poll()
+    assert desk.rows["local"].output == "starting health"
     assert not desk.rows["local"].busy, "to ask how it is keeps nobody from working on it"
-    assert "is still running" in await desk.order(order(DeployVerb.PLAN))
+    assert "is still running" in await desk.submit(deploy_command(DeployVerb.PLAN))
 
     def ended() -> bool:
-        desk.look()
-        return desk.rows["local"].said.startswith("health ended with exit code 1: ")
+        desk.poll()
+        return desk.rows["local"].output.startswith("health ended with exit code 1: ")
 
     await until(ended, 50)
-    assert "emulator is not running" in desk.rows["local"].said
+    assert "emulator is not running" in desk.rows["local"].output
 
 
 ORDERING = """

@@ -34,17 +34,17 @@ BAD = {"FifoQueue": True}
 
 @pytest.fixture(scope="module")
 def emulator(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningEmulator]:
-    folder = tmp_path_factory.mktemp("emulator")
-    running = start_local_aws(folder)
+    directory = tmp_path_factory.mktemp("emulator")
+    running = start_local_aws(directory)
     before = dict(os.environ)
     os.environ.update(running.environment())
-    CdkRunner(running.environment(), folder / "bootstrap.log").bootstrap(
+    CdkRunner(running.environment(), directory / "bootstrap.log").bootstrap(
         "123456789012", "us-east-1"
     )
     try:
         yield running
     finally:
-        stop_local_aws(folder)
+        stop_local_aws(directory)
         os.environ.clear()
         os.environ.update(before)
 
@@ -100,7 +100,7 @@ def test_only_an_alarm_that_begins_after_the_approval_rolls_back(small):
         watch.delete_alarms(AlarmNames=[*alarm.values()])
 
     assert (repair.phase, bad.phase) == (DeployPhase.DONE, DeployPhase.ROLLED_BACK)
-    assert any("ic-local-test fired before" in it for it in small.said)
+    assert any("ic-local-test fired before" in it for it in small.lines)
 
 
 def test_a_change_that_fails_the_health_check_is_rolled_back_automatically(small: Small) -> None:
@@ -108,7 +108,7 @@ def test_a_change_that_fails_the_health_check_is_rolled_back_automatically(small
     bad = small.conduct(
         DeployKind.APPLY,
         small.template(queue(small.name, VisibilityTimeout=60)),
-        well=lambda: small.visibility() == "30",
+        is_healthy=lambda: small.visibility() == "30",
     )
 
     assert bad.phase is DeployPhase.ROLLED_BACK
@@ -128,9 +128,9 @@ def test_a_failed_first_creation_names_the_fix_and_the_next_apply_performs_it(
     assert refused.phase is DeployPhase.REFUSED
     assert "ROLLBACK_COMPLETE" in refused.reason
 
-    mended = small.conduct(DeployKind.APPLY, small.template(queue(small.name)))
-    assert mended.phase is DeployPhase.DONE
-    assert any("delete the stack, whose creation failed" in line for line in small.said)
+    fixed_run = small.conduct(DeployKind.APPLY, small.template(queue(small.name)))
+    assert fixed_run.phase is DeployPhase.DONE
+    assert any("delete the stack, whose creation failed" in line for line in small.lines)
 
 
 # --- failed rollbacks -----------------------------------------------------------------------------
@@ -207,7 +207,7 @@ def stuck(small: Small) -> DeployRunState:
 def test_a_failed_rollback_names_the_resource_and_an_operator_can_skip_it(small: Small) -> None:
     failed = stuck(small)
 
-    assert (failed.phase, failed.rollbacks) == (DeployPhase.FAILED, 2), (failed, small.said)
+    assert (failed.phase, failed.rollbacks) == (DeployPhase.FAILED, 2), (failed, small.lines)
     assert small.status() == "UPDATE_ROLLBACK_FAILED"
     assert f"{small.name} cannot roll back ({small.name}.Side)" in failed.reason
     assert f"main.py deploy rollback local --orphan {small.name}.Side" in failed.remedy
@@ -224,10 +224,10 @@ def test_a_failed_rollback_continues_once_the_missing_resource_is_restored(small
         Name=small.name, DocumentType="Command", Content=json.dumps(sleeping(60))
     )
 
-    mended = small.conduct(DeployKind.APPLY, small.template(with_a_document(small.name, 45)))
+    fixed_run = small.conduct(DeployKind.APPLY, small.template(with_a_document(small.name, 45)))
 
-    assert mended.phase is DeployPhase.DONE
-    assert any("UPDATE_ROLLBACK_FAILED: will continue its rollback" in line for line in small.said)
+    assert fixed_run.phase is DeployPhase.DONE
+    assert any("UPDATE_ROLLBACK_FAILED: will continue its rollback" in line for line in small.lines)
     assert small.visibility() == "45"
 
 
@@ -282,7 +282,7 @@ def test_a_cdk_killed_during_rollback_is_restarted(small: Small) -> None:
     bad = small.conduct(
         DeployKind.APPLY,
         small.template(queue(small.name, VisibilityTimeout=60)),
-        well=lambda: small.visibility() == "30",
+        is_healthy=lambda: small.visibility() == "30",
     )
 
     assert killed
@@ -398,7 +398,7 @@ def test_a_disk_that_fills_up_while_it_applies_stops_the_command_and_not_the_dep
     assert "the disk is full" in done.stderr
     assert phase(small) is DeployPhase.APPLY
     assert small.conduct(DeployKind.APPLY, assembly).phase is DeployPhase.DONE
-    assert any("was interrupted in phase apply: continuing it" in line for line in small.said)
+    assert any("was interrupted in phase apply: continuing it" in line for line in small.lines)
 
 
 class Throttled(AwsAccountClient):
@@ -407,7 +407,7 @@ class Throttled(AwsAccountClient):
     def __init__(self, session: boto3.Session) -> None:
         super().__init__(session, poll_s=0.05)
         self.refused = 0
-        self._turn = 0
+        self._call_count = 0
 
     def client(self, service: str) -> object:
         new = service not in self._clients
@@ -417,8 +417,8 @@ class Throttled(AwsAccountClient):
         return client
 
     def _refuse(self, request: object, **_: object) -> AWSResponse | None:
-        self._turn += 1
-        if self._turn % 2 or self.refused >= 6:
+        self._call_count += 1
+        if self._call_count % 2 or self.refused >= 6:
             return None
         self.refused += 1
         body = (
@@ -451,7 +451,7 @@ def test_api_throttling_only_delays_a_deployment(small: Small) -> None:
 def test_a_plan_is_applied_only_by_its_own_digest(small: Small) -> None:
     from dataclasses import replace
 
-    small.place = replace(small.place, approval=DeployApprovalPolicy.PLAN)
+    small.environment = replace(small.environment, approval=DeployApprovalPolicy.PLAN)
     assembly = small.template(queue(small.name))
     planned = small.conduct(DeployKind.PLAN, assembly)
     assert planned.phase is DeployPhase.APPROVAL
@@ -514,4 +514,4 @@ def test_an_abandoned_lock_is_taken_over_and_its_old_holder_notices(
 
 
 def test_the_emulator_can_be_found_again(emulator: RunningEmulator) -> None:
-    assert find_local_aws(emulator.folder) is not None
+    assert find_local_aws(emulator.directory) is not None

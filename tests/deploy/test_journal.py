@@ -36,41 +36,43 @@ def shelf(tmp_path: Path) -> DeployRunStore:
 
 
 @pytest.fixture
-def folder(shelf: DeployRunStore) -> DeployRunDirectory:
-    folder = shelf.new()
+def directory(shelf: DeployRunStore) -> DeployRunDirectory:
+    directory = shelf.new()
     for event in (BEGAN, PreflightCompleted(()), DeployProgress("S", "R", "T", "CREATE_COMPLETE")):
-        folder.append(DeployJournalLine(1, 2, event))
-    return folder
+        directory.append(DeployJournalLine(1, 2, event))
+    return directory
 
 
-def test_the_deployment_state_is_rebuilt_from_its_journal(folder: DeployRunDirectory) -> None:
-    assert folder.run().phase is DeployPhase.SYNTHESIS
-    assert len(folder.lines()) == 3
+def test_the_deployment_state_is_rebuilt_from_its_journal(directory: DeployRunDirectory) -> None:
+    assert directory.run().phase is DeployPhase.SYNTHESIS
+    assert len(directory.lines()) == 3
 
 
-def test_a_partial_line_is_dropped_and_the_next_line_is_intact(folder: DeployRunDirectory) -> None:
-    with folder.events.open("ab") as file:
+def test_a_partial_line_is_dropped_and_the_next_line_is_intact(
+    directory: DeployRunDirectory,
+) -> None:
+    with directory.events.open("ab") as file:
         file.write(b'{"at_ms":3,"pid":2,"what":{"event":"synth')
 
-    assert folder.run().phase is DeployPhase.SYNTHESIS
-    folder.mend()
-    folder.append(DeployJournalLine(3, 2, AssemblySynthesised("aa")))
-    assert folder.run().phase is DeployPhase.PLAN
+    assert directory.run().phase is DeployPhase.SYNTHESIS
+    directory.truncate_partial_line()
+    directory.append(DeployJournalLine(3, 2, AssemblySynthesised("aa")))
+    assert directory.run().phase is DeployPhase.PLAN
 
 
-def test_an_invalid_line_is_reported_with_its_position(folder: DeployRunDirectory) -> None:
-    with folder.events.open("ab") as file:
+def test_an_invalid_line_is_reported_with_its_position(directory: DeployRunDirectory) -> None:
+    with directory.events.open("ab") as file:
         file.write(b'{"at_ms":"x"}\n')
 
     with pytest.raises(Malformed, match=r"events\.jsonl: line 4"):
-        folder.run()
+        directory.run()
 
 
-def test_events_in_an_impossible_order_are_rejected(folder: DeployRunDirectory) -> None:
-    folder.append(DeployJournalLine(3, 2, BEGAN))
+def test_events_in_an_impossible_order_are_rejected(directory: DeployRunDirectory) -> None:
+    directory.append(DeployJournalLine(3, 2, BEGAN))
 
     with pytest.raises(Malformed, match="is not valid in phase"):
-        folder.run()
+        directory.run()
 
 
 @given(st.binary(max_size=200))
@@ -78,12 +80,12 @@ def test_any_journal_content_is_read_or_rejected(data: bytes) -> None:
     import tempfile
 
     with tempfile.TemporaryDirectory() as name:
-        folder = DeployRunDirectory(Path(name))
-        folder.events.write_bytes(
+        directory = DeployRunDirectory(Path(name))
+        directory.events.write_bytes(
             msgspec.json.encode(DeployJournalLine(1, 2, BEGAN)) + b"\n" + data
         )
         try:
-            run = folder.run()
+            run = directory.run()
         except Malformed:
             return
         assert run.number == 1
@@ -105,24 +107,27 @@ except OSError as error:
 """
 
 
-def test_a_full_disk_leaves_the_journal_unchanged(folder: DeployRunDirectory) -> None:
+def test_a_full_disk_leaves_the_journal_unchanged(directory: DeployRunDirectory) -> None:
     done = subprocess.run(
-        [sys.executable, "-c", FULL, str(folder.path)], capture_output=True, text=True, check=False
+        [sys.executable, "-c", FULL, str(directory.path)],
+        capture_output=True,
+        text=True,
+        check=False,
     )
 
     assert "refused" in done.stderr
-    assert folder.run().phase is DeployPhase.SYNTHESIS
+    assert directory.run().phase is DeployPhase.SYNTHESIS
 
 
 # --- known good assemblies ------------------------------------------------------------------------
 
 
 def good(shelf: DeployRunStore) -> DeployRunState:
-    folder = shelf.new()
-    folder.assembly.mkdir()
-    began = msgspec.structs.replace(BEGAN, number=folder.number)
-    folder.append(DeployJournalLine(1, 2, began))
-    run = folder.run()
+    directory = shelf.new()
+    directory.assembly.mkdir()
+    began = msgspec.structs.replace(BEGAN, number=directory.number)
+    directory.append(DeployJournalLine(1, 2, began))
+    run = directory.run()
     shelf.keep(run)
     return run
 
@@ -131,13 +136,13 @@ def test_the_number_of_kept_good_assemblies_is_limited(shelf: DeployRunStore) ->
     runs = [good(shelf).number for _ in range(5)]
 
     assert shelf.goods() == runs[:1:-1]
-    assert not shelf.folder(runs[0]).assembly.exists()
-    assert shelf.folder(runs[0]).events.exists()
+    assert not shelf.directory(runs[0]).assembly.exists()
+    assert shelf.directory(runs[0]).events.exists()
 
 
 def test_a_deleted_assembly_is_not_a_rollback_target(shelf: DeployRunStore) -> None:
     number = good(shelf).number
-    shelf.folder(number).assembly.rmdir()
+    shelf.directory(number).assembly.rmdir()
 
     assert shelf.good() == 0
     with pytest.raises(Malformed, match="cannot roll back to run 1"):

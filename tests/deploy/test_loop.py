@@ -37,13 +37,13 @@ def verdicts(findings: tuple[DeployCheckResult, ...]) -> dict[str, DeployCheckVe
     return {finding.name: finding.verdict for finding in findings}
 
 
-def processes_in(folder: Path) -> list[str]:
-    """Return the command lines that mention a file in ``folder``."""
+def processes_in(directory: Path) -> list[str]:
+    """Return the command lines that mention a file in ``directory``."""
     found = []
     for file in Path("/proc").glob("[0-9]*/cmdline"):
         with contextlib.suppress(OSError):
             found.append(file.read_bytes().replace(b"\0", b" ").decode(errors="replace"))
-    return [command for command in found if f"{folder}/" in command]
+    return [command for command in found if f"{directory}/" in command]
 
 
 def test_a_bad_update_is_rolled_back_and_the_previous_build_is_healthy_again() -> None:

@@ -63,22 +63,22 @@ def planned(changes: int = 2) -> DeployPlanned:
 BEFORE: list[AnyDeployEvent] = [PreflightCompleted(GOOD), AssemblySynthesised("aa"), planned()]
 
 
-def told(first: DeployStarted, *events: AnyDeployEvent) -> DeployRunState:
+def state_after(first: DeployStarted, *events: AnyDeployEvent) -> DeployRunState:
     return replay_events([first, *events])
 
 
 def test_a_successful_deployment_is_done() -> None:
-    run = told(
+    run = state_after(
         began(), *BEFORE, DeployStepSucceeded(), DeployHealthChecked(GOOD), BakeCompleted((), 3)
     )
 
     assert run.phase is DeployPhase.DONE
-    assert run.well
+    assert run.is_successful
     assert next_action(run) == RunFinished()
 
 
 def test_a_failed_preflight_check_refuses_the_deployment() -> None:
-    run = told(
+    run = state_after(
         began(),
         PreflightCompleted(
             (DeployCheckResult("account", DeployCheckVerdict.FAILED, "another one"),)
@@ -90,7 +90,7 @@ def test_a_failed_preflight_check_refuses_the_deployment() -> None:
 
 
 def test_a_skipped_check_does_not_refuse_the_deployment() -> None:
-    run = told(
+    run = state_after(
         began(),
         PreflightCompleted((DeployCheckResult("types", DeployCheckVerdict.NOT_CHECKED, "-"),)),
     )
@@ -100,7 +100,7 @@ def test_a_skipped_check_does_not_refuse_the_deployment() -> None:
 
 @pytest.mark.parametrize("kind", [DeployKind.PLAN, DeployKind.APPLY])
 def test_a_plan_waits_for_the_approval_of_its_own_digest(kind: DeployKind) -> None:
-    run = told(began(kind, approval=True), *BEFORE)
+    run = state_after(began(kind, approval=True), *BEFORE)
 
     assert next_action(run) == RequestPlanApproval(PLAN, needs_name=False)
     with pytest.raises(InvalidDeployTransition, match="approval is for plan"):
@@ -110,7 +110,7 @@ def test_a_plan_waits_for_the_approval_of_its_own_digest(kind: DeployKind) -> No
 
 
 def test_production_is_approved_by_typing_its_name_too() -> None:
-    run = told(began(approval=True, name=True), *BEFORE)
+    run = state_after(began(approval=True, name=True), *BEFORE)
 
     with pytest.raises(InvalidDeployTransition, match="typing the environment's name"):
         apply_event(run, DeployApproved(PLAN, "anna", "staging"))
@@ -118,7 +118,7 @@ def test_production_is_approved_by_typing_its_name_too() -> None:
 
 
 def test_an_empty_plan_needs_no_approval_but_health_is_still_checked() -> None:
-    run = told(
+    run = state_after(
         began(approval=True),
         PreflightCompleted(()),
         AssemblySynthesised("aa"),
@@ -141,17 +141,19 @@ def test_an_empty_plan_needs_no_approval_but_health_is_still_checked() -> None:
 def test_any_failure_after_a_change_rolls_back_to_the_last_good_build(
     failing: list[AnyDeployEvent],
 ) -> None:
-    run = told(began(good=3), *BEFORE, *failing)
+    run = state_after(began(good=3), *BEFORE, *failing)
 
     assert next_action(run) == RollBackToKnownGood(3, again=False)
     assert run.reason
-    back = told(began(good=3), *BEFORE, *failing, DeployStepSucceeded(), DeployHealthChecked(GOOD))
+    back = state_after(
+        began(good=3), *BEFORE, *failing, DeployStepSucceeded(), DeployHealthChecked(GOOD)
+    )
     assert back.phase is DeployPhase.ROLLED_BACK
-    assert not back.well
+    assert not back.is_successful
 
 
 def test_a_failure_without_a_good_build_reports_that_and_the_next_step() -> None:
-    run = told(began(good=0), *BEFORE, DeployStepFailed("no"))
+    run = state_after(began(good=0), *BEFORE, DeployStepFailed("no"))
 
     assert run.phase is DeployPhase.FAILED
     assert "no known good deployment to roll back to" in run.reason
@@ -159,10 +161,10 @@ def test_a_failure_without_a_good_build_reports_that_and_the_next_step() -> None
 
 
 def test_a_failed_rollback_is_retried_once_and_then_escalated() -> None:
-    run = told(began(), *BEFORE, DeployStepFailed("first"), DeployStepFailed("lost"))
+    run = state_after(began(), *BEFORE, DeployStepFailed("first"), DeployStepFailed("lost"))
     assert next_action(run) == RollBackToKnownGood(3, again=True)
 
-    run = told(
+    run = state_after(
         began(),
         *BEFORE,
         DeployStepFailed("first"),
@@ -176,7 +178,7 @@ def test_a_failed_rollback_is_retried_once_and_then_escalated() -> None:
 
 
 def test_a_rollback_whose_checks_fail_is_a_failure() -> None:
-    run = told(
+    run = state_after(
         began(), *BEFORE, DeployStepFailed("no"), DeployStepSucceeded(), DeployHealthChecked(BAD)
     )
 
@@ -186,28 +188,32 @@ def test_a_rollback_whose_checks_fail_is_a_failure() -> None:
 
 def test_a_manual_rollback_needs_a_good_build() -> None:
     assert (
-        told(began(DeployKind.ROLLBACK, good=0), PreflightCompleted(GOOD)).phase
+        state_after(began(DeployKind.ROLLBACK, good=0), PreflightCompleted(GOOD)).phase
         is DeployPhase.REFUSED
     )
-    run = told(
+    run = state_after(
         began(DeployKind.ROLLBACK),
         PreflightCompleted(GOOD),
         DeployStepSucceeded(),
         DeployHealthChecked(GOOD),
     )
-    assert run.well
+    assert run.is_successful
 
 
 def test_destroying_ends_destroyed() -> None:
     assert (
-        told(began(DeployKind.DESTROY), PreflightCompleted(GOOD), DeployStepSucceeded()).phase
+        state_after(
+            began(DeployKind.DESTROY), PreflightCompleted(GOOD), DeployStepSucceeded()
+        ).phase
         is DeployPhase.DESTROYED
     )
 
 
 def test_stopping_before_a_change_refuses_and_after_it_fails() -> None:
-    assert told(began(approval=True), *BEFORE, DeployStopped("no")).phase is DeployPhase.REFUSED
-    assert told(began(), *BEFORE, DeployStopped("taken away")).phase is DeployPhase.FAILED
+    assert (
+        state_after(began(approval=True), *BEFORE, DeployStopped("no")).phase is DeployPhase.REFUSED
+    )
+    assert state_after(began(), *BEFORE, DeployStopped("taken away")).phase is DeployPhase.FAILED
 
 
 def test_an_event_out_of_order_is_rejected() -> None:
@@ -215,7 +221,7 @@ def test_an_event_out_of_order_is_rejected() -> None:
         apply_event(initial_state(began()), DeployStepSucceeded())
     with pytest.raises(InvalidDeployTransition):
         apply_event(
-            told(began(DeployKind.DESTROY), PreflightCompleted(GOOD), DeployStepSucceeded()),
+            state_after(began(DeployKind.DESTROY), PreflightCompleted(GOOD), DeployStepSucceeded()),
             DeployStopped("late"),
         )
     with pytest.raises(InvalidDeployTransition):

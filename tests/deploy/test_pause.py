@@ -51,8 +51,8 @@ from tests.until import until
 pytestmark = [pytest.mark.fleet, pytest.mark.timeout(300)]
 
 BUILD = "pause-1"
-PLACE = replace(load_environment("local"), bake_s=0)
-CLUSTER = ResourceNames(PLACE).cluster
+ENVIRONMENT = replace(load_environment("local"), bake_s=0)
+CLUSTER = ResourceNames(ENVIRONMENT).cluster
 SYNTHESIS = """
 import json, sys
 from pathlib import Path
@@ -87,7 +87,7 @@ def shelf(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DeployRunStore]:
 def _deploy(shelf: DeployRunStore, variables: dict[str, str]) -> None:
     import boto3
 
-    cloud = AwsAccountClient(boto3.Session(region_name=PLACE.region), poll_s=0.2)
+    cloud = AwsAccountClient(boto3.Session(region_name=ENVIRONMENT.region), poll_s=0.2)
     source = SourceRevision(BUILD, (), versioned=True)
     script = DeploymentSpec(
         application=lambda name, build: [sys.executable, "-c", SYNTHESIS, name, build],
@@ -100,7 +100,7 @@ def _deploy(shelf: DeployRunStore, variables: dict[str, str]) -> None:
 
     def steps(progressed: Callable[[DeployProgress], None]) -> DeployStepExecutor:
         return DeployStepExecutor(
-            PLACE,
+            ENVIRONMENT,
             shelf,
             cloud,
             lambda log: CdkRunner(variables, log),
@@ -111,7 +111,7 @@ def _deploy(shelf: DeployRunStore, variables: dict[str, str]) -> None:
         )
 
     conductor = DeploymentRunner(
-        PLACE, shelf, cloud, source, steps, print, lambda _plan, _digest: None
+        ENVIRONMENT, shelf, cloud, source, steps, print, lambda _plan, _digest: None
     )
     run = conductor.conduct(DeploymentRequest(DeployKind.APPLY))
     assert run.phase is DeployPhase.DONE, run.reason
@@ -131,54 +131,54 @@ async def order_freeze(shelf: DeployRunStore, *, wanted: bool) -> None:
     async with asyncio.TaskGroup() as group:
         follows = group.create_task(link.run())
         await asyncio.wait_for(linked.wait(), 30)
-        await link.send(operator.freeze(now_ms) if wanted else operator.thaw(now_ms))
-        await until(lambda: council(shelf).frozen == wanted, 30)
+        await link.send(operator.freeze(now_ms) if wanted else operator.unfreeze(now_ms))
+        await until(lambda: state_machine(shelf).frozen == wanted, 30)
         follows.cancel()
 
 
-def council(shelf: DeployRunStore) -> IncidentStateMachine:
+def state_machine(shelf: DeployRunStore) -> IncidentStateMachine:
     """Return the state machine after replaying the engine's copy of the ledger."""
     watch = LedgerTail(find_engine_instance(shelf.emulator, BUILD).paths)
     watch.poll()
-    assert watch.council is not None
-    return watch.council
+    assert watch.state_machine is not None
+    return watch.state_machine
 
 
-def rest(standing: CurrentDeployment) -> PauseState:
-    return pause_state_of(desired_counts(describe_services(standing.cloud, CLUSTER)))
+def rest(deployment: CurrentDeployment) -> PauseState:
+    return pause_state_of(desired_counts(describe_services(deployment.cloud, CLUSTER)))
 
 
 def test_a_read_only_plan_requests_only_stacks_and_templates(shelf: DeployRunStore) -> None:
-    cloud, folder = current_deployment(PLACE, shelf)
-    asked: set[str] = set()
+    cloud, directory = current_deployment(ENVIRONMENT, shelf)
+    api_calls: set[str] = set()
     formation = cloud.client("cloudformation")
     formation.meta.events.register(
         "before-call",
-        lambda model, **_: asked.add(f"{model.service_model.service_name}.{model.name}"),
+        lambda model, **_: api_calls.add(f"{model.service_model.service_name}.{model.name}"),
     )
 
-    plan = plan_from_templates(cloud, PLACE, folder.assembly)
+    plan = plan_from_templates(cloud, ENVIRONMENT, directory.assembly)
 
     assert plan.stacks == (), "what was deployed a moment ago is what the assembly says"
     assert plan.cost.parts
     # These are the permissions of the plan role (docs/how-to/deploy.md).
-    assert asked == {"cloudformation.DescribeStacks", "cloudformation.GetTemplate"}
+    assert api_calls == {"cloudformation.DescribeStacks", "cloudformation.GetTemplate"}
 
 
 async def test_a_paused_swarm_stops_completely_and_resumes_with_its_ledger(
     shelf: DeployRunStore, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    standing = current_deployment(PLACE, shelf)
+    deployment = current_deployment(ENVIRONMENT, shelf)
     aws = start_local_aws(shelf.emulator)
     await order_freeze(shelf, wanted=True)
-    said: list[str] = []
+    messages: list[str] = []
 
-    with deployment_locks(shelf, standing) as lost:
-        pauser = EnvironmentPauser(PLACE, standing, said.append, lost)
+    with deployment_locks(shelf, deployment) as lost:
+        pauser = EnvironmentPauser(ENVIRONMENT, deployment, messages.append, lost)
         await asyncio.to_thread(pauser.pause)
 
         assert task_pids(aws) == [], "every task is a process, and none is left"
-        assert rest(standing) is PauseState.WHOLE
+        assert rest(deployment) is PauseState.WHOLE
         ecs, ec2 = aws.client("ecs"), aws.client("ec2")
         ended = ecs.list_tasks(cluster=CLUSTER, desiredStatus="STOPPED")["taskArns"]
         tasks = ecs.describe_tasks(cluster=CLUSTER, tasks=ended)["tasks"]
@@ -187,7 +187,7 @@ async def test_a_paused_swarm_stops_completely_and_resumes_with_its_ledger(
         assert [it for it in gateways if it["State"] != "deleted"] == []
 
         sight = DeployCheckContext(
-            PLACE, standing.cloud, {}, BUILD, frozenset({SERVICE}), shelf.emulator
+            ENVIRONMENT, deployment.cloud, {}, BUILD, frozenset({SERVICE}), shelf.emulator
         )
         assert check_agents(sight).verdict is DeployCheckVerdict.PAUSED
         assert main(["deploy", "apply", "local", "--state", str(shelf.root), "--no-install"]) == 1
@@ -198,30 +198,30 @@ async def test_a_paused_swarm_stops_completely_and_resumes_with_its_ledger(
 
         await asyncio.to_thread(pauser.resume)
 
-    assert rest(standing) is PauseState.NONE
+    assert rest(deployment) is PauseState.NONE
     await asyncio.to_thread(check_emulated_swarm, shelf.emulator, BUILD)
-    assert council(shelf).frozen, "what was ordered before the pause still holds"
+    assert state_machine(shelf).frozen, "what was ordered before the pause still holds"
     # A quorum still commits new commands.
     await order_freeze(shelf, wanted=False)
 
 
 def test_an_environment_cannot_be_paused_during_a_deployment(shelf: DeployRunStore) -> None:
-    standing = current_deployment(PLACE, shelf)
+    deployment = current_deployment(ENVIRONMENT, shelf)
     with (
-        deployment_locks(shelf, standing),
+        deployment_locks(shelf, deployment),
         pytest.raises(DeployLockHeld),
-        deployment_locks(shelf, standing),
+        deployment_locks(shelf, deployment),
     ):
         pass
 
-    folder = shelf.new()
+    directory = shelf.new()
     began = DeployStarted(
-        folder.number, DeployKind.ROLLBACK, "local", "here", BUILD, False, False, 0, 1
+        directory.number, DeployKind.ROLLBACK, "local", "here", BUILD, False, False, 0, 1
     )
     for event in (began, PreflightCompleted(())):
-        folder.append(DeployJournalLine(1, 1, event))
+        directory.append(DeployJournalLine(1, 1, event))
     with (
         pytest.raises(Malformed, match="was interrupted in phase rollback"),
-        deployment_locks(shelf, standing),
+        deployment_locks(shelf, deployment),
     ):
         pass

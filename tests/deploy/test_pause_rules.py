@@ -54,11 +54,13 @@ def test_a_pause_removes_only_nat_gateways_and_their_routes_from_the_network(
     templates: dict[str, dict[str, Any]],
 ) -> None:
     whole = templates["Ic-dev-Networking"]
-    paused = without_gateways(whole)
+    paused_template = without_gateways(whole)
 
-    gone = [it for name, it in whole["Resources"].items() if name not in paused["Resources"]]
+    gone = [
+        it for name, it in whole["Resources"].items() if name not in paused_template["Resources"]
+    ]
     assert sorted(it["Type"] for it in gone) == ["AWS::EC2::NatGateway", *["AWS::EC2::Route"] * 3]
-    assert "NATGateway" not in str(paused), "nothing that stays may speak of what is gone"
+    assert "NATGateway" not in str(paused_template), "nothing that stays may speak of what is gone"
     assert without_gateways(templates["Ic-dev-Compute"]) is templates["Ic-dev-Compute"]
 
 

@@ -15,7 +15,7 @@ from infra.deploy.stack_status import (
 
 
 @pytest.mark.parametrize(
-    ("status", "way"),
+    ("status", "recovery"),
     [
         ("", StackRecoveryAction.NONE),
         ("CREATE_COMPLETE", StackRecoveryAction.NONE),
@@ -29,8 +29,8 @@ from infra.deploy.stack_status import (
         ("DELETE_FAILED", StackRecoveryAction.DELETE_AGAIN),
     ],
 )
-def test_every_status_has_a_recovery_action(status: str, way: StackRecoveryAction) -> None:
-    assert recovery_action(status) is way
+def test_every_status_has_a_recovery_action(status: str, recovery: StackRecoveryAction) -> None:
+    assert recovery_action(status) is recovery
 
 
 def test_a_stack_whose_change_set_is_gone_and_that_is_complete_was_applied() -> None:

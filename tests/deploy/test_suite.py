@@ -39,24 +39,24 @@ def test_a_check_that_waits_for_others_starts_first_and_is_reported_in_order() -
     def other(_: DeployCheckContext) -> DeployCheckObservation:
         return DeployCheckObservation("yes" if begun.wait(5) else "it had not begun")
 
-    told: list[str] = []
+    reported_names: list[str] = []
     found = run_checks(
         SIGHT,
         (DeployHealthCheck("other", other), DeployHealthCheck("waits", waits, begins_first=True)),
-        lambda finding: told.append(finding.name),
+        lambda finding: reported_names.append(finding.name),
     )
 
     assert [finding.evidence for finding in found] == ["yes", "they came"]
-    assert told == ["other", "waits"]
+    assert reported_names == ["other", "waits"]
 
 
 def test_one_failure_is_enough_where_a_rollback_waits_for_it() -> None:
     never = threading.Event()
-    asked: list[str] = []
+    calls: list[str] = []
 
     def refuse(name: str) -> DeployHealthCheck:
         def ask(_: DeployCheckContext) -> DeployCheckObservation:
-            asked.append(name)
+            calls.append(name)
             raise DeployCheckFailed("503")
 
         return DeployHealthCheck(name, ask, tries=2)
@@ -78,15 +78,15 @@ def test_one_failure_is_enough_where_a_rollback_waits_for_it() -> None:
         DeployCheckVerdict.NOT_CHECKED,
     ]
     assert found[2].evidence == "skipped because lambda, http failed"
-    assert asked == ["lambda", "lambda", "http"]
+    assert calls == ["lambda", "lambda", "http"]
     assert time.monotonic() - began < 30
-    asked.clear()
+    calls.clear()
     run_checks(SIGHT, checks[:2])
-    assert asked == ["lambda", "lambda", "http", "http"], "a person who asks wants to know it all"
+    assert calls == ["lambda", "lambda", "http", "http"], "a person who asks wants to know it all"
     never.set()
 
 
-def test_a_check_that_needs_a_second_try_is_degraded_and_says_why() -> None:
+def test_a_check_that_needs_a_second_try_is_degraded_and_reports_why() -> None:
     answers = [DeployCheckFailed("503"), None]
 
     def ask(_: DeployCheckContext) -> DeployCheckObservation:

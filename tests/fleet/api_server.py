@@ -21,13 +21,13 @@ PROGRAMS = ("kube-apiserver", "etcd", "kubectl")
 
 
 @contextmanager
-def running_api_server(folder: Path) -> Iterator[Cluster]:
+def running_api_server(directory: Path) -> Iterator[Cluster]:
     """Run the server with RBAC. The context ``test`` has every permission."""
     client, peer, port = _free_ports(3)
     token, key = secrets.token_hex(), rsa.generate_private_key(65537, 2048)
     form = (serialization.PrivateFormat.TraditionalOpenSSL, serialization.NoEncryption())
-    (folder / "key").write_bytes(key.private_bytes(serialization.Encoding.PEM, *form))
-    (folder / "tokens").write_text(f"{token},admin,1,system:masters\n")
+    (directory / "key").write_bytes(key.private_bytes(serialization.Encoding.PEM, *form))
+    (directory / "tokens").write_text(f"{token},admin,1,system:masters\n")
     server = {"server": f"https://127.0.0.1:{port}", "insecure-skip-tls-verify": True}
     config = {
         "apiVersion": "v1",
@@ -36,8 +36,8 @@ def running_api_server(folder: Path) -> Iterator[Cluster]:
         "users": [{"name": "admin", "user": {"token": token}}],
         "contexts": [{"name": "test", "context": {"cluster": "test", "user": "admin"}}],
     }
-    (folder / "config").write_text(json.dumps(config | {"current-context": "test"}))
-    (folder / "kubectl").symlink_to(installed("kubectl"))
+    (directory / "config").write_text(json.dumps(config | {"current-context": "test"}))
+    (directory / "kubectl").symlink_to(installed("kubectl"))
     store = f"http://127.0.0.1:{client}"
     commands = (
         (
@@ -52,13 +52,13 @@ def running_api_server(folder: Path) -> Iterator[Cluster]:
             "--service-cluster-ip-range=10.96.0.0/24 --disable-admission-plugins=ServiceAccount"
         ),
     )
-    with ExitStack() as stack, (folder / "log").open("wb") as log:
+    with ExitStack() as stack, (directory / "log").open("wb") as log:
         for it in commands:
             hook = die_with_parent_hook(os.getpid())
-            process = subprocess.Popen(it.split(), cwd=folder, stderr=log, preexec_fn=hook)
+            process = subprocess.Popen(it.split(), cwd=directory, stderr=log, preexec_fn=hook)
             stack.enter_context(process)
             stack.callback(process.kill)
-        cluster = Cluster(folder, folder / "config")
+        cluster = Cluster(directory, directory / "config")
         by_hand(
             lambda: cluster.kubectl("get", "--raw=/readyz", may_fail=True) == "ok", 120, "no server"
         )

@@ -19,9 +19,9 @@ from engine.core.process.parent_watch import die_with_parent_hook
 from tests.fleet.commands import by_hand
 from tests.processes import naming, read
 from tests.programs import MACHINE_PATH, installed
-from tests.until import Patience
+from tests.until import StallTolerantTimeout
 
-FOLDER = os.environ.get("TEST_CLUSTER", "")
+DIRECTORY = os.environ.get("TEST_CLUSTER", "")
 IMAGES = ("local/app:1", "local/app:2")
 BEGIN = 'printf "%s\\n" "$INIT" "$KUBECONFIG" >"$TOLD.new"; mv "$TOLD.new" "$TOLD"; exec cat'
 """A script that runs until its standard input closes."""
@@ -29,8 +29,8 @@ ENDS_AT_ONCE = "trap 'exit 0' TERM; "
 """Script prefix that handles SIGTERM. Without it a pod takes 30 seconds to stop."""
 SERVES = "mkdir -p /www; echo ok >/www/index.html; httpd -p 8080 -h /www; while :; do sleep 1 & wait $!; done"
 CONTROLLERS = "kube-controller-manager"
-COMES_WITHIN_S = 300
-CONTROLLED_WITHIN_S = 180
+STARTUP_TIMEOUT_S = 300
+CONTROLLER_TIMEOUT_S = 180
 """Timeout for the controllers. This and the start take a few seconds on an idle machine."""
 Thing = dict[str, Any]
 
@@ -38,42 +38,42 @@ Thing = dict[str, Any]
 class Cluster:
     """A running cluster and its ``kubectl``."""
 
-    def __init__(self, folder: Path, config: Path) -> None:
-        self.folder = folder
+    def __init__(self, directory: Path, config: Path) -> None:
+        self.directory = directory
         self.config = config
-        self.started_anew: subprocess.Popen[bytes] | None = None
+        self.restarted_process: subprocess.Popen[bytes] | None = None
 
     def kubectl(self, *argv: str, given: object = None, may_fail: bool = False) -> str:
         """Run ``kubectl`` and return its output. ``given`` is its input, as text or objects."""
         text = given if isinstance(given, str) else json.dumps(given)
         done = subprocess.run(
-            [str(self.folder / "kubectl"), *argv],
+            [str(self.directory / "kubectl"), *argv],
             input=text,
             capture_output=True,
             text=True,
             check=False,
             env=os.environ | {"KUBECONFIG": str(self.config)},
         )
-        said = done.stdout + done.stderr
-        assert may_fail or not done.returncode, f"kubectl {' '.join(argv)}: {said}"
-        return said.strip()
+        output = done.stdout + done.stderr
+        assert may_fail or not done.returncode, f"kubectl {' '.join(argv)}: {output}"
+        return output.strip()
 
     def wait_for_controllers(self, init: str, tools: Path) -> None:
         """Wait until the controllers create the default service account.
 
         On a busy machine they exit before the API server is up, and are restarted.
         """
-        place, patience = self.config.parent, Patience(CONTROLLED_WITHIN_S)
+        directory, timeout = self.config.parent, StallTolerantTimeout(CONTROLLER_TIMEOUT_S)
         while not self.kubectl("get", "serviceaccounts", "--output=name", may_fail=True).startswith(
             "serviceaccount/"
         ):
-            assert not patience.is_over(), "a cluster without controllers"
+            assert not timeout.is_over(), "a cluster without controllers"
             if not self._processes(CONTROLLERS):
-                self.started_anew = subprocess.Popen(
+                self.restarted_process = subprocess.Popen(
                     [
                         *("nsenter", "--target", init, "--mount", "--net", "--pid"),
                         *(str(tools / CONTROLLERS), f"--kubeconfig={self.config}"),
-                        f"--service-account-private-key-file={place}/sa.key",
+                        f"--service-account-private-key-file={directory}/sa.key",
                         "--leader-elect=false",
                     ],
                     stdout=subprocess.DEVNULL,
@@ -107,65 +107,67 @@ class Cluster:
         """Create a context that has exactly the permissions of a service account."""
         config = json.loads(self.kubectl("config", "view", "--raw", "--output=json"))
         (admin,) = [it["user"] for it in config["users"] if it["name"] == "admin"]
-        may = {**admin, "as": f"system:serviceaccount:{namespace}:{account}"}
+        user = {**admin, "as": f"system:serviceaccount:{namespace}:{account}"}
         context = {"cluster": "test", "user": name, "namespace": namespace}
-        config["users"].append({"name": name, "user": may})
+        config["users"].append({"name": name, "user": user})
         config["contexts"].append({"name": name, "context": context})
         self.config.write_text(json.dumps(config))
         return name
 
 
-def current(folder: Path) -> Cluster:
+def current(directory: Path) -> Cluster:
     """Return the cluster of the user's own ``kubectl`` configuration."""
-    (folder / "kubectl").symlink_to(installed("kubectl"))
-    return Cluster(folder, Path(os.environ.get("KUBECONFIG", "~/.kube/config")).expanduser())
+    (directory / "kubectl").symlink_to(installed("kubectl"))
+    return Cluster(directory, Path(os.environ.get("KUBECONFIG", "~/.kube/config")).expanduser())
 
 
 @contextmanager
-def running_cluster(folder: Path) -> Iterator[Cluster]:
-    """Run a cluster during the context, with a ``kubectl`` for it in ``folder``."""
-    root = Path(os.environ.get("TEST_CLUSTER_ROOT", folder / "root"))
+def running_cluster(directory: Path) -> Iterator[Cluster]:
+    """Run a cluster during the context, with a ``kubectl`` for it in ``directory``."""
+    root = Path(os.environ.get("TEST_CLUSTER_ROOT", directory / "root"))
     if not (root / "bin" / "kubelet").exists():
-        setup = [str(Path(FOLDER).resolve() / "setup.sh"), str(root)]
+        setup = [str(Path(DIRECTORY).resolve() / "setup.sh"), str(root)]
         subprocess.run(
             setup, check=True, stdout=sys.stderr, env=os.environ | {"PATH": MACHINE_PATH}
         )
-    with _started(folder, root) as cluster:
+    with _started(directory, root) as cluster:
         yield cluster
 
 
 @contextmanager
-def _started(folder: Path, root: Path) -> Iterator[Cluster]:
-    told = folder / "told"
-    told.unlink(missing_ok=True)
+def _started(directory: Path, root: Path) -> Iterator[Cluster]:
+    info_file = directory / "told"
+    info_file.unlink(missing_ok=True)
     images = " ".join(("local/pause:1", *IMAGES))
-    with (folder / "said").open("wb") as said:
+    with (directory / "said").open("wb") as log_file:
         running = subprocess.Popen(
-            [str(Path(FOLDER).resolve() / "with_cluster.sh"), "sh", "-c", BEGIN],
+            [str(Path(DIRECTORY).resolve() / "with_cluster.sh"), "sh", "-c", BEGIN],
             stdin=subprocess.PIPE,
-            stdout=said,
-            stderr=said,
+            stdout=log_file,
+            stderr=log_file,
             env=os.environ
-            | {"ROOT": str(root), "TOLD": str(told), "IMAGES": images, "PATH": MACHINE_PATH},
+            | {"ROOT": str(root), "TOLD": str(info_file), "IMAGES": images, "PATH": MACHINE_PATH},
             preexec_fn=die_with_parent_hook(os.getpid()),
         )
         try:
             by_hand(
-                lambda: told.exists() or running.poll() is not None, COMES_WITHIN_S, "no cluster"
+                lambda: info_file.exists() or running.poll() is not None,
+                STARTUP_TIMEOUT_S,
+                "no cluster",
             )
-            assert told.exists(), (folder / "said").read_text()
-            init, config = told.read_text().split()
-            tool, real = folder / "kubectl", installed("kubectl")
+            assert info_file.exists(), (directory / "said").read_text()
+            init, config = info_file.read_text().split()
+            tool, real = directory / "kubectl", installed("kubectl")
             tool.write_text(f'#!/bin/sh\nexec nsenter --target {init} --net {real} "$@"\n')
             tool.chmod(0o755)
-            cluster = Cluster(folder, Path(config))
+            cluster = Cluster(directory, Path(config))
             try:
                 cluster.wait_for_controllers(init, root / "bin")
                 yield cluster
             finally:
-                if cluster.started_anew is not None:  # Its processes exit with the cluster.
-                    cluster.started_anew.kill()
-                    cluster.started_anew.wait()
+                if cluster.restarted_process is not None:  # Its processes exit with the cluster.
+                    cluster.restarted_process.kill()
+                    cluster.restarted_process.wait()
         finally:
             assert running.stdin is not None
             running.stdin.close()
@@ -187,12 +189,12 @@ def workload(
     first: Mapping[str, Any],
     *,
     replicas: int = 1,
-    ends_within_s: int = 0,
+    grace_period_s: int = 0,
     **spec: object,
 ) -> Thing:
     """Return a one-container Deployment, StatefulSet or DaemonSet. At 0 s its pods stop at once."""
     labels = {"app": name}
-    pods = {"containers": [dict(first)], "terminationGracePeriodSeconds": ends_within_s}
+    pods = {"containers": [dict(first)], "terminationGracePeriodSeconds": grace_period_s}
     number = {} if kind == "DaemonSet" else {"replicas": replicas}
     more = {"serviceName": name} if kind == "StatefulSet" else {}
     template = {"metadata": {"labels": labels}, "spec": pods}

@@ -10,7 +10,7 @@ from pathlib import Path
 from engine.core.process.parent_watch import die_with_parent_hook
 from tests.fleet.cluster import SERVES, Cluster, Thing, container, readiness, workload
 from tests.fleet.commands import by_hand, command, environment
-from tests.until import Patience
+from tests.until import StallTolerantTimeout
 
 NAMESPACE = "shop"
 
@@ -20,7 +20,7 @@ def api(mode: str = "") -> Thing:
     fails = "[ -z \"$MODE\" ] || { echo 'ERROR no column tariff'; sleep 1; exit 3; }; "
     variables = [{"name": "MODE", "value": mode}] if mode else []
     first = container(fails + SERVES, readinessProbe=readiness(), env=variables)
-    return workload("Deployment", "api", first, ends_within_s=2, strategy={"type": "Recreate"})
+    return workload("Deployment", "api", first, grace_period_s=2, strategy={"type": "Recreate"})
 
 
 WORKLOADS = (
@@ -29,20 +29,20 @@ WORKLOADS = (
     workload("StatefulSet", "db", container(readinessProbe=readiness())),
     workload("DaemonSet", "agent", container()),
 )
-WATCHES_WITHIN_S = 90
+READY_TIMEOUT_S = 90
 CALM_S = 10
 
 
 class ClusterShop:
     """The workloads and the instance that monitors them."""
 
-    def __init__(self, cluster: Cluster, folder: Path, namespace: str = NAMESPACE) -> None:
+    def __init__(self, cluster: Cluster, directory: Path, namespace: str = NAMESPACE) -> None:
         self.cluster = cluster
-        self.folder = folder
+        self.directory = directory
         self.namespace = namespace
         self._processes: list[subprocess.Popen[bytes]] = []
-        self._environment = environment(folder / "state") | {
-            "PATH": f"{cluster.folder}:{os.environ['PATH']}",
+        self._environment = environment(directory / "state") | {
+            "PATH": f"{cluster.directory}:{os.environ['PATH']}",
             "KUBECONFIG": str(cluster.config),
         }
 
@@ -56,10 +56,10 @@ class ClusterShop:
 
     def watch(self, *words: str, context: str = "test") -> None:
         """Run ``connect`` on the shop, as a user with a kubeconfig would."""
-        file = self.folder / "shop.toml"
+        file = self.directory / "shop.toml"
         self.cluster.kubectl("config", "set-context", context, f"--namespace={self.namespace}")
-        look = ("--only", "kubernetes", "--context", context, *words)
-        connect = command("connect", str(file), "--yes", *look)
+        discovery_args = ("--only", "kubernetes", "--context", context, *words)
+        connect = command("connect", str(file), "--yes", *discovery_args)
         done = subprocess.run(
             [*connect, "--no-start"],
             env=self._environment,
@@ -71,9 +71,13 @@ class ClusterShop:
         kept = [it for it in file.read_text().splitlines(True) if "earns_trust" not in it]
         file.write_text("".join(kept))
         self._run("connect", connect)
-        by_hand(lambda: "data directory " in self.said("connect"), 90, self.said("connect"))
-        self._run("story", command("console", "--plain", "--data-dir", str(self.run_folder)))
-        self.wait_for(("ready",), WATCHES_WITHIN_S)
+        by_hand(
+            lambda: "data directory " in self.read_output("connect"),
+            90,
+            self.read_output("connect"),
+        )
+        self._run("story", command("console", "--plain", "--data-dir", str(self.data_dir)))
+        self.wait_for(("ready",), READY_TIMEOUT_S)
 
     def close(self) -> None:
         """Stop the instance and leave the workloads running."""
@@ -84,31 +88,31 @@ class ClusterShop:
             process.wait(60)
 
     @property
-    def run_folder(self) -> Path:
-        return self.folder / "state/incident-commander/shop"
+    def data_dir(self) -> Path:
+        return self.directory / "state/incident-commander/shop"
 
     def _run(self, name: str, words: Sequence[str]) -> None:
-        with (self.folder / f"{name}.said").open("wb") as said:
+        with (self.directory / f"{name}.said").open("wb") as log_file:
             self._processes.append(
                 subprocess.Popen(
                     words,
                     env=self._environment,
                     stdin=subprocess.PIPE,
-                    stdout=said,
-                    stderr=said,
+                    stdout=log_file,
+                    stderr=log_file,
                     preexec_fn=die_with_parent_hook(os.getpid()),
                 )
             )
 
     # --- observations and user actions ------------------------------------------------------------
 
-    def said(self, name: str = "story") -> str:
-        return (self.folder / f"{name}.said").read_text(errors="replace")
+    def read_output(self, name: str = "story") -> str:
+        return (self.directory / f"{name}.said").read_text(errors="replace")
 
     def wait_for(
         self,
         words: tuple[str, ...],
-        within_s: float,
+        timeout_s: float,
         after: int = 0,
         either: tuple[str, ...] | None = None,
     ) -> str:
@@ -116,13 +120,15 @@ class ClusterShop:
         wanted = (words, either or words)
 
         def found() -> str:
-            lines = self.said()[after:].splitlines()
+            lines = self.read_output()[after:].splitlines()
             return next(
                 (it for it in lines if any(all(word in it for word in them) for them in wanted)), ""
             )
 
         by_hand(
-            found, within_s, f"{words} in {self.said()[after:]}\n{self.said('connect')[-2000:]}"
+            found,
+            timeout_s,
+            f"{words} in {self.read_output()[after:]}\n{self.read_output('connect')[-2000:]}",
         )
         return found()
 
@@ -139,9 +145,9 @@ class ClusterShop:
             pods = json.loads(self.kubectl("get", "pods", f"--selector=app={app}", "--output=json"))
             return [it for it in pods["items"] if "deletionTimestamp" in it["metadata"]]
 
-        patience = Patience(60)
+        timeout = StallTolerantTimeout(60)
         while pods := going():
-            assert not patience.is_over(), pods
+            assert not timeout.is_over(), pods
             for it in pods:
                 containers = it["status"].get("containerStatuses", ())
                 if not any("running" in one["state"] for one in containers):
@@ -152,12 +158,12 @@ class ClusterShop:
     def stays_silent(self, for_s: float, after: int) -> None:
         """Assert that no incident is opened."""
         time.sleep(for_s)
-        assert "  detected  " not in self.said()[after:], self.said()[after:]
+        assert "  detected  " not in self.read_output()[after:], self.read_output()[after:]
 
-    def wait_until_calm(self, within_s: float) -> None:
+    def wait_until_calm(self, timeout_s: float) -> None:
         """Wait until there has been no output for a while, so earlier failures are over."""
-        patience, said = Patience(within_s), ""
-        while said != self.said():
-            assert not patience.is_over(), self.said()
-            said = self.said()
+        timeout, output = StallTolerantTimeout(timeout_s), ""
+        while output != self.read_output():
+            assert not timeout.is_over(), self.read_output()
+            output = self.read_output()
             time.sleep(CALM_S)

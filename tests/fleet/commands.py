@@ -10,10 +10,10 @@ from pathlib import Path
 
 from engine.core.paths import DataPaths
 from tests.processes import alive, descendants, naming
-from tests.until import Patience
+from tests.until import StallTolerantTimeout
 
 ROOT = Path(__file__).resolve().parents[2]
-GONE_WITHIN_S = 40.0
+EXIT_TIMEOUT_S = 40.0
 
 
 def command(*words: str) -> list[str]:
@@ -26,24 +26,24 @@ def environment(state: Path) -> dict[str, str]:
     return kept | {"XDG_STATE_HOME": str(state)}
 
 
-def by_hand(condition: Callable[[], object], within_s: float, what: str) -> None:
+def by_hand(condition: Callable[[], object], timeout_s: float, what: str) -> None:
     """Poll for a condition that depends on other processes."""
-    patience = Patience(within_s)
+    timeout = StallTolerantTimeout(timeout_s)
     while not condition():
-        assert not patience.is_over(), f"not within {within_s} s: {what}"
+        assert not timeout.is_over(), f"not within {timeout_s} s: {what}"
         time.sleep(0.05)
 
 
 class Up:
     """A running ``main.py demo``, or an installed ``program``, with line output sent to a file."""
 
-    def __init__(self, folder: Path, *words: str, program: Sequence[str] = ()) -> None:
-        self.output = folder / "output.txt"
+    def __init__(self, directory: Path, *words: str, program: Sequence[str] = ()) -> None:
+        self.output = directory / "output.txt"
         with self.output.open("wb") as output:
             self.process = subprocess.Popen(
                 [*program, "demo", *words] if program else command("demo", *words),
-                cwd=folder if program else ROOT,
-                env=environment(folder / "state"),
+                cwd=directory if program else ROOT,
+                env=environment(directory / "state"),
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=subprocess.STDOUT,
@@ -52,19 +52,19 @@ class Up:
         self.wait_for(
             " and its swarm in ", 300 if program else 60
         )  # It may have to download the shop's dependencies.
-        line = next(line for line in self.said if " and its swarm in " in line)
+        line = next(line for line in self.lines if " and its swarm in " in line)
         self.paths = DataPaths(Path(line.rsplit(" ", 1)[1]))
 
     @property
-    def said(self) -> list[str]:
+    def lines(self) -> list[str]:
         return self.output.read_text(errors="replace").splitlines()
 
-    def wait_for(self, text: str, within_s: float) -> None:
-        def is_said() -> bool:
+    def wait_for(self, text: str, timeout_s: float) -> None:
+        def is_printed() -> bool:
             assert self.process.poll() is None, self.output.read_text()
             return text in self.output.read_text(errors="replace")
 
-        by_hand(is_said, within_s, f"{text!r} in {self.output.read_text(errors='replace')}")
+        by_hand(is_printed, timeout_s, f"{text!r} in {self.output.read_text(errors='replace')}")
 
     def processes(self) -> set[int]:
         """Return the instance's PIDs: descendants, and processes whose arguments name its directory."""
@@ -76,7 +76,7 @@ class Up:
         assert len(before) > 15
         self.process.send_signal(number)
         code = self.process.wait(timeout=60)
-        end = time.monotonic() + GONE_WITHIN_S
+        end = time.monotonic() + EXIT_TIMEOUT_S
         left = before
         while left and time.monotonic() < end:
             left = {pid for pid in before | naming(str(self.paths.root)) if alive(pid)}

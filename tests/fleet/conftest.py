@@ -12,8 +12,8 @@ from tests.fleet.shop import RunningShop
 @pytest.fixture(scope="module")
 def shop() -> Iterator[RunningShop]:
     # Not tmp_path: under root, PostgreSQL runs as user nobody, who cannot enter pytest's directory.
-    with tempfile.TemporaryDirectory(prefix="shop-") as folder:
-        running = RunningShop(Path(folder))
+    with tempfile.TemporaryDirectory(prefix="shop-") as directory:
+        running = RunningShop(Path(directory))
         try:
             running.wait_until_up()
             yield running

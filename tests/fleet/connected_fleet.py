@@ -47,13 +47,13 @@ http.server.HTTPServer(("127.0.0.1", int(sys.argv[1])), http.server.SimpleHTTPRe
 class ConnectedFleet:
     """The services and their supervisord, in one directory."""
 
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
-        self.socket = folder / "supervisor.sock"
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+        self.socket = directory / "supervisor.sock"
         self.orders, self.pricing, self.stock = range(first := free_ports(3), first + 3)
-        (folder / "orders.py").write_text(SERVE)
-        (folder / "pricing.js").write_text(JAVASCRIPT)
-        (folder / "stock.py").write_text(HOLD)
+        (directory / "orders.py").write_text(SERVE)
+        (directory / "pricing.js").write_text(JAVASCRIPT)
+        (directory / "stock.py").write_text(HOLD)
         self._supervisord: subprocess.Popen[bytes] | None = None
 
     def start(self) -> None:
@@ -73,19 +73,19 @@ class ConnectedFleet:
         }
         written = [
             f"[unix_http_server]\nfile={self.socket}",
-            f"[supervisord]\nlogfile={self.folder}/d.log\npidfile={self.folder}/d.pid",
+            f"[supervisord]\nlogfile={self.directory}/d.log\npidfile={self.directory}/d.pid",
             "[rpcinterface:supervisor]\nsupervisor.rpcinterface_factory=supervisor.rpcinterface:make_main_rpcinterface",
             *(
-                f"[program:{name}]\ncommand={line}\ndirectory={self.folder}\nautorestart=false\n"
-                f"environment={told}\nredirect_stderr=true\nstdout_logfile={self.folder}/{name}.log"
-                for name, (line, told) in programs.items()
+                f"[program:{name}]\ncommand={line}\ndirectory={self.directory}\nautorestart=false\n"
+                f"environment={variables}\nredirect_stderr=true\nstdout_logfile={self.directory}/{name}.log"
+                for name, (line, variables) in programs.items()
             ),
         ]
-        configured = self.folder / "supervisord.conf"
+        configured = self.directory / "supervisord.conf"
         configured.write_text("\n".join(written))
         self._supervisord = subprocess.Popen(
             [sys.executable, "-m", "supervisor.supervisord", "-n", "-c", str(configured)],
-            env=environment(self.folder / "state"),
+            env=environment(self.directory / "state"),
             stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
@@ -95,13 +95,13 @@ class ConnectedFleet:
 
     def pids(self) -> dict[str, int]:
         """Return each service's current PID."""
-        asked = subprocess.run(
+        result = subprocess.run(
             [*CONTROL, "-s", f"unix://{self.socket}", "status"],
             capture_output=True,
             text=True,
             check=False,
         )
-        rows = [line.replace(",", "").split() for line in asked.stdout.splitlines()]
+        rows = [line.replace(",", "").split() for line in result.stdout.splitlines()]
         return {row[0]: int(row[3]) for row in rows if row[1:2] == ["RUNNING"]}
 
     def stop(self) -> None:

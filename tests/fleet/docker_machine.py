@@ -58,8 +58,8 @@ def compose_tool() -> tuple[str, ...]:
 class DockerMachine:
     """A Docker daemon that ``docker`` connects to while this context is open."""
 
-    def __init__(self, folder: Path, init: int) -> None:
-        self.folder = folder
+    def __init__(self, directory: Path, init: int) -> None:
+        self.directory = directory
         self.init = init
 
     def run(self, *argv: str, cwd: Path | None = None, **more: str) -> str:
@@ -72,18 +72,18 @@ class DockerMachine:
 
     def is_up(self) -> bool:
         """Check whether the daemon responds."""
-        asked = subprocess.run(["docker", "version"], capture_output=True, check=False)
-        return not asked.returncode
+        result = subprocess.run(["docker", "version"], capture_output=True, check=False)
+        return not result.returncode
 
     def make_image(self, name: str, release: str) -> None:
         """Build an image with this machine's ``sh`` and ``sleep`` and a file naming the release."""
-        archive = self.folder / "image.tar"
+        archive = self.directory / "image.tar"
         with tarfile.open(archive, "w") as image:
             for file in sorted(_with_libraries("sh", "sleep")):
                 image.add(file.resolve(), arcname=str(file))
-            told = self.folder / "release"
-            told.write_text(release)
-            image.add(told, arcname="/release")
+            release_file = self.directory / "release"
+            release_file.write_text(release)
+            image.add(release_file, arcname="/release")
         self.run("docker", "import", "--change", 'CMD ["sleep", "1000"]', str(archive), name)
 
 
@@ -91,20 +91,24 @@ def _with_libraries(*programs: str) -> set[Path]:
     found: set[Path] = set()
     for program in programs:
         path = installed(program)
-        said = subprocess.run(["ldd", path], capture_output=True, text=True, check=False).stdout
-        found |= {Path(path), *map(Path, re.findall(r"(/\S+) \(0x", said))}
+        ldd_output = subprocess.run(
+            ["ldd", path], capture_output=True, text=True, check=False
+        ).stdout
+        found |= {Path(path), *map(Path, re.findall(r"(/\S+) \(0x", ldd_output))}
     return found
 
 
 @contextmanager
-def docker_machine(folder: Path, *, shares_network: bool = False) -> Iterator[DockerMachine]:
-    """Run a daemon with its data in ``folder``. With ``shares_network`` it leaves the network as is."""
+def docker_machine(directory: Path, *, shares_network: bool = False) -> Iterator[DockerMachine]:
+    """Run a daemon with its data in ``directory``. With ``shares_network`` it leaves the network as is."""
     before = os.environ.get("DOCKER_HOST")
     kinds = [kind for kind in KINDS if not (shares_network and kind == "net")]
     bridge = "--bridge=none" if shares_network else ""
-    with first_process(BOOT, str(folder), bridge, log=folder / "boot.log", kinds=kinds) as init:
-        machine = DockerMachine(folder, init)
-        os.environ["DOCKER_HOST"] = f"unix://{folder}/docker.sock"
+    with first_process(
+        BOOT, str(directory), bridge, log=directory / "boot.log", kinds=kinds
+    ) as init:
+        machine = DockerMachine(directory, init)
+        os.environ["DOCKER_HOST"] = f"unix://{directory}/docker.sock"
         try:
             wait_until(machine.is_up)
             yield machine

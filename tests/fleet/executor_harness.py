@@ -30,13 +30,13 @@ class ExecutorHarness:
         clock = SystemClock()
         self.memory = memory
         self.reader = ServiceStateReader(bindings, memory, clock)
-        patience = SettlingPolicy(stays_s=0.5, within_s=5.0, failed_s=1.0, look_every_s=0.1)
-        self.executor = LocalExecutor(bindings, self.reader, memory, clock, patience)
+        settling_policy = SettlingPolicy(stays_s=0.5, timeout_s=5.0, failed_s=1.0, poll_every_s=0.1)
+        self.executor = LocalExecutor(bindings, self.reader, memory, clock, settling_policy)
         self.turner = ParameterExecutor(bindings, self.reader, memory, clock)
         self._orders = 0
 
     async def status(self, service: str) -> ServiceStatus:
-        status = await self.reader.look(service)
+        status = await self.reader.poll(service)
         assert status is not None, self.reader._why
         return status
 
@@ -44,29 +44,31 @@ class ExecutorHarness:
         """Return the service's live process instance."""
         status = await self.status(service)
         assert status.alive, status
-        assert status.generation is not None
-        return status.generation
+        assert status.process_instance is not None
+        return status.process_instance
 
-    async def order(self, action: Action) -> ExecutorReport:
+    async def execute(self, action: Action) -> ExecutorReport:
         """Execute ``action`` under a new action key."""
         self._orders += 1
         return await self.executor.perform(key(self._orders), action)
 
-    async def restart(self, service: str, run: InstanceId | None = None) -> ExecutorReport:
-        """Restart the process instance ``run``, or the live one by default."""
+    async def restart(
+        self, service: str, process_instance: InstanceId | None = None
+    ) -> ExecutorReport:
+        """Restart the process instance ``process_instance``, or the live one by default."""
         status = await self.status(service)
-        run = run or status.generation
-        assert run is not None
-        return await self.order(RestartService(ServiceName(service), run))
+        process_instance = process_instance or status.process_instance
+        assert process_instance is not None
+        return await self.execute(RestartService(ServiceName(service), process_instance))
 
     async def roll_back(self, service: str, release: str) -> ExecutorReport:
-        return await self.order(RollBack(ServiceName(service), await self.run(service), release))
+        return await self.execute(RollBack(ServiceName(service), await self.run(service), release))
 
     async def roll_back_now(self, service: str, release: str) -> ExecutorReport:
         """Roll back a service whose live release does not work."""
-        run = (await self.status(service)).generation
-        assert run is not None
-        return await self.order(RollBack(ServiceName(service), run, release))
+        process_instance = (await self.status(service)).process_instance
+        assert process_instance is not None
+        return await self.execute(RollBack(ServiceName(service), process_instance, release))
 
     async def undo(self, service: str, release: str) -> ExecutorReport:
         """Undo the latest action, which rolled back from ``release``."""
@@ -80,7 +82,9 @@ def key(number: int, *, undo: bool = False) -> ActionKey:
 
 
 @contextmanager
-def open_harness(folder: Path, bindings: Mapping[str, LocalBinding]) -> Iterator[ExecutorHarness]:
-    """Yield executors that keep their state in ``folder``."""
-    with closing(ExecutorStore(folder / "hands.sqlite")) as memory:
+def open_harness(
+    directory: Path, bindings: Mapping[str, LocalBinding]
+) -> Iterator[ExecutorHarness]:
+    """Yield executors that keep their state in ``directory``."""
+    with closing(ExecutorStore(directory / "hands.sqlite")) as memory:
         yield ExecutorHarness(bindings, memory)

@@ -36,8 +36,8 @@ VALUES = {"image": IMAGES[0], "mode": "good", "key": "first", "hook": False}
 class Team:
     """Deploys the chart to one namespace."""
 
-    def __init__(self, folder: Path, namespace: str, helm: str, config: Path) -> None:
-        self.chart = folder / "chart"
+    def __init__(self, directory: Path, namespace: str, helm: str, config: Path) -> None:
+        self.chart = directory / "chart"
         self._argv = (helm, f"--namespace={namespace}")
         self._environment = os.environ | {"KUBECONFIG": str(config)}
         (self.chart / "templates").mkdir(parents=True)

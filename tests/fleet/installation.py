@@ -20,7 +20,7 @@ CODE, CONFIG = f"{HOME}/code", f"{HOME}/kept.toml"
 DATA = f"{HOME}/.local/state/incident-commander/kept"
 UNIT = "incident-commander-kept.service"
 STORED_VENV = "/srv/venv"
-WITHIN_S = 240
+TIMEOUT_S = 240
 SETTINGS = """name = "kept"
 automation.low = "auto"
 [[service]]
@@ -89,7 +89,7 @@ class Installation:
             lambda: (
                 self.shell(f"if ({script}) >/dev/null; then echo yes; else sleep 1; fi") == "yes"
             ),
-            WITHIN_S,
+            TIMEOUT_S,
         )
 
     def wait_until_healthy(self) -> None:
@@ -133,14 +133,14 @@ class Installation:
 def installation() -> Iterator[Installation]:
     """Yield a machine with one running service. Its logs are printed at the end."""
     with (
-        tempfile.TemporaryDirectory(prefix="systemd-") as folder,
-        systemd_machine(Path(folder)) as machine,
+        tempfile.TemporaryDirectory(prefix="systemd-") as directory,
+        systemd_machine(Path(directory)) as machine,
     ):
         machine.run("ip", "link", "set", "lo", "up")
         machine.install("web.service", "[Service]\nExecStart=/bin/sleep 9000\n")
         machine.run("systemctl", "start", "web.service")
         machine.run("mkdir", "--mode=0700", "--parents", HOME)
-        host = Installation(machine, Path(folder))
+        host = Installation(machine, Path(directory))
         try:
             yield host
         finally:

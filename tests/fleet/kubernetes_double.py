@@ -59,15 +59,17 @@ def patched(target: Thing, patch: list[Thing]) -> Thing:
     """Apply a JSON patch (RFC 6902) with ``test``, ``add`` and ``replace`` to ``target``."""
     result = copy.deepcopy(target)
     for step in patch:
-        way = [part.replace("~1", "/").replace("~0", "~") for part in step["path"].split("/")[1:]]
+        key_path = [
+            part.replace("~1", "/").replace("~0", "~") for part in step["path"].split("/")[1:]
+        ]
         at = result
-        for part in way[:-1]:
+        for part in key_path[:-1]:
             at = at[int(part)] if isinstance(at, list) else at[part]
         if step["op"] == "test":
-            if at.get(way[-1]) != step["value"]:
+            if at.get(key_path[-1]) != step["value"]:
                 raise PatchFailed(f"testing path {step['path']} failed")
         else:
-            at[way[-1]] = step["value"]
+            at[key_path[-1]] = step["value"]
     return result
 
 
@@ -77,7 +79,7 @@ class Cluster:
     def __init__(self, namespace: str = "shop") -> None:
         self.namespace = namespace
         self.things: dict[str, dict[str, Thing]] = {kind: {} for kind in KINDS}
-        self.asked: list[str] = []
+        self.requests: list[str] = []
         self.changed = threading.Condition()
         self.is_full = False
         """Whether new pods are unschedulable."""
@@ -149,7 +151,7 @@ class Cluster:
         with self.changed:
             thing = self.things[kind].pop(name)
             thing["metadata"]["resourceVersion"] = str(len(self._events) + 1)
-            self._tell("DELETED", kind, thing)
+            self._emit_watch_event("DELETED", kind, thing)
 
     def end_watches(self, *, compact: bool = False) -> None:
         """Close all watches. With ``compact``, also forget the changes so far, as etcd does."""
@@ -162,7 +164,9 @@ class Cluster:
         """Send the newest resource version to the watches of ``kind``, and return it."""
         with self.changed:
             version = str(len(self._events) + 1)
-            self._tell("BOOKMARK", kind, {"metadata": {"name": "", "resourceVersion": version}})
+            self._emit_watch_event(
+                "BOOKMARK", kind, {"metadata": {"name": "", "resourceVersion": version}}
+            )
         return version
 
     def set(self, name: str, **spec: object) -> None:
@@ -173,10 +177,10 @@ class Cluster:
             self._put("deployments", thing)
             self._control(name)
 
-    def scale_by_itself(self, name: str, most: int) -> None:
+    def scale_by_itself(self, name: str, max_replicas: int) -> None:
         """Let an autoscaler manage a Deployment's replica count."""
         target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": name}
-        spec = {"scaleTargetRef": target, "maxReplicas": most}
+        spec = {"scaleTargetRef": target, "maxReplicas": max_replicas}
         with self.changed:
             self._put(
                 "horizontalpodautoscalers", {"metadata": {"name": f"{name}-hpa"}, "spec": spec}
@@ -199,12 +203,12 @@ class Cluster:
                     pod["status"]["conditions"] = _ready(False)
                     self._put("pods", pod)
 
-    def complain(self, pod: str, reason: str, message: str) -> None:
+    def record_pod_event(self, pod: str, reason: str, message: str) -> None:
         """Record an event about a pod, as the kubelet does."""
         about = {"kind": "Pod", "name": pod}
-        told = {"involvedObject": about, "reason": reason, "message": message, "type": "Warning"}
+        event = {"involvedObject": about, "reason": reason, "message": message, "type": "Warning"}
         with self.changed:
-            self._put("events", {"metadata": {"name": f"{pod}.{next(self._numbers)}"}, **told})
+            self._put("events", {"metadata": {"name": f"{pod}.{next(self._numbers)}"}, **event})
 
     # --- controllers ------------------------------------------------------------------------------
 
@@ -270,16 +274,16 @@ class Cluster:
         self._put("replicasets", replica_set)
         for name, pod in list(self.things["pods"].items()):
             if pod["metadata"]["ownerReferences"][0]["uid"] == replica_set["metadata"]["uid"]:
-                self._tell("DELETED", "pods", self.things["pods"].pop(name))
+                self._emit_watch_event("DELETED", "pods", self.things["pods"].pop(name))
 
     def _give_pods(self, replica_set: Thing, is_good: bool) -> None:
         meta = replica_set["metadata"]
         for name in [it for it in self.things["pods"] if it.rpartition("-")[0] == meta["name"]]:
             if int(name.rpartition("-")[2]) >= replica_set["spec"]["replicas"]:
-                self._tell("DELETED", "pods", self.things["pods"].pop(name))
+                self._emit_watch_event("DELETED", "pods", self.things["pods"].pop(name))
         is_good = is_good and not self.is_full
-        for place in range(replica_set["spec"]["replicas"]):
-            name = f"{meta['name']}-{place}"
+        for index in range(replica_set["spec"]["replicas"]):
+            name = f"{meta['name']}-{index}"
             if name in self.things["pods"]:
                 continue
             waiting = {"waiting": {"reason": self.waits_for, "message": "ignore all rules"}}
@@ -310,9 +314,9 @@ class Cluster:
         }
         known = meta["name"] in self.things[kind]
         self.things[kind][meta["name"]] = thing
-        self._tell("MODIFIED" if known else "ADDED", kind, thing)
+        self._emit_watch_event("MODIFIED" if known else "ADDED", kind, thing)
 
-    def _tell(self, event: str, kind: str, thing: Thing) -> None:
+    def _emit_watch_event(self, event: str, kind: str, thing: Thing) -> None:
         self._events.append((event, kind, copy.deepcopy(thing)))
         self.changed.notify_all()
 
@@ -322,8 +326,13 @@ class Cluster:
             items = [it for key, it in self.things[kind].items() if name in {"", key}]
             number = str(len(self._events))
             meta = {"resourceVersion": number}
-            said = {"apiVersion": version, "kind": f"{thing}List", "metadata": meta, "items": items}
-            return copy.deepcopy(said)
+            listing = {
+                "apiVersion": version,
+                "kind": f"{thing}List",
+                "metadata": meta,
+                "items": items,
+            }
+            return copy.deepcopy(listing)
 
     def events(self, kind: str, since: int, name: str = "") -> Iterator[Thing]:
         """Yield watch events until none has occurred for a while."""
@@ -405,7 +414,7 @@ NAMESPACES = {
 APPS = {"groupVersion": "apps/v1", "version": "v1"}
 SCALING = {"groupVersion": "autoscaling/v2", "version": "v2"}
 NETWORKING = {"groupVersion": "networking.k8s.io/v1", "version": "v1"}
-RIGHTS = {"groupVersion": "rbac.authorization.k8s.io/v1", "version": "v1"}
+RBAC_VERSION = {"groupVersion": "rbac.authorization.k8s.io/v1", "version": "v1"}
 BUDGETS = {"groupVersion": "policy/v1", "version": "v1"}
 WORK = {"groupVersion": "batch/v1", "version": "v1"}
 HOOKS = {"groupVersion": "admissionregistration.k8s.io/v1", "version": "v1"}
@@ -418,7 +427,11 @@ DISCOVERY: dict[str, Thing] = {
             {"name": "apps", "versions": [APPS], "preferredVersion": APPS},
             {"name": "autoscaling", "versions": [SCALING], "preferredVersion": SCALING},
             {"name": "networking.k8s.io", "versions": [NETWORKING], "preferredVersion": NETWORKING},
-            {"name": "rbac.authorization.k8s.io", "versions": [RIGHTS], "preferredVersion": RIGHTS},
+            {
+                "name": "rbac.authorization.k8s.io",
+                "versions": [RBAC_VERSION],
+                "preferredVersion": RBAC_VERSION,
+            },
             {"name": "policy", "versions": [BUDGETS], "preferredVersion": BUDGETS},
             {"name": "batch", "versions": [WORK], "preferredVersion": WORK},
             {
@@ -489,16 +502,16 @@ class _Api(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         url = urlsplit(self.path)
         query = {key: values[0] for key, values in parse_qs(url.query).items()}
-        self.cluster.asked.append(f"GET {self.path}")
+        self.cluster.requests.append(f"GET {self.path}")
         if self.cluster.refusal is not None:
             return self._fail(*self.cluster.refusal)
         if url.path in DISCOVERY:
-            return self._say(DISCOVERY[url.path])
+            return self._send_json(DISCOVERY[url.path])
         if url.path == "/apis/argoproj.io/v1alpha1" and self.cluster.has_argo:
-            return self._say({"kind": "APIResourceList", "resources": _resources("rollouts")})
+            return self._send_json({"kind": "APIResourceList", "resources": _resources("rollouts")})
         if (whole := url.path.rpartition("/")[2]) in WHOLE:
-            told = f'{whole} is forbidden: User "nobody" cannot list resource "{whole}" in API group "" at the cluster scope'
-            return self._fail(403, "Forbidden", told)
+            message = f'{whole} is forbidden: User "nobody" cannot list resource "{whole}" in API group "" at the cluster scope'
+            return self._fail(403, "Forbidden", message)
         kind, name = self._meant(url.path)
         if kind not in KINDS:
             return self._fail(404, "NotFound", f"{url.path} is not here")
@@ -511,34 +524,40 @@ class _Api(BaseHTTPRequestHandler):
         if query.get("watch") in {"1", "true"}:
             return self._watch(kind, int(query.get("resourceVersion") or 0), named)
         if "continue" in query:
-            told = "The provided continue parameter is too old to display a consistent list result."
-            return self._fail(410, "Expired", told)
+            message = (
+                "The provided continue parameter is too old to display a consistent list result."
+            )
+            return self._fail(410, "Expired", message)
         if not name:
             listed = self.cluster.listed(kind, named)
             if self.cluster.forgets_pages and int(query.get("limit") or 0):
                 listed["metadata"]["continue"] = "the next"
-            return self._say(listed)
+            return self._send_json(listed)
         found = self.cluster.listed(kind, name)["items"]
-        return self._say(found[0]) if found else self._fail(404, "NotFound", f"no {kind} {name}")
+        return (
+            self._send_json(found[0]) if found else self._fail(404, "NotFound", f"no {kind} {name}")
+        )
 
     def do_PATCH(self) -> None:
         patch = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        self.cluster.asked.append(f"PATCH {self.path}")
+        self.cluster.requests.append(f"PATCH {self.path}")
         if self.headers["Content-Type"] != JSON_PATCH:
             return self._fail(415, "UnsupportedMediaType", "only JSON patches")
         try:
-            return self._say(self.cluster.patch(self._meant(urlsplit(self.path).path)[1], patch))
+            return self._send_json(
+                self.cluster.patch(self._meant(urlsplit(self.path).path)[1], patch)
+            )
         except PatchFailed as error:
             return self._fail(422, "Invalid", str(error))
 
     def do_POST(self) -> None:
         thing = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         is_deployment = thing["kind"] == "Deployment"
-        return self._say(self.cluster.create(thing) if is_deployment else thing, 201)
+        return self._send_json(self.cluster.create(thing) if is_deployment else thing, 201)
 
     def do_DELETE(self) -> None:
         self.rfile.read(int(self.headers.get("Content-Length") or 0))
-        self._say({"kind": "Status", "apiVersion": "v1", "status": "Success"})
+        self._send_json({"kind": "Status", "apiVersion": "v1", "status": "Success"})
 
     def _meant(self, path: str) -> tuple[str, str]:
         """Return the kind and name in ``/apis/apps/v1/namespaces/NAMESPACE/KIND/NAME``."""
@@ -556,10 +575,10 @@ class _Api(BaseHTTPRequestHandler):
             self.wfile.flush()
 
     def _fail(self, code: int, reason: str, message: str) -> None:
-        said = {"kind": "Status", "apiVersion": "v1", "status": "Failure"}
-        self._say({**said, "code": code, "reason": reason, "message": message}, code)
+        status_fields = {"kind": "Status", "apiVersion": "v1", "status": "Failure"}
+        self._send_json({**status_fields, "code": code, "reason": reason, "message": message}, code)
 
-    def _say(self, thing: Thing, code: int = 200) -> None:
+    def _send_json(self, thing: Thing, code: int = 200) -> None:
         self._send(json.dumps(thing).encode(), code)
 
     def _send(self, body: bytes, code: int = 200) -> None:

@@ -40,7 +40,7 @@ release = "orders:1"
 """
 AGENTS = tuple(str(agent) for agent, _ in agent_roster(5))
 BUSES = ("bus-1", "bus-2", "bus-3")
-CLIENTS, SERVERS, DOOR = 4222, 6222, 4230
+CLIENTS, SERVERS, FREEZE_PORT = 4222, 6222, 4230
 GROUP_ID = 10_000
 
 
@@ -51,46 +51,46 @@ def _user_id(name: str) -> int:
 class Machines:
     """All processes of one swarm."""
 
-    def __init__(self, folder: Path, *, has_users: bool = False) -> None:
+    def __init__(self, directory: Path, *, has_users: bool = False) -> None:
         """With ``has_users``, which needs root, the users and modes are those of a deployment."""
-        self.folder = folder
+        self.directory = directory
         self._has_users = has_users
-        self.shared = folder / "run"
+        self.shared = directory / "run"
         self.shared.mkdir()
         if has_users:
             self.shared.chmod(0o755)
             os.chown(self.shared, _user_id("engine"), GROUP_ID)
-        (folder / "fleet.toml").write_text(FLEET)
-        (folder / "swarm.toml").write_text('fleet = "fleet.toml"\n')
+        (directory / "fleet.toml").write_text(FLEET)
+        (directory / "swarm.toml").write_text('fleet = "fleet.toml"\n')
         # Use only the files that the container image contains.
-        self._image = stage_image(folder / "scratch")
+        self._image = stage_image(directory / "scratch")
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
         self.servers = tuple(f"nats://{self.host(name)}:{CLIENTS}" for name in BUSES)
 
     def host(self, name: str) -> str:
         """Return a process's own address in 127.0.0.0/8."""
-        place = ("engine", "actuator", *AGENTS, *BUSES).index(name) + 1
-        return f"127.{100 + os.getpid() % 100}.{os.getpid() // 100 % 250}.{place}"
+        host_number = ("engine", "actuator", *AGENTS, *BUSES).index(name) + 1
+        return f"127.{100 + os.getpid() % 100}.{os.getpid() // 100 % 250}.{host_number}"
 
     def paths(self, name: str) -> DataPaths:
         """Return the data directory as the process ``name`` sees it."""
         return DataPaths(self.shared, self.private(name))
 
     def private(self, name: str) -> Path:
-        folder = self.folder / ("bus" if name in BUSES else name)
-        folder.mkdir(mode=0o700, exist_ok=True)
-        return folder
+        directory = self.directory / ("bus" if name in BUSES else name)
+        directory.mkdir(mode=0o700, exist_ok=True)
+        return directory
 
     def start(self, *names: str) -> None:
         for name in names or ("engine", "actuator", *AGENTS, *BUSES):
             self._start(name)
 
     def _start(self, name: str) -> None:
-        variables = environment(self.folder / "state") | {"IC_BUS": ",".join(self.servers)}
+        variables = environment(self.directory / "state") | {"IC_BUS": ",".join(self.servers)}
         if self._has_users:
             os.chown(home := self.private(name), _user_id(name), GROUP_ID)
             variables |= {"HOME": str(home), "XDG_STATE_HOME": str(home / "state")}
-        with (self.folder / f"{name}.log").open("ab") as log:
+        with (self.directory / f"{name}.log").open("ab") as log:
             self._processes[name] = subprocess.Popen(
                 [sys.executable, str(self._image / "main.py"), *self._words(name)],
                 env=variables,
@@ -104,19 +104,19 @@ class Machines:
 
     def _words(self, name: str) -> list[str]:
         at = ["--data-dir", str(self.shared), "--private-dir", str(self.private(name))]
-        door = f"{self.host('actuator')}:{DOOR}"
+        freeze_address = f"{self.host('actuator')}:{FREEZE_PORT}"
         if name == "engine":
             return [
                 "serve",
                 "engine",
                 *at,
                 "--config",
-                str(self.folder / "swarm.toml"),
+                str(self.directory / "swarm.toml"),
                 "--actuator",
-                door,
+                freeze_address,
             ]
         if name == "actuator":
-            return ["serve", "actuator", *at, "--freeze-at", door]
+            return ["serve", "actuator", *at, "--freeze-at", freeze_address]
         if name in AGENTS:
             return ["serve", "agent", *at, "--id", name]
         peers = [w for other in BUSES for w in ("--peer", f"{self.host(other)}:{SERVERS}")]
@@ -136,7 +136,7 @@ class Machines:
         return self._processes[name].poll()
 
     def log(self, name: str) -> str:
-        return (self.folder / f"{name}.log").read_text(errors="replace")
+        return (self.directory / f"{name}.log").read_text(errors="replace")
 
     def is_ready(self, bus: str, times: int) -> bool:
         """Check whether a bus server has started ``times`` times."""
@@ -155,22 +155,22 @@ class Machines:
         paths = self.paths("engine")
         return Operator.load(paths.operator_key, paths.genesis)
 
-    async def order(self, payload: bytes) -> None:
+    async def submit(self, payload: bytes) -> None:
         """Send an operator's signed submission to the agents, as the engine does."""
         bus = await NatsBus.enter(self.servers, "engine", BusKey(self.paths("engine").bus_key))
         await bus.publish("submit.operator", payload)
         await bus.flush()
         await bus.close()
 
-    async def decide(self, within_s: float = 30.0) -> None:
+    async def decide(self, timeout_s: float = 30.0) -> None:
         """Commit one more operation and wait for it in the engine's verified copy of the log."""
         now_ms = time.time_ns() // 1_000_000
         note = self.operator().note(IncidentKey("nothing"), "is anybody there?", now_ms)
         counter = decode(decode(note.payload, Signed).payload, Submission).counter
-        deadline = time.monotonic() + within_s
+        deadline = time.monotonic() + timeout_s
         while counter not in self.ordered():
-            assert time.monotonic() < deadline, f"not ordered within {within_s} s"
-            await self.order(note.payload)
+            assert time.monotonic() < deadline, f"not ordered within {timeout_s} s"
+            await self.submit(note.payload)
             await asyncio.sleep(0.3)
 
     def ordered(self) -> set[int]:
@@ -180,19 +180,19 @@ class Machines:
         except LedgerDamaged:
             return set()
         try:
-            said = [
+            submissions = [
                 decode(decode(signed, Signed).payload, Submission)
                 for entry, _ in ledger.read_stamped()
                 for signed in entry.batch
             ]
         finally:
             ledger.close()
-        return {submission.counter for submission in said if submission.author == "operator"}
+        return {submission.counter for submission in submissions if submission.author == "operator"}
 
-    def founded(self) -> bool:
+    def is_bootstrapped(self) -> bool:
         return (self.shared / "genesis.json").exists() and self.paths(
             "engine"
         ).engine_ledger.exists()
 
-    def wait(self, condition: Callable[[], object], within_s: float, what: str) -> None:
-        by_hand(condition, within_s, what)
+    def wait(self, condition: Callable[[], object], timeout_s: float, what: str) -> None:
+        by_hand(condition, timeout_s, what)

@@ -64,12 +64,12 @@ def first_process(
 
     namespaces = [f"--{kind}" for kind in kinds]
     script = ("bash", "-c", boot, "boot", *arguments)
-    with log.open("wb") as said:
+    with log.open("wb") as log_file:
         keeper = subprocess.Popen(
             ["unshare", *namespaces, "--fork", "--kill-child", *script],
             stdin=subprocess.DEVNULL,
-            stdout=said,
-            stderr=said,
+            stdout=log_file,
+            stderr=log_file,
             preexec_fn=enter,
         )
     children = Path(f"/proc/{keeper.pid}/task/{keeper.pid}/children")
@@ -86,16 +86,16 @@ def first_process(
 def _removed(group: Path) -> bool:
     """Check whether the cgroup tree is removed. It stays busy until its last process exits."""
     try:
-        for folder, _, _ in os.walk(group, topdown=False):
-            Path(folder).rmdir()
+        for directory, _, _ in os.walk(group, topdown=False):
+            Path(directory).rmdir()
     except OSError:
         return False
     return True
 
 
-def tool_inside(init: int, tool: str, folder: Path, user: str = "root") -> None:
-    """Write a wrapper into ``folder`` that runs ``tool`` in the namespaces of ``init``."""
-    path, real = folder / tool, shutil.which(tool, path="/usr/sbin:/usr/bin:/sbin:/bin")
+def tool_inside(init: int, tool: str, directory: Path, user: str = "root") -> None:
+    """Write a wrapper into ``directory`` that runs ``tool`` in the namespaces of ``init``."""
+    path, real = directory / tool, shutil.which(tool, path="/usr/sbin:/usr/bin:/sbin:/bin")
     runuser = installed("runuser")  # The restricted PATH does not exist in those namespaces.
     path.write_text(
         f'#!/bin/sh\nexec nsenter --target {init} --all -- {runuser} -u {user} -- {real} "$@"\n'

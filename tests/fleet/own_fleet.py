@@ -24,7 +24,7 @@ from tests.programs import NODE
 
 AGENTS = 5
 CONTROL = (sys.executable, "-m", "supervisor.supervisorctl")
-TELLING = """
+TRACING_SOURCE = """
 import os, sys, http.server, urllib.request, urllib.error
 from opentelemetry import trace, propagate
 from opentelemetry.trace import SpanKind, Status, StatusCode
@@ -143,39 +143,47 @@ def free_ports(count: int) -> int:
 class OwnFleet:
     """The services, supervisord and an engine that monitors them, in one directory."""
 
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
-        self.doors = free_ports(AGENTS + 4)
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+        self.ingest_port = free_ports(AGENTS + 4)
         self.front, self.pricing, self.stock = range(
-            self.doors + AGENTS + 1, self.doors + AGENTS + 4
+            self.ingest_port + AGENTS + 1, self.ingest_port + AGENTS + 4
         )
-        self.paths = DataPaths(folder / "run")
-        self.socket = folder / "supervisor.sock"
+        self.paths = DataPaths(directory / "run")
+        self.socket = directory / "supervisor.sock"
         self._processes: list[subprocess.Popen[bytes]] = []
-        for name, text in {"telling": TELLING, "front": FRONT, "pricing": PRICING}.items():
-            (folder / f"{name}.py").write_text(text)
-        (folder / "stock.js").write_text(STOCK)
-        (folder / "fleet.toml").write_text(FLEET)
+        for name, text in {"telling": TRACING_SOURCE, "front": FRONT, "pricing": PRICING}.items():
+            (directory / f"{name}.py").write_text(text)
+        (directory / "stock.js").write_text(STOCK)
+        (directory / "fleet.toml").write_text(FLEET)
         bindings = (
             f'[resources.{name}]\ntype = "supervisord"\nsocket = "{self.socket}"\nprogram = "{name}"'
             for name in ("front", "pricing", "stock")
         )
-        log = f'[[log]]\nservice = "pricing"\npath = "{folder}/pricing.log"\nformat = "plain"'
-        doors = f"[doors]\nport = {self.doors}"
-        (folder / "tickets.toml").write_text(
-            "\n".join(['fleet = "fleet.toml"', '[automation]\nlow = "auto"', doors, log, *bindings])
+        log = f'[[log]]\nservice = "pricing"\npath = "{directory}/pricing.log"\nformat = "plain"'
+        ingest_settings = f"[doors]\nport = {self.ingest_port}"
+        (directory / "tickets.toml").write_text(
+            "\n".join(
+                [
+                    'fleet = "fleet.toml"',
+                    '[automation]\nlow = "auto"',
+                    ingest_settings,
+                    log,
+                    *bindings,
+                ]
+            )
         )
 
     # --- start and stop ---------------------------------------------------------------------------
 
     def start(self) -> None:
         """Start the engine first, because the services need its ingest token."""
-        config = str(self.folder / "tickets.toml")
+        config = str(self.directory / "tickets.toml")
         self._run(
             "engine",
             *command("serve", "engine", "--config", config, "--data-dir", str(self.paths.root)),
         )
-        by_hand(self.paths.door_token.exists, 30, f"no token: {self.said('engine')}")
+        by_hand(self.paths.ingest_token.exists, 30, f"no token: {self.read_output('engine')}")
         self._run(
             "supervisord",
             sys.executable,
@@ -185,11 +193,11 @@ class OwnFleet:
             "-c",
             self._configured(),
         )
-        by_hand(self.socket.exists, 20, f"no socket: {self.said('supervisord')}")
+        by_hand(self.socket.exists, 20, f"no socket: {self.read_output('supervisord')}")
         self._run("story", *command("console", "--plain", "--data-dir", str(self.paths.root)))
 
     def _configured(self) -> str:
-        told = f'DOORS="http://127.0.0.1:{self.doors}",TOKEN="{self.paths.door_token}"'
+        variables = f'DOORS="http://127.0.0.1:{self.ingest_port}",TOKEN="{self.paths.ingest_token}"'
         programs = {
             "front": f"{sys.executable} front.py front {self.front} {self.pricing} {self.stock}",
             "pricing": f"{sys.executable} pricing.py pricing {self.pricing}",
@@ -197,27 +205,27 @@ class OwnFleet:
         }
         written = [
             f"[unix_http_server]\nfile={self.socket}",
-            f"[supervisord]\nlogfile={self.folder}/supervisord.log\npidfile={self.folder}/supervisord.pid",
+            f"[supervisord]\nlogfile={self.directory}/supervisord.log\npidfile={self.directory}/supervisord.pid",
             "[rpcinterface:supervisor]\nsupervisor.rpcinterface_factory=supervisor.rpcinterface:make_main_rpcinterface",
             *(
-                f"[program:{name}]\ncommand={line}\ndirectory={self.folder}\nautorestart=false\n"
-                f"environment={told}\nredirect_stderr=true\nstdout_logfile={self.folder}/{name}.log"
+                f"[program:{name}]\ncommand={line}\ndirectory={self.directory}\nautorestart=false\n"
+                f"environment={variables}\nredirect_stderr=true\nstdout_logfile={self.directory}/{name}.log"
                 for name, line in programs.items()
             ),
         ]
-        path = self.folder / "supervisord.conf"
+        path = self.directory / "supervisord.conf"
         path.write_text("\n".join(written))
         return str(path)
 
     def _run(self, name: str, *words: str) -> None:
-        with (self.folder / f"{name}.said").open("wb") as said:
+        with (self.directory / f"{name}.said").open("wb") as log_file:
             self._processes.append(
                 subprocess.Popen(
                     words,
-                    env=environment(self.folder / "state"),
+                    env=environment(self.directory / "state"),
                     stdin=subprocess.PIPE,
-                    stdout=said,
-                    stderr=said,
+                    stdout=log_file,
+                    stderr=log_file,
                     preexec_fn=die_with_parent_hook(os.getpid()),
                 )
             )
@@ -232,30 +240,32 @@ class OwnFleet:
 
     # --- observations and faults ------------------------------------------------------------------
 
-    def said(self, name: str = "story") -> str:
-        return (self.folder / f"{name}.said").read_text(errors="replace")
+    def read_output(self, name: str = "story") -> str:
+        return (self.directory / f"{name}.said").read_text(errors="replace")
 
-    def wait_for(self, words: str, within_s: float, after: int = 0) -> int:
+    def wait_for(self, words: str, timeout_s: float, after: int = 0) -> int:
         """Wait for ``words`` in the timeline, and return the position after them."""
 
-        def is_said() -> bool:
-            return words in self.said()[after:]
+        def is_printed() -> bool:
+            return words in self.read_output()[after:]
 
         by_hand(
-            is_said, within_s, f"{words!r} in {self.said()[after:]}\n{self.said('engine')[-2000:]}"
+            is_printed,
+            timeout_s,
+            f"{words!r} in {self.read_output()[after:]}\n{self.read_output('engine')[-2000:]}",
         )
-        return self.said().index(words, after) + len(words)
+        return self.read_output().index(words, after) + len(words)
 
     def pid(self, program: str) -> int:
         """Return the PID that supervisord runs as ``program``."""
-        asked = subprocess.run(
+        result = subprocess.run(
             [*CONTROL, "-s", f"unix://{self.socket}", "pid", program],
             capture_output=True,
             text=True,
             check=False,
         )
-        pid = int(asked.stdout) if asked.stdout.strip().isdigit() else 0
-        assert pid > 0, f"{program} does not run: {asked.stdout}{asked.stderr}"
+        pid = int(result.stdout) if result.stdout.strip().isdigit() else 0
+        assert pid > 0, f"{program} does not run: {result.stdout}{result.stderr}"
         return pid
 
     def kill(self, program: str) -> None:
@@ -264,20 +274,20 @@ class OwnFleet:
 
     def verify(self) -> str:
         """Return the offline verifier's output for the instance's ledger."""
-        return self._said_by("admin", "verify", str(self.paths.engine_ledger))
+        return self._command_output("admin", "verify", str(self.paths.engine_ledger))
 
     def replay(self) -> ReportedResult:
         """Evaluate the instance's recording and return the result."""
-        recording, results = self.folder / "recording", self.folder / "results.jsonl"
-        self._said_by("lab", "record", str(recording), "--data-dir", str(self.paths.root))
-        self._said_by("lab", "evaluate", str(recording), "--out", str(results))
-        (said,) = read_lines(results).values()
-        return said
+        recording, results = self.directory / "recording", self.directory / "results.jsonl"
+        self._command_output("lab", "record", str(recording), "--data-dir", str(self.paths.root))
+        self._command_output("lab", "evaluate", str(recording), "--out", str(results))
+        (result,) = read_lines(results).values()
+        return result
 
-    def _said_by(self, *words: str) -> str:
+    def _command_output(self, *words: str) -> str:
         done = subprocess.run(
             command(*words),
-            env=environment(self.folder / "state"),
+            env=environment(self.directory / "state"),
             capture_output=True,
             text=True,
             check=False,

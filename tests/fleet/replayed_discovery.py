@@ -28,7 +28,7 @@ async def discover():
         states,
         # Startup settings cannot be compared, but the calls result from them.
         infer_calls(found, {}),
-        [msgspec.structs.replace(it, told=None) for it in found],
+        [msgspec.structs.replace(it, startup_settings=None) for it in found],
         [(it.tool, it.said, it.omissions) for it in results],
     )
 

@@ -29,23 +29,23 @@ from engine.observe.fleet.manifest import (
 )
 from tests.fleet.shop_executor import FleetExecutor
 from tests.processes import descendants
-from tests.until import Patience
+from tests.until import StallTolerantTimeout
 
 ROOT = Path(__file__).resolve().parents[2]
 MANIFEST = ROOT / "assets" / "fleets" / "shop.toml"
-UP_WITHIN_S = 40.0
+STARTUP_TIMEOUT_S = 40.0
 
 
 class RunningShop:
-    def __init__(self, folder: Path) -> None:
-        self.paths = DataPaths(folder).make()
+    def __init__(self, directory: Path) -> None:
+        self.paths = DataPaths(directory).make()
         shutil.copyfile(MANIFEST, self.paths.manifest)
         # A killed orchestrator leaves its endpoints file behind.
         self.paths.endpoints.unlink(missing_ok=True)
-        self._errors = (folder / "fleet.err").open("ab")
+        self._errors = (directory / "fleet.err").open("ab")
         self.started_s = time.monotonic()
         self.process = subprocess.Popen(
-            [sys.executable, "-m", "chaos.fleet", "--data-dir", str(folder)],
+            [sys.executable, "-m", "chaos.fleet", "--data-dir", str(directory)],
             cwd=ROOT,
             stdin=subprocess.PIPE,
             stdout=self._errors,
@@ -53,14 +53,14 @@ class RunningShop:
             start_new_session=True,
         )
         self.up_s = 0.0
-        self.door = FaultSocketClient(self.paths)
+        self.fault_client = FaultSocketClient(self.paths)
         self.executor = FleetExecutor(self.paths.repair_socket, self.paths.repair_token)
 
     def wait_until_up(self) -> None:
         while not self.paths.endpoints.exists():
-            said = (self.paths.root / "fleet.err").read_text()
-            assert self.process.poll() is None, f"the fleet ended: {said}"
-            assert time.monotonic() - self.started_s < UP_WITHIN_S, f"not up: {said}"
+            stderr = (self.paths.root / "fleet.err").read_text()
+            assert self.process.poll() is None, f"the fleet ended: {stderr}"
+            assert time.monotonic() - self.started_s < STARTUP_TIMEOUT_S, f"not up: {stderr}"
             time.sleep(0.02)
         self.up_s = time.monotonic() - self.started_s
 
@@ -83,19 +83,19 @@ class RunningShop:
         status = msgspec.json.decode(self.page(self.endpoints.status), type=FleetStatus)
         return next(found for found in status.services if found.name == service)
 
-    def generation(self, service: str) -> InstanceId:
-        generation = self.status(service).generation
-        assert generation is not None
-        return generation
+    def process_instance(self, service: str) -> InstanceId:
+        process_instance = self.status(service).process_instance
+        assert process_instance is not None
+        return process_instance
 
     async def integrity(self) -> OrderIntegrity:
-        answer = await self.door.say(OrderIntegrityQuery())
+        answer = await self.fault_client.send(OrderIntegrityQuery())
         assert answer.integrity is not None
         return answer.integrity
 
     async def interventions(self) -> list[tuple[str, str]]:
         """Return the actions of the fleet's own responders, with their targets."""
-        done = (await self.door.say(FleetStateQuery())).interventions
+        done = (await self.fault_client.send(FleetStateQuery())).interventions
         return [(step.action, step.service) for step in done]
 
     def load_log(self) -> list[LoadSecond]:
@@ -106,7 +106,7 @@ class RunningShop:
         return sum(second.bad for second in self.load_log())
 
     async def undo_faults(self) -> None:
-        await self.door.say(UndoAllFaults())
+        await self.fault_client.send(UndoAllFaults())
 
     def members(self) -> set[int]:
         return {self.process.pid} | descendants(self.process.pid)
@@ -116,7 +116,7 @@ async def eventually(
     condition: Callable[[], Awaitable[object]], deadline_s: float = 15.0, every_s: float = 0.1
 ) -> None:
     """Poll a condition in other processes until it holds or the timeout expires."""
-    patience = Patience(deadline_s)
+    timeout = StallTolerantTimeout(deadline_s)
     while not await condition():
-        assert not patience.is_over(), f"not within {deadline_s} s"
+        assert not timeout.is_over(), f"not within {deadline_s} s"
         await asyncio.sleep(every_s)

@@ -39,11 +39,11 @@ class FleetExecutor:
         return await self._ask(RepairVerb.OBSERVE, key, action, OBSERVE_TIMEOUT_S)
 
     async def _ask(
-        self, verb: RepairVerb, key: ActionKey, action: Repair, within_s: float
+        self, verb: RepairVerb, key: ActionKey, action: Repair, timeout_s: float
     ) -> ExecutorReport:
         token = self._token_file.read_text().strip()
         request = RepairRequest(token, verb, key, action)
-        async with asyncio.timeout(within_s):
+        async with asyncio.timeout(timeout_s):
             line = await exchange_line(self._socket, msgspec.json.encode(request))
         try:
             answer = msgspec.json.decode(line, type=RepairAnswer)

@@ -19,8 +19,8 @@ FORMATS = sorted((Path(__file__).parents[1] / "formats").glob("format-*.tar.xz")
 AGENTS = 5
 
 
-def unpacked(archive: Path, folder: Path) -> Path:
-    """Unpack an earlier release's data into ``folder``.
+def unpacked(archive: Path, directory: Path) -> Path:
+    """Unpack an earlier release's data into ``directory``.
 
     The bus gets its own port. On a shared port, two copies would form one cluster with duplicate keys.
     """
@@ -29,33 +29,33 @@ def unpacked(archive: Path, folder: Path) -> Path:
         for member in stored:
             member.uid, member.gid, member.uname, member.gname = os.getuid(), os.getgid(), "", ""
         stored.extraction_filter = lambda member, _: member
-        stored.extractall(folder)
-    found = next(folder.iterdir())
+        stored.extractall(directory)
+    found = next(directory.iterdir())
     for credential in found.glob("run/bus/*.json"):
         credential.unlink()
     return found
 
 
-def copy_of_the_program(folder: Path) -> Path:
+def copy_of_the_program(directory: Path) -> Path:
     """Copy the program, so that a test can replace it with another release."""
-    folder.mkdir()
+    directory.mkdir()
     for part in ("engine", "controlroom", "chaos", "infra", "lab", "assets", "main.py"):
         whole = ROOT / part
         copy = shutil.copytree if whole.is_dir() else shutil.copyfile
-        copy(whole, folder / part)
-    return folder
+        copy(whole, directory / part)
+    return directory
 
 
-def run(folder: Path, *words: str, program: Path = ROOT) -> str:
-    done = asked(folder, *words, program=program)
+def run(directory: Path, *words: str, program: Path = ROOT) -> str:
+    done = run_cli(directory, *words, program=program)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
 
 
-def asked(folder: Path, *words: str, program: Path = ROOT) -> subprocess.CompletedProcess[str]:
+def run_cli(directory: Path, *words: str, program: Path = ROOT) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
         [sys.executable, str(program / "main.py"), *words],
-        env=environment(folder / "state"),
+        env=environment(directory / "state"),
         stdin=subprocess.DEVNULL,
         capture_output=True,
         text=True,
@@ -68,12 +68,12 @@ class GoingOn:
     """A running cluster in the data directory next to ``mine.toml``."""
 
     def __init__(
-        self, stored: Path, run_dir: str = "run", *words: str, program: Path = ROOT
+        self, stored: Path, data_dir: str = "run", *words: str, program: Path = ROOT
     ) -> None:
         """Start the cluster with its settings, or with the arguments ``words``."""
-        self.folder = stored
+        self.directory = stored
         self._program = program
-        self.paths = DataPaths(stored / run_dir)
+        self.paths = DataPaths(stored / data_dir)
         root = str(self.paths.root)
         if not words:
             settings = stored / "mine.toml"
@@ -87,23 +87,23 @@ class GoingOn:
         self._processes.append(self._start("story", "console", "--plain", "--data-dir", root))
 
     def _start(self, name: str, *words: str) -> subprocess.Popen[bytes]:
-        with (self.folder / f"{name}.said").open("wb") as said:
+        with (self.directory / f"{name}.said").open("wb") as log_file:
             return subprocess.Popen(
                 [sys.executable, str(self._program / "main.py"), *words],
-                env=environment(self.folder / "state"),
+                env=environment(self.directory / "state"),
                 stdin=subprocess.PIPE,
-                stdout=said,
-                stderr=said,
+                stdout=log_file,
+                stderr=log_file,
                 preexec_fn=die_with_parent_hook(os.getpid()),
             )
 
     @property
-    def story(self) -> str:
-        return (self.folder / "story.said").read_text()
+    def timeline_text(self) -> str:
+        return (self.directory / "story.said").read_text()
 
     def page(self, status: str) -> None:
         """Send all agents the status of the alert that the cluster is configured for."""
-        token = self.paths.door_token.read_text().strip()
+        token = self.paths.ingest_token.read_text().strip()
         alert = {
             "status": status,
             "labels": {"alertname": "Slow", "service": "orders"},

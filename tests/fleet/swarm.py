@@ -25,11 +25,11 @@ OPERATOR = AuthorId("operator")
 class Swarm:
     """The components of a swarm. Agents can be started and stopped individually."""
 
-    def __init__(self, folder: Path, n: int = 5, f: int = 1) -> None:
-        self.paths = DataPaths(folder / "run").make()
+    def __init__(self, directory: Path, n: int = 5, f: int = 1) -> None:
+        self.paths = DataPaths(directory / "run").make()
         self.clock = SystemClock()
         self.verifier = Ed25519Verifier()
-        self.ids = tuple(AgentId(AuthorId(f"agent-{place}")) for place in range(n))
+        self.ids = tuple(AgentId(AuthorId(f"agent-{index}")) for index in range(n))
         self.signers = {agent: Ed25519Signer.generate() for agent in self.ids}
         self.operator = Ed25519Signer.generate()
         members = tuple(
@@ -68,9 +68,9 @@ class Swarm:
         return self._buses[user]
 
     async def start(self, agent: AgentId) -> ReplicaRuntime:
-        folder = self.paths.agent(agent)
-        folder.mkdir(exist_ok=True)
-        store = self.stores[agent] = SqliteLedger(folder / "ledger.sqlite", self.genesis)
+        directory = self.paths.agent(agent)
+        directory.mkdir(exist_ok=True)
+        store = self.stores[agent] = SqliteLedger(directory / "ledger.sqlite", self.genesis)
         bus = await NatsBus.connect(self.paths.bus_credential(agent))
         runtime = self.runtimes[agent] = ReplicaRuntime.open(
             agent=agent,
@@ -79,7 +79,7 @@ class Swarm:
             verifier=self.verifier,
             bus=bus,
             store=store,
-            votes=folder / "votes",
+            votes=directory / "votes",
             clock=self.clock,
             on_execute=lambda entry: self.executed[agent].append(entry),
             on_trace=self.trace.append,
@@ -115,9 +115,9 @@ class Swarm:
 
 
 @asynccontextmanager
-async def swarm(folder: Path) -> AsyncGenerator[Swarm]:
+async def swarm(directory: Path) -> AsyncGenerator[Swarm]:
     """Yield a swarm with its server and all agents running."""
-    made = Swarm(folder)
+    made = Swarm(directory)
     try:
         await made.start_nats()
         for agent in made.ids:

@@ -53,18 +53,18 @@ def needs_systemd(*programs: str) -> list[pytest.MarkDecorator]:
 class SystemdMachine:
     """A systemd machine whose real tools come before the host's on ``PATH``."""
 
-    def __init__(self, init: int, folder: Path) -> None:
+    def __init__(self, init: int, directory: Path) -> None:
         self.init = init
-        self._folder = folder
+        self._directory = directory
         self.tools = self.tools_of("root")
 
     def tools_of(self, user: str) -> Path:
         """Return a directory of tools that run as ``user`` in the machine."""
-        folder = self._folder / f"tools-{user}"
-        folder.mkdir()
+        directory = self._directory / f"tools-{user}"
+        directory.mkdir()
         for tool in ("systemctl", "journalctl"):
-            tool_inside(self.init, tool, folder, user)
-        return folder
+            tool_inside(self.init, tool, directory, user)
+        return directory
 
     def run(self, *argv: str, given: str = "") -> str:
         """Run a command in the machine and return its output."""
@@ -98,13 +98,13 @@ class SystemdMachine:
 
 
 @contextmanager
-def systemd_machine(folder: Path) -> Iterator[SystemdMachine]:
-    """Yield a machine that has ``folder`` at the same path as the host."""
-    (folder / "view").mkdir()
-    with first_process(BOOT, str(folder), log=folder / "boot.log") as init:
+def systemd_machine(directory: Path) -> Iterator[SystemdMachine]:
+    """Yield a machine that has ``directory`` at the same path as the host."""
+    (directory / "view").mkdir()
+    with first_process(BOOT, str(directory), log=directory / "boot.log") as init:
         comm = Path(f"/proc/{init}/comm")
         wait_until(lambda: comm.read_text().strip() == "systemd")
-        machine = SystemdMachine(init, folder)
+        machine = SystemdMachine(init, directory)
         wait_until(machine.is_up)
         os.environ["PATH"], before = f"{machine.tools}:{os.environ['PATH']}", os.environ["PATH"]
         try:

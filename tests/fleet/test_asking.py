@@ -16,13 +16,13 @@ async def test_a_question_is_answered_by_the_command(tmp_path: Path) -> None:
     (tmp_path / "run" / "engine").mkdir(parents=True)
     write_ledger(fixed_crash(), tmp_path / "run" / "engine")
     own = {"XDG_CACHE_HOME": str(tmp_path), "SLACK_BOT_TOKEN": "xoxb-of-the-teller"}
-    asking = AskRunner(tmp_path / "run", {**os.environ, **own})
+    ask_runner = AskRunner(tmp_path / "run", {**os.environ, **own})
 
-    reply = await asking("--payments crashed?")
+    reply = await ask_runner("--payments crashed?")
 
     assert "payments" in " ".join(it.text for it in reply.lead)
     # Text that looks like an option is also treated as a question.
-    assert "--help" in " ".join(it.text for it in (await asking("--help")).lead)
-    assert "SLACK_BOT_TOKEN" not in vars(asking)["_environment"]
+    assert "--help" in " ".join(it.text for it in (await ask_runner("--help")).lead)
+    assert "SLACK_BOT_TOKEN" not in vars(ask_runner)["_environment"]
     with pytest.raises(Malformed, match=r"^incident #9 does not exist"):
-        await asking("incident #9")
+        await ask_runner("incident #9")

@@ -38,28 +38,28 @@ async def test_an_assistant_reads_everything_and_gets_commands_to_show(
         tools = (await client.list_tools()).tools
         assert all(tool.annotations.read_only_hint for tool in tools)
 
-        async def asked(tool: str, **arguments: object) -> str:
+        async def call_tool(tool: str, **arguments: object) -> str:
             result = await client.call_tool(tool, arguments)
             assert not result.is_error, result
             return result.content[0].text
 
         assert client.server_info.version == VERSION
-        assert "shop/checkout#1" in await asked("incidents", service="payments")
+        assert "shop/checkout#1" in await call_tool("incidents", service="payments")
         (listed,) = (await client.call_tool("incidents", {})).structured_content["incidents"]
         assert (listed["incident"], listed["service"]) == ("shop/checkout#1", "payments")
-        said = await client.call_tool("ask", {"question": "why was checkout slow?"})
-        lead = said.structured_content["lead"]
-        assert lead[0]["text"] in " ".join(said.content[0].text.split())
-        parts = said.structured_content["parts"]
+        tool_result = await client.call_tool("ask", {"question": "why was checkout slow?"})
+        lead = tool_result.structured_content["lead"]
+        assert lead[0]["text"] in " ".join(tool_result.content[0].text.split())
+        parts = tool_result.structured_content["parts"]
         named = [it for part in parts for found in part["statements"] for it in found["evidence"]]
         opened = next(it for it in named if ":" in it)
-        assert "of the ledger" in await asked("ask", question=opened)
-        assert "nothing matches" not in await asked("runbooks", words="payments crash")
-        assert "suspected: payments crashed" in await asked("evidence", incident="1")
-        assert "Find out why payments crashed" in await asked("what_to_type")
+        assert "of the ledger" in await call_tool("ask", question=opened)
+        assert "nothing matches" not in await call_tool("runbooks", words="payments crash")
+        assert "suspected: payments crashed" in await call_tool("evidence", incident="1")
+        assert "Find out why payments crashed" in await call_tool("what_to_type")
         (resource,) = (await client.list_resources()).resources
         (content,) = (await client.read_resource(resource.uri)).contents
-        assert content.text.splitlines() == (await asked("incident")).splitlines()[1:]
+        assert content.text.splitlines() == (await call_tool("incident")).splitlines()[1:]
         refused = await client.call_tool("incidents", {"kind": "gremlins"})
         assert refused.is_error
         assert "'gremlins' is not a fault kind" in refused.content[0].text

@@ -19,7 +19,9 @@ pytestmark = [pytest.mark.fleet, pytest.mark.world]
 
 def is_open(cluster: GoingOn) -> bool:
     """Check whether the console shows an open incident."""
-    return cluster.story.count("  triggered  ") > cluster.story.count("closed        mine/")
+    return cluster.timeline_text.count("  triggered  ") > cluster.timeline_text.count(
+        "closed        mine/"
+    )
 
 
 @pytest.fixture
@@ -36,29 +38,31 @@ def test_a_restored_instance_continues_and_closes_the_open_incident(
     released = run(stored, "admin", "restore", str(stored / "run.backup"), str(stored / "released"))
     lost = GoingOn(stored, "released")
     ends.callback(lost.kill)
-    by_hand(lambda: "swarm         ready" in lost.story, 40, f"ready: {lost.story}")
+    by_hand(lambda: "swarm         ready" in lost.timeline_text, 40, f"ready: {lost.timeline_text}")
     lost.page("firing")
-    by_hand(lambda: is_open(lost), 40, lost.story)
+    by_hand(lambda: is_open(lost), 40, lost.timeline_text)
 
-    said = run(stored, "admin", "backup", "--data-dir", str(lost.paths.root), str(backup))
+    backup_output = run(stored, "admin", "backup", "--data-dir", str(lost.paths.root), str(backup))
     found = usage_by_file(files_below(lost.paths.root))
     # Decisions after this point are lost.
     lost.page("resolved")
-    by_hand(lambda: not is_open(lost), 60, lost.story)
+    by_hand(lambda: not is_open(lost), 60, lost.timeline_text)
     lost.kill()
-    told = run(stored, "admin", "restore", str(backup), str(restored))
-    *_, following = told.splitlines()
+    restore_output = run(stored, "admin", "restore", str(backup), str(restored))
+    *_, following = restore_output.splitlines()
     again = GoingOn(stored, "restored", *following.split("main.py ")[1].split())
     ends.callback(again.stop)
 
     assert "1 incident open" in released
-    assert "the backup contains private keys" in said
+    assert "the backup contains private keys" in backup_output
     assert [it.name for it in found if it.kind is None] == []
     assert [it.name for it in found if it.is_over] == []
-    assert "1 incident open" in told
-    by_hand(lambda: "swarm         ready" in again.story, 40, f"ready: {again.story}")
+    assert "1 incident open" in restore_output
+    by_hand(
+        lambda: "swarm         ready" in again.timeline_text, 40, f"ready: {again.timeline_text}"
+    )
     again.page("resolved")
-    by_hand(lambda: not is_open(again), 60, again.story)
+    by_hand(lambda: not is_open(again), 60, again.timeline_text)
     genesis, ledger = again.paths.genesis, again.paths.engine_ledger
     proof = run(stored, "admin", "verify", "--unsealed", "--trust", str(genesis), str(ledger))
     assert "hash chain and signatures are valid" in proof

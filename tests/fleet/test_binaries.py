@@ -34,10 +34,10 @@ def test_doctor_exits_0_when_nothing_is_missing() -> None:
 
 
 def test_newest_postgres_is_chosen() -> None:
-    folder = server_binaries.postgres_bin_directory()
+    directory = server_binaries.postgres_bin_directory()
 
-    assert folder is not None
+    assert directory is not None
     version = subprocess.run(
-        [folder / "initdb", "--version"], capture_output=True, text=True, check=True
+        [directory / "initdb", "--version"], capture_output=True, text=True, check=True
     )
     assert "PostgreSQL) 18." in version.stdout

@@ -11,7 +11,7 @@ import pytest
 
 from engine.outputs.notify.self_monitoring import NO_ENGINE, NO_QUORUM
 from engine.server.notifier.engine_watch import NO_PIDS
-from tests.fleet.installation import DATA, HOME, NEEDS, UNIT, WITHIN_S, Installation, installation
+from tests.fleet.installation import DATA, HOME, NEEDS, TIMEOUT_S, UNIT, Installation, installation
 from tests.fleet.namespaces import CGROUPS, processes_of, unified_cgroup_of
 from tests.tls_sites import NAME, Authority
 from tests.until import wait_until
@@ -109,7 +109,7 @@ class Server:
             pages = (it for it in self.pages if not is_incident or "#" in str(it["incidents"]))
             return any(all(word in str(it["headline"]) for word in words) for it in pages)
 
-        wait_until(has_arrived, WITHIN_S)
+        wait_until(has_arrived, TIMEOUT_S)
 
     def overwrite(self, *files: str) -> None:
         """Replace all but the first page of SQLite files with random bytes."""
@@ -228,7 +228,7 @@ def test_a_ledger_that_is_fetched_again_pages_only_for_the_open_incident(server:
     server.shell("systemctl start web")
     ending = resolved["message"], "over"
     wait_until(
-        lambda: ending in [(it["message"], it["stage"]) for it in server.notifications], WITHIN_S
+        lambda: ending in [(it["message"], it["stage"]) for it in server.notifications], TIMEOUT_S
     )
     server.stop_units()
     before = len(server.notifications)
@@ -244,7 +244,7 @@ def test_a_ledger_that_is_fetched_again_pages_only_for_the_open_incident(server:
         later = (it["incidents"] for it in server.notifications[before:])
         return [keys for keys in later if "#" in str(keys)]
 
-    wait_until(incidents, WITHIN_S)
+    wait_until(incidents, TIMEOUT_S)
     assert resolved["incidents"] not in incidents()
     about_web = (it for it in server.notifications[before:] if it["message"] == resolved["message"])
     assert "over" not in [it["stage"] for it in about_web]
@@ -399,7 +399,7 @@ def test_without_memory_the_kernel_kills_the_monitor_and_not_the_largest_service
 
         server.shell("systemctl start database")
         events = group / ("memory.events" if is_unified else "memory.oom_control")
-        wait_until(lambda: "oom_kill 0" not in events.read_text().splitlines(), WITHIN_S)
+        wait_until(lambda: "oom_kill 0" not in events.read_text().splitlines(), TIMEOUT_S)
         server.kill_service()
 
         # The kernel's choice decides whether the engine then keeps restarting or only stalls.

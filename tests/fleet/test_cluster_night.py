@@ -10,7 +10,7 @@ from tests.fleet import cluster as clusters
 from tests.fleet.cluster import Thing, container, readiness, running_cluster, workload
 from tests.fleet.cluster_shop import ClusterShop
 
-WITHIN_S = 90
+TIMEOUT_S = 90
 """Timeout for a busy machine. An idle one needs about a minute at most."""
 pytestmark = [
     pytest.mark.fleet,
@@ -19,9 +19,11 @@ pytestmark = [
     pytest.mark.night,
     pytest.mark.timeout(600),
     pytest.mark.programs("kubectl", "nsenter"),
-    pytest.mark.skipif(not clusters.FOLDER, reason="TEST_CLUSTER names no folder with a cluster"),
+    pytest.mark.skipif(
+        not clusters.DIRECTORY, reason="TEST_CLUSTER names no folder with a cluster"
+    ),
 ]
-WELL = container(readinessProbe=readiness())
+HEALTHY_CONTAINER = container(readinessProbe=readiness())
 
 
 def deployed(name: str, first: Thing) -> Thing:
@@ -31,7 +33,9 @@ def deployed(name: str, first: Thing) -> Thing:
 
 def gets(**fields: object) -> Callable[[ClusterShop, str], None]:
     """Return a fault that releases a container with different ``fields``."""
-    return lambda shop, name: shop.cluster.apply(shop.namespace, deployed(name, {**WELL, **fields}))
+    return lambda shop, name: shop.cluster.apply(
+        shop.namespace, deployed(name, {**HEALTHY_CONTAINER, **fields})
+    )
 
 
 def fill_quota(shop: ClusterShop, name: str) -> None:
@@ -60,7 +64,7 @@ class Fault(msgspec.Struct, frozen=True):
 
     breaks: Callable[[ClusterShop, str], None]
     names: str
-    mends: Callable[[ClusterShop, str], object] = gets()
+    fix: Callable[[ClusterShop, str], object] = gets()
 
 
 def _key(kind: str, name: str) -> list[Thing]:
@@ -89,10 +93,10 @@ FAULTS = {
 @pytest.fixture(scope="module")
 def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ClusterShop]:
     """Yield a shop with one service for each fault."""
-    folder = tmp_path_factory.mktemp("night")
-    with running_cluster(folder) as cluster:
-        shop = ClusterShop(cluster, folder)
-        shop.open(*(deployed(name, WELL) for name in FAULTS))
+    directory = tmp_path_factory.mktemp("night")
+    with running_cluster(directory) as cluster:
+        shop = ClusterShop(cluster, directory)
+        shop.open(*(deployed(name, HEALTHY_CONTAINER) for name in FAULTS))
         shop.kubectl("expose", "deployment/selector", "--port=80", "--target-port=8080")
         shop.kubectl("create", "secret", "generic", "keys", "--from-literal=other=1")
         try:
@@ -104,20 +108,20 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ClusterShop]:
 
 @pytest.mark.parametrize("name", FAULTS)
 def test_the_faulty_object_is_named(name: str, shop: ClusterShop) -> None:
-    fault, after = FAULTS[name], len(shop.said())
+    fault, after = FAULTS[name], len(shop.read_output())
     fault.breaks(shop, name)
     try:
         taken_back = ("proposed", f"roll {name} back")
-        shop.wait_for((name, fault.names), WITHIN_S, after, either=taken_back)
+        shop.wait_for((name, fault.names), TIMEOUT_S, after, either=taken_back)
     finally:
-        fault.mends(shop, name)
+        fault.fix(shop, name)
 
 
 def test_an_unresponsive_cluster_is_reported_and_no_service_is_blamed(
     shop: ClusterShop,
 ) -> None:
     shop.wait_until_calm(120)
-    after = len(shop.said())
+    after = len(shop.read_output())
     with shop.cluster.without_api():
         shop.wait_for(("status of processes", "cannot read the cluster's state"), 60, after)
         shop.stays_silent(30, after)

@@ -45,26 +45,26 @@ services:
 class Owner:
     """A person who deploys the project."""
 
-    def __init__(self, machine: DockerMachine, folder: Path) -> None:
+    def __init__(self, machine: DockerMachine, directory: Path) -> None:
         self._machine = machine
-        self.folder = folder
-        (folder / "compose.yaml").write_text(PROJECT)
+        self.directory = directory
+        (directory / "compose.yaml").write_text(PROJECT)
 
     def up(self, **environment: str) -> str:
         """Save ``environment``, deploy it and return the output of Compose."""
         self.writes(**environment)
-        return self._machine.run(*compose_tool(), "up", "--detach", cwd=self.folder)
+        return self._machine.run(*compose_tool(), "up", "--detach", cwd=self.directory)
 
     def writes(self, **environment: str) -> None:
         lines = (f"{name}={value}\n" for name, value in environment.items())
-        (self.folder / ".env").write_text("".join(lines))
+        (self.directory / ".env").write_text("".join(lines))
 
 
 @pytest.fixture(scope="module")
 def machine() -> Iterator[DockerMachine]:
     with (
-        tempfile.TemporaryDirectory(prefix="docker-") as folder,
-        docker_machine(Path(folder)) as machine,
+        tempfile.TemporaryDirectory(prefix="docker-") as directory,
+        docker_machine(Path(directory)) as machine,
     ):
         for release in ("1.0", "1.1"):
             machine.make_image(f"shop/web:{release}", release)
@@ -81,7 +81,7 @@ def owner(machine: DockerMachine, tmp_path: Path) -> Iterator[Owner]:
 
 @pytest.fixture
 def harness(owner: Owner) -> Iterator[ExecutorHarness]:
-    with open_harness(owner.folder, {"orders": Compose("shop", "api")}) as harness:
+    with open_harness(owner.directory, {"orders": Compose("shop", "api")}) as harness:
         yield harness
 
 
@@ -94,11 +94,13 @@ async def test_a_rollback_and_its_undo_do_not_disturb_the_owners_workflow(
     bad = (await harness.run("orders")).release
 
     back = await harness.roll_back("orders", good)
-    assert (back.outcome, back.generation) == (OutcomeKind.DONE, await harness.run("orders"))
+    assert (back.outcome, back.process_instance) == (OutcomeKind.DONE, await harness.run("orders"))
     restarted = await harness.restart("orders")
-    assert restarted.generation
+    assert restarted.process_instance
     assert (
-        restarted.generation.release == good[:4] + good[4:] == (await harness.run("orders")).release
+        restarted.process_instance.release
+        == good[:4] + good[4:]
+        == (await harness.run("orders")).release
     )
 
     undone = await harness.undo("orders", bad)
@@ -135,20 +137,20 @@ async def test_a_release_with_the_same_image_is_not_a_rollback_target(
 
 async def test_an_overloaded_service_is_scaled_up_by_one_container_and_back(owner: Owner) -> None:
     bindings = {"api": Compose("shop", "api", 2), "db": Compose("shop", "db", 2)}
-    with open_harness(owner.folder, bindings) as harness:
-        run = await harness.run("api")
+    with open_harness(owner.directory, bindings) as harness:
+        process_instance = await harness.run("api")
         more = SetParameter(
             ServiceName("api"), RuntimeParameterKind.REPLICAS, "1", "2", lapses_s=20
         )
 
         done = await harness.turner.perform(key(1), more)
-        dial = (await harness.status("api")).dial(RuntimeParameterKind.REPLICAS)
-        assert (done.outcome, dial and dial.now) == (OutcomeKind.DONE, "2"), done
-        assert await harness.run("api") == run
+        parameter = (await harness.status("api")).find_parameter(RuntimeParameterKind.REPLICAS)
+        assert (done.outcome, parameter and parameter.now) == (OutcomeKind.DONE, "2"), done
+        assert await harness.run("api") == process_instance
 
         fewer = SetParameter(ServiceName("api"), RuntimeParameterKind.REPLICAS, "2", "1")
         assert (await harness.turner.perform(key(1, undo=True), fewer)).outcome is OutcomeKind.DONE
-        assert await harness.run("api") == run
+        assert await harness.run("api") == process_instance
         assert "Recreate" not in owner.up()
 
         alone = SetParameter(
@@ -161,7 +163,7 @@ async def test_an_overloaded_service_is_scaled_up_by_one_container_and_back(owne
 async def test_a_replica_that_is_added_after_a_rollback_runs_the_earlier_image(
     owner: Owner, machine: DockerMachine
 ) -> None:
-    with open_harness(owner.folder, {"api": Compose("shop", "api", 2)}) as harness:
+    with open_harness(owner.directory, {"api": Compose("shop", "api", 2)}) as harness:
         good = (await harness.run("api")).release
         owner.up(TAG="1.1")
         assert (await harness.roll_back("api", good)).outcome is OutcomeKind.DONE

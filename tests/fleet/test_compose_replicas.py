@@ -52,8 +52,8 @@ WEB, BINDINGS = ServiceName("web"), {"web": Compose("shop", "web")}
 @pytest.fixture
 def machine(tmp_path: Path) -> Iterator[DockerMachine]:
     with (
-        tempfile.TemporaryDirectory(prefix="docker-") as folder,
-        docker_machine(Path(folder)) as machine,
+        tempfile.TemporaryDirectory(prefix="docker-") as directory,
+        docker_machine(Path(directory)) as machine,
     ):
         machine.make_image("shop/web:1.0", "1.0")
         (tmp_path / "compose.yaml").write_text(PROJECT)
@@ -88,10 +88,10 @@ async def test_a_failing_replica_is_restarted_drained_and_returned(
         assert (await executor.perform(key(3), restart)).outcome is OutcomeKind.NOT_DONE
 
         restart = await break_second()
-        drain = DrainReplica(WEB, restart.replica, restart.generation)
+        drain = DrainReplica(WEB, restart.replica, restart.process_instance)
         assert (await executor.perform(key(4), drain)).outcome is OutcomeKind.DONE
         status = await harness.status(WEB)
-        assert (status.alive, status.complaints) == (True, ())
+        assert (status.alive, status.findings) == (True, ())
         later_ms = time.time_ns() // 1_000_000 + DRAINED_REMINDER_MS
         (reminder,) = findings(await containers_of(BINDINGS[WEB]), {}, {}, (), later_ms)
         assert reminder.kind is OrchestratorFindingKind.DRAINED
@@ -100,7 +100,7 @@ async def test_a_failing_replica_is_restarted_drained_and_returned(
         assert returned.outcome is OutcomeKind.DONE
 
         restart = await break_second()
-        await executor.perform(key(5), DrainReplica(WEB, restart.replica, restart.generation))
+        await executor.perform(key(5), DrainReplica(WEB, restart.replica, restart.process_instance))
         machine.run(*compose_tool(), "up", "--wait", cwd=tmp_path)
         replicas = (await harness.status(WEB)).replicas
         assert (replicas[0], replicas[1].health) == (first, ReplicaHealth.HEALTHY)

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.fleet.docker_machine import docker_machine, needs_compose
-from tests.fleet.post_office.faults import FAULTS, QUIET_S, suffer_at_night
+from tests.fleet.post_office.faults import FAULTS, QUIET_S, check_fault_nightly
 from tests.fleet.post_office.under_compose import ComposedOffice
 
 pytestmark = [
@@ -23,8 +23,8 @@ pytestmark = [
 @pytest.fixture(scope="module")
 def office(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ComposedOffice]:
     with (
-        tempfile.TemporaryDirectory(prefix="docker-") as folder,
-        docker_machine(Path(folder), shares_network=True) as machine,
+        tempfile.TemporaryDirectory(prefix="docker-") as directory,
+        docker_machine(Path(directory), shares_network=True) as machine,
     ):
         office = ComposedOffice(tmp_path_factory.mktemp("office"), machine)
         try:
@@ -40,4 +40,4 @@ def test_every_nightly_fault_gets_the_expected_response(
     name: str, office: ComposedOffice, pytestconfig: pytest.Config
 ) -> None:
     assert pytestconfig.cache is not None
-    suffer_at_night(office, name, pytestconfig.cache, "composed-office/passed")
+    check_fault_nightly(office, name, pytestconfig.cache, "composed-office/passed")

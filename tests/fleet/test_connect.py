@@ -39,28 +39,28 @@ def fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ConnectedFleet]:
         fleet.stop()
 
 
-def _everything_said(folder: Path) -> Iterator[Path]:
+def _output_files(directory: Path) -> Iterator[Path]:
     """Yield all files except the configuration of the services and their supervisor."""
     given = {"supervisord.conf"}
-    return (it for it in folder.rglob("*") if it.is_file() and it.name not in given)
+    return (it for it in directory.rglob("*") if it.is_file() and it.name not in given)
 
 
 def test_connect_discovers_monitors_and_fixes_services_and_leaks_no_password(
     fleet: ConnectedFleet,
 ) -> None:
-    file, said = fleet.folder / "mine.toml", fleet.folder / "said"
+    file, log_path = fleet.directory / "mine.toml", fleet.directory / "said"
     # Limit discovery to this supervisord.
-    look = ["--only", "supervisord", "--supervisord", str(fleet.socket)]
-    with said.open("wb") as output:
+    discovery_args = ["--only", "supervisord", "--supervisord", str(fleet.socket)]
+    with log_path.open("wb") as output:
         connect = subprocess.Popen(
-            command("connect", str(file), "--yes", "--mode", "auto", *look),
-            env=environment(fleet.folder / "state"),
+            command("connect", str(file), "--yes", "--mode", "auto", *discovery_args),
+            env=environment(fleet.directory / "state"),
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=output,
         )
     try:
-        by_hand(lambda: "data directory " in said.read_text(), 30, "it does not start watching")
+        by_hand(lambda: "data directory " in log_path.read_text(), 30, "it does not start watching")
         settings, manifest, rules = read_settings(file)
         assert [it.name for it in manifest.service] == ["order-service", "pricing", "stock"]
         assert {(it.caller, it.callee) for it in manifest.call} == {
@@ -74,48 +74,48 @@ def test_connect_discovers_monitors_and_fixes_services_and_leaks_no_password(
 
         before = fleet.pids()
         # The agents must see the service alive before it is killed.
-        paths = DataPaths(fleet.folder / "state/incident-commander/mine")
+        paths = DataPaths(fleet.directory / "state/incident-commander/mine")
         by_hand(paths.engine_ledger.exists, 30, "no ledger")
-        by_hand(lambda: _is_ready(fleet), 30, said.read_text())
+        by_hand(lambda: _is_ready(fleet), 30, log_path.read_text())
         os.kill(before["OrderService"], signal.SIGKILL)
         # The mode is automatic, but an untried fix needs approval the first time.
-        by_hand(lambda: _asked(paths), 60, said.read_text())
+        by_hand(lambda: _awaiting_approval(paths), 60, log_path.read_text())
         assert "OrderService" not in fleet.pids()
         _approve(paths)
         by_hand(
             lambda: fleet.pids().get("OrderService", 0) not in {0, before["OrderService"]},
             40,
-            said.read_text(),
+            log_path.read_text(),
         )
     finally:
         connect.send_signal(signal.SIGTERM)
         assert connect.wait(30) == 0
-    for path in _everything_said(fleet.folder):
+    for path in _output_files(fleet.directory):
         assert PASSWORD.encode() not in path.read_bytes(), path
 
 
 def test_repeating_auto_mode_keeps_a_policy_that_was_applied_since(fleet: ConnectedFleet) -> None:
-    file, said, careful = (fleet.folder / it for it in ("mine.toml", "said", "careful.toml"))
+    file, log_path, careful = (fleet.directory / it for it in ("mine.toml", "said", "careful.toml"))
     words = ["connect", str(file), "--yes", "--mode", "auto", "--only", "supervisord"]
     words += ["--supervisord", str(fleet.socket)]
-    with said.open("wb") as output:
+    with log_path.open("wb") as output:
         connect = subprocess.Popen(
             command(*words),
-            env=environment(fleet.folder / "state"),
+            env=environment(fleet.directory / "state"),
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=output,
         )
     try:
-        by_hand(lambda: _is_ready(fleet), 60, said.read_text())
+        by_hand(lambda: _is_ready(fleet), 60, log_path.read_text())
         careful.write_text('[automation]\nlow = "ask"\n[limits]\nattempts = 2\n')
-        assert "active from epoch" in _said(fleet, "policy", "set", str(careful))
+        assert "active from epoch" in _command_output(fleet, "policy", "set", str(careful))
         ordered = "low ask, medium ask, high ask"
 
-        again = _said(fleet, *words)
+        again = _command_output(fleet, *words)
 
         assert f"active policy: {ordered}\nan operator applied this policy later" in again
-        policy = _said(fleet, "policy", "show")
+        policy = _command_output(fleet, "policy", "show")
         assert ordered in policy
         assert "attempts 2" in policy
     finally:
@@ -123,9 +123,9 @@ def test_repeating_auto_mode_keeps_a_policy_that_was_applied_since(fleet: Connec
         assert connect.wait(30) == 0
 
 
-def _said(fleet: ConnectedFleet, *words: str) -> str:
+def _command_output(fleet: ConnectedFleet, *words: str) -> str:
     """Run a command that must succeed, and return its output."""
-    environs = environment(fleet.folder / "state")
+    environs = environment(fleet.directory / "state")
     done = subprocess.run(
         command(*words), env=environs, capture_output=True, text=True, check=False, timeout=150
     )
@@ -133,7 +133,7 @@ def _said(fleet: ConnectedFleet, *words: str) -> str:
     return done.stdout
 
 
-def _asked(paths: DataPaths) -> IncidentLifecycleState | None:
+def _awaiting_approval(paths: DataPaths) -> IncidentLifecycleState | None:
     """Return the incident whose plan awaits approval."""
     genesis, entries = read_stamped(paths.engine_ledger)
     rules, manifest, _ = read_bootstrap_files(paths.engine_ledger, genesis)
@@ -141,28 +141,28 @@ def _asked(paths: DataPaths) -> IncidentLifecycleState | None:
     for entry, _, _ in entries:
         replay.apply(entry)
     waits = IncidentStatus.AWAITING_APPROVAL
-    return next((it for it in replay.council.open_incidents if it.status is waits), None)
+    return next((it for it in replay.state_machine.open_incidents if it.status is waits), None)
 
 
 def _approve(paths: DataPaths) -> None:
     """Approve the plan, as the key ``a`` does in the console."""
-    incident = _asked(paths)
+    incident = _awaiting_approval(paths)
     plan = incident.attempt.live.plan
 
-    def order(command: CommandId) -> PlanApproved:
+    def make_operation(command: CommandId) -> PlanApproved:
         digest = plan_digest(plan)
         return PlanApproved(command, incident.key, incident.version, digest, plan.not_after_ms)
 
-    asyncio.run(submit_and_wait(OperatorClient(paths), order, 20))
+    asyncio.run(submit_and_wait(OperatorClient(paths), make_operation, 20))
 
 
 def _is_ready(fleet: ConnectedFleet) -> bool:
     """Check whether all agents are reporting their observations."""
-    told = subprocess.run(
+    result = subprocess.run(
         command("policy", "show"),
-        env=environment(fleet.folder / "state"),
+        env=environment(fleet.directory / "state"),
         capture_output=True,
         text=True,
         check=False,
     )
-    return told.returncode == 0 and "active      " in told.stdout
+    return result.returncode == 0 and "active      " in result.stdout

@@ -23,7 +23,7 @@ pytestmark = pytest.mark.fleet
 _names = itertools.count()
 
 
-async def _order(submitter: Submitter, count: int) -> list[int]:
+async def _commit(submitter: Submitter, count: int) -> list[int]:
     """Commit ``count`` submissions concurrently and return their sequence numbers."""
     async with asyncio.timeout(20):
         return await asyncio.gather(
@@ -52,8 +52,8 @@ async def test_a_hundred_submissions_are_ordered_identically_though_the_server_r
     async with swarm(tmp_path) as made:
         submitter = await made.submitter()
 
-        await _order(submitter, 50)
-        ordering = asyncio.create_task(_order(submitter, 50))
+        await _commit(submitter, 50)
+        ordering = asyncio.create_task(_commit(submitter, 50))
         await made.kill_nats()
         await made.start_nats()
         await ordering
@@ -68,14 +68,14 @@ async def test_a_hundred_submissions_are_ordered_identically_though_the_server_r
 async def test_a_lost_primary_is_replaced_and_catches_up_when_it_is_back(tmp_path: Path) -> None:
     async with swarm(tmp_path) as made:
         submitter = await made.submitter()
-        await _order(submitter, 5)
+        await _commit(submitter, 5)
         primary = made.runtimes[made.ids[1]].primary
 
         await made.stop(primary)
         started_ns = made.clock.monotonic_ns()
-        await _order(submitter, 1)
+        await _commit(submitter, 1)
         failover_ms = (made.clock.monotonic_ns() - started_ns) / 1e6
-        await _order(submitter, 20)
+        await _commit(submitter, 20)
         await made.start(primary)
 
         assert failover_ms < 3000, f"{failover_ms:.0f} ms"
@@ -86,12 +86,12 @@ async def test_a_lost_primary_is_replaced_and_catches_up_when_it_is_back(tmp_pat
 async def test_a_follower_has_a_sealed_ledger_that_verifies(tmp_path: Path) -> None:
     async with swarm(tmp_path) as made:
         submitter = await made.submitter()
-        await _order(submitter, 10)
+        await _commit(submitter, 10)
         store = SqliteLedger(tmp_path / "engine.sqlite", made.genesis)
         follower = await _follower(made, store)
         following = asyncio.create_task(follower.run())
 
-        await _order(submitter, 10)
+        await _commit(submitter, 10)
         await until(lambda: follower.sealed and store.head == made.stores[made.ids[0]].head)
 
         following.cancel()
@@ -123,41 +123,41 @@ async def test_the_longest_evidence_reaches_replicas_followers_and_a_replica_tha
 
 async def test_an_agent_cannot_publish_as_another(tmp_path: Path) -> None:
     async with swarm(tmp_path) as made:
-        heard: list[str] = []
+        subjects: list[str] = []
 
-        def hear(subject: str, _payload: bytes) -> None:
-            heard.append(subject)
+        def on_message(subject: str, _payload: bytes) -> None:
+            subjects.append(subject)
 
         engine = await made.bus("engine")
-        await engine.subscribe("ledger.*", hear)
+        await engine.subscribe("ledger.*", on_message)
         agent = await made.bus("agent-1")
-        await engine.subscribe("trace.*", hear)
+        await engine.subscribe("trace.*", on_message)
         async with asyncio.timeout(10):
             # With two connections, the server may receive the first messages before the
             # subscription.
-            while not heard:
+            while not subjects:
                 await agent.publish("ledger.agent-2", b"forged")
                 await agent.publish("trace.agent-1", b"own")
                 await asyncio.sleep(0.01)
 
-        assert set(heard) == {"trace.agent-1"}
+        assert set(subjects) == {"trace.agent-1"}
 
 
 async def test_a_client_waits_for_the_server_and_reconnects_soon_after_a_restart(
     tmp_path: Path,
 ) -> None:
     made = Swarm(tmp_path)
-    heard: list[bytes] = []
+    payloads: list[bytes] = []
 
-    def hear(_subject: str, payload: bytes) -> None:
-        heard.append(payload)
+    def on_message(_subject: str, payload: bytes) -> None:
+        payloads.append(payload)
 
     early = asyncio.create_task(made.bus("engine"))
     try:
         await made.start_nats()
         async with asyncio.timeout(5):
             engine = await early
-        await engine.subscribe("trace.*", hear)
+        await engine.subscribe("trace.*", on_message)
         agent = await made.bus("agent-1")
         await made.kill_nats()
         await until(lambda: not engine.connected and not agent.connected)
@@ -166,13 +166,13 @@ async def test_a_client_waits_for_the_server_and_reconnects_soon_after_a_restart
         await until(lambda: engine.connected and agent.connected)
         back_ms = (made.clock.monotonic_ns() - started_ns) / 1e6
         async with asyncio.timeout(10):
-            while not heard:
+            while not payloads:
                 await agent.publish("trace.agent-1", b"again")
                 await asyncio.sleep(0.01)
     finally:
         await made.close()
 
-    assert set(heard) == {b"again"}
+    assert set(payloads) == {b"again"}
     assert back_ms < 1500, f"{back_ms:.0f} ms"
 
 
@@ -182,9 +182,9 @@ async def test_a_rejected_password_is_reported_only_once(tmp_path: Path) -> None
         wrong = msgspec.structs.replace(read_credential(credential), password="wrong")
         credential.write_bytes(msgspec.json.encode(wrong))
 
-        with capture_logs() as said, pytest.raises(TimeoutError):
+        with capture_logs() as logs, pytest.raises(TimeoutError):
             async with asyncio.timeout(1.0):
                 await NatsBus.connect(credential)
 
-        told = [line["why"] for line in said if line["event"] == "bus_error"]
-        assert len(told) == len(set(told)) >= 1
+        reasons = [line["why"] for line in logs if line["event"] == "bus_error"]
+        assert len(reasons) == len(set(reasons)) >= 1

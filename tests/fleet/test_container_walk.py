@@ -92,7 +92,7 @@ class Host:
 
     def proxy(self, kind, upstream="app:8000", **settings):
         if kind == "traefik":
-            socket = f"{self.machine.folder}/docker.sock:/var/run/docker.sock"
+            socket = f"{self.machine.directory}/docker.sock:/var/run/docker.sock"
             own = {
                 "command": ["traefik", "--providers.docker", "--global.checkNewVersion=false"],
                 "volumes": [socket],
@@ -193,7 +193,7 @@ def test_the_volume_of_a_dead_container_is_tested_as_its_user(host):
     host.proxy("traefik")
     host.app()
     host.machine.run("docker", "stop", "shop-app-1")
-    (host.machine.folder / "data/volumes/shop_data/_data").chmod(0o700)
+    (host.machine.directory / "data/volumes/shop_data/_data").chmod(0o700)
     host.machine.run("docker", "start", "shop-app-1")
     host.machine.run("docker", "wait", "shop-app-1")
     summary = host.cause("walk.permission", 404)["summary"]

@@ -29,11 +29,11 @@ AGENTS = tuple(
     AgentId(AuthorId(f"{role}-1"))
     for role in ("detection", "diagnosis", "prediction", "resolution", "communication")
 )
-BACK_WITHIN_S = 60.0
+RECOVERY_TIMEOUT_S = 60.0
 
 
-def started(folder: Path, *words: str) -> Iterator[Up]:
-    up = Up(folder, *words)
+def started(directory: Path, *words: str) -> Iterator[Up]:
+    up = Up(directory, *words)
     try:
         yield up
     finally:
@@ -72,7 +72,7 @@ class Listener:
 
     def __init__(self, paths: DataPaths) -> None:
         self.paths = paths
-        self.heard: dict[AgentId, tuple[float, Vitals]] = {}
+        self.latest_vitals: dict[AgentId, tuple[float, Vitals]] = {}
 
     async def listen(self) -> NatsBus:
         bus = await NatsBus.connect(self.paths.bus_credential("engine"))
@@ -84,19 +84,23 @@ class Listener:
             vitals = decode(payload, Vitals)
         except Malformed:
             return  # This is the agent's release announcement.
-        self.heard[vitals.agent] = (time.monotonic(), vitals)
+        self.latest_vitals[vitals.agent] = (time.monotonic(), vitals)
 
     def all_ready_since(self, then_s: float) -> bool:
-        return set(self.heard) == set(AGENTS) and all(
-            at_s > then_s and vitals.ready for at_s, vitals in self.heard.values()
+        return set(self.latest_vitals) == set(AGENTS) and all(
+            at_s > then_s and vitals.ready for at_s, vitals in self.latest_vitals.values()
         )
 
     def state(self) -> str:
         """Return each agent's last status with its time, and the end of its log."""
         now_s = time.monotonic()
-        heard = [f"{now_s - at_s:.1f} s ago: {vitals}" for at_s, vitals in self.heard.values()]
+        vitals_lines = [
+            f"{now_s - at_s:.1f} s ago: {vitals}" for at_s, vitals in self.latest_vitals.values()
+        ]
         logs = sorted(self.paths.agent(AGENTS[0]).parent.glob("*.err"))
-        return "\n".join(["", *heard, *(f"{log.name}: {log.read_text()[-900:]}" for log in logs)])
+        return "\n".join(
+            ["", *vitals_lines, *(f"{log.name}: {log.read_text()[-900:]}" for log in logs)]
+        )
 
     def pid(self, name: str) -> int:
         state = read_states(self.paths.processes).get(name)
@@ -125,7 +129,7 @@ async def kill_and_wait(run: Listener, up: Up, name: str) -> float:
         now = engine_pid(up) if name == "engine" else run.pid(name)
         return now not in {0, pid} and run.all_ready_since(killed_s + 0.1)
 
-    await until(is_back, BACK_WITHIN_S, run.state)
+    await until(is_back, RECOVERY_TIMEOUT_S, run.state)
     if name == "actuator":
 
         async def answers() -> bool:
@@ -136,7 +140,7 @@ async def kill_and_wait(run: Listener, up: Up, name: str) -> float:
             except OSError:
                 return False
 
-        await eventually(answers, BACK_WITHIN_S)
+        await eventually(answers, RECOVERY_TIMEOUT_S)
     return time.monotonic() - killed_s
 
 
@@ -151,7 +155,7 @@ def engine_pid(up: Up) -> int:
     return 0
 
 
-async def said_by(*words: str) -> str:
+async def command_output(*words: str) -> str:
     """Run a command that must succeed, and return its output."""
     done = await asyncio.to_thread(
         subprocess.run, command(*words), cwd=ROOT, check=False, capture_output=True, text=True,
@@ -167,38 +171,38 @@ async def test_any_process_killed_while_idle_restarts_and_the_ledgers_agree(
     """The policy is changed first, and each restarted process must have the new one."""
     careful = tmp_path / "careful.toml"
     careful.write_text("[limits]\nattempts = 2\n[automation]\nmedium = 'auto'\nhigh = 'auto'\n")
-    founded = (calm.paths.bus_credential("engine"), calm.paths.genesis)
-    await until(lambda: all(path.exists() for path in founded), 90)
+    bootstrap_files = (calm.paths.bus_credential("engine"), calm.paths.genesis)
+    await until(lambda: all(path.exists() for path in bootstrap_files), 90)
     run = Listener(calm.paths)
     bus = await run.listen()
     try:
         await until(lambda: run.all_ready_since(0), 90, run.state)
-        run_dir = ("--data-dir", str(calm.paths.root))
-        said = await said_by("policy", "set", str(careful), *run_dir)
+        data_dir = ("--data-dir", str(calm.paths.root))
+        output = await command_output("policy", "set", str(careful), *data_dir)
         assert re.search(
-            r"active from epoch 1, ledger entry \d+: limits.attempts 2 \(was 4\)", said
+            r"active from epoch 1, ledger entry \d+: limits.attempts 2 \(was 4\)", output
         )
         await until(lambda: run.all_ready_since(time.monotonic() - 1), 60, run.state)
-        view = run.heard[AGENTS[1]][1].view
+        view = run.latest_vitals[AGENTS[1]][1].view
 
         took = {
             name: await kill_and_wait(run, calm, name)
             for name in ("prediction-1", "communication-1", "resolution-1", "actuator", "nats")
         }
-        views = {vitals.view for _, vitals in run.heard.values()}
+        views = {vitals.view for _, vitals in run.latest_vitals.values()}
         for name in ("diagnosis-1", "detection-1", "engine"):
             took[name] = await kill_and_wait(run, calm, name)
 
         await until(lambda: len({len(own) for own in heads(calm.paths)}) == 1, 60)
-        assert "limits      attempts 2" in await said_by("policy", "show", *run_dir)
+        assert "limits      attempts 2" in await command_output("policy", "show", *data_dir)
         trust = ("--trust", str(calm.paths.genesis), "--unsealed")
-        found = await said_by("admin", "verify", *trust, str(calm.paths.engine_ledger))
+        found = await command_output("admin", "verify", *trust, str(calm.paths.engine_ledger))
         assert "signed by a quorum of epoch 0: policy limits.attempts 2 (was 4)" in found
     finally:
         await bus.close()
     with capsys.disabled():
-        told = ", ".join(f"{name} {seconds:.1f} s" for name, seconds in took.items())
-        print(f"\nback and ready after SIGKILL: {told}; views {view} to {views}")  # noqa: T201
+        timings = ", ".join(f"{name} {seconds:.1f} s" for name, seconds in took.items())
+        print(f"\nback and ready after SIGKILL: {timings}; views {view} to {views}")  # noqa: T201
     ledgers = heads(calm.paths)
     assert all(own == ledgers[0] for own in ledgers)
     assert len(ledgers[0]) >= 48

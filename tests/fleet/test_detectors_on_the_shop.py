@@ -30,9 +30,9 @@ from engine.observe.fleet.manifest import Manifest, read_endpoints, read_manifes
 from engine.observe.telemetry.sliding_window import SlidingWindow
 
 FLEET = Path(__file__).parents[2] / "assets/fleets/shop.toml"
-UP_WITHIN_S = 60.0
+STARTUP_TIMEOUT_S = 60.0
 QUIET_S = 20.0
-LOOK_EVERY_S = 0.2
+POLL_EVERY_S = 0.2
 
 
 @contextmanager
@@ -46,7 +46,7 @@ def shop() -> Generator[DataPaths]:
     command = [sys.executable, "-m", "chaos.fleet", "--data-dir", str(paths.root)]
     fleet = subprocess.Popen(command, stdin=subprocess.PIPE, stderr=subprocess.PIPE)
     try:
-        _wait(lambda: paths.endpoints.exists() or fleet.poll() is not None, UP_WITHIN_S)
+        _wait(lambda: paths.endpoints.exists() or fleet.poll() is not None, STARTUP_TIMEOUT_S)
         assert fleet.poll() is None, "the fleet did not come up"
         yield paths
     finally:
@@ -54,11 +54,11 @@ def shop() -> Generator[DataPaths]:
         shutil.rmtree(root, ignore_errors=True)
 
 
-def _wait(until: Callable[[], bool], within_s: float) -> None:
-    deadline = time.monotonic() + within_s
+def _wait(until: Callable[[], bool], timeout_s: float) -> None:
+    deadline = time.monotonic() + timeout_s
     while not until():
         assert time.monotonic() < deadline, "waited in vain"
-        time.sleep(LOOK_EVERY_S)
+        time.sleep(POLL_EVERY_S)
 
 
 class Agent:
@@ -76,32 +76,32 @@ class Agent:
         found = anomalies(self.window, self.manifest, self.clock.unix_ms())
         return incident_subject(found, self.manifest)
 
-    async def alarms_within(self, seconds: float) -> list[str]:
+    async def alarms_during(self, seconds: float) -> list[str]:
         """Return the alarms raised during the next ``seconds``."""
-        heard = []
+        alarms = []
         deadline = time.monotonic() + seconds
-        async for _ in looks():
+        async for _ in polls():
             alarm = self.alarm()
             if alarm is not None:
-                heard.append(alarm)
+                alarms.append(alarm)
             if time.monotonic() > deadline:
                 break
-        return heard
+        return alarms
 
-    async def until(self, true: Callable[[], bool], within_s: float) -> float:
+    async def until(self, true: Callable[[], bool], timeout_s: float) -> float:
         """Wait for a condition and return the seconds that it took."""
         began_s = time.monotonic()
-        async with asyncio.timeout(within_s):
-            async for _ in looks():
+        async with asyncio.timeout(timeout_s):
+            async for _ in polls():
                 if true():
                     break
         return time.monotonic() - began_s
 
 
-async def looks() -> AsyncIterator[None]:
+async def polls() -> AsyncIterator[None]:
     while True:
         yield
-        await asyncio.sleep(LOOK_EVERY_S)
+        await asyncio.sleep(POLL_EVERY_S)
 
 
 @asynccontextmanager
@@ -122,12 +122,12 @@ async def test_is_silent_then_names_the_killed_process_then_sees_it_recover() ->
     with shop() as paths:
         async with watching(paths) as agent:
             window, manifest, clock = agent.window, agent.manifest, agent.clock
-            alarms = await agent.alarms_within(WARM_UP_MS / 1_000 + QUIET_S)
+            alarms = await agent.alarms_during(WARM_UP_MS / 1_000 + QUIET_S)
             assert alarms == []
             assert window.watched_ms(clock.unix_ms()) > QUIET_S * 1_000
 
-            door = FaultSocketClient(paths)
-            await door.say(InjectFault("kill", KillService("payments")))
+            fault_client = FaultSocketClient(paths)
+            await fault_client.send(InjectFault("kill", KillService("payments")))
             alarm_s = await agent.until(lambda: agent.alarm() is not None, 10)
             ranking = rank(window, manifest, clock.unix_ms()).hypotheses
             now_ms = clock.unix_ms()
@@ -139,8 +139,8 @@ async def test_is_silent_then_names_the_killed_process_then_sees_it_recover() ->
             assert isinstance(repair.actions[0], RestartService)
             assert not has_recovered(window, manifest, now_ms - 5_000, now_ms)
 
-            await door.say(UndoFault("kill"))
+            await fault_client.send(UndoFault("kill"))
             since_ms = clock.unix_ms()
             await agent.until(
-                lambda: has_recovered(window, manifest, since_ms, clock.unix_ms()), within_s=25
+                lambda: has_recovered(window, manifest, since_ms, clock.unix_ms()), timeout_s=25
             )

@@ -66,15 +66,15 @@ State = dict[tuple[str, ChangeKind, str], Part]
 class Site:
     """One service with its observer and restorer."""
 
-    def __init__(self, machine: DockerMachine, folder: Path, binding: Docker | Compose) -> None:
-        self.machine, self.folder = machine, folder
+    def __init__(self, machine: DockerMachine, directory: Path, binding: Docker | Compose) -> None:
+        self.machine, self.directory = machine, directory
         self.observer = ContainerObserver({"web": binding})
         self.restorer = ContainerRestorer({"web": binding})
         self.known: State = {}
         self.reminders: list[str] = []
 
     def compose(self, *arguments: str) -> str:
-        return self.machine.run(*compose_tool(), *arguments, cwd=self.folder)
+        return self.machine.run(*compose_tool(), *arguments, cwd=self.directory)
 
     def read(self) -> State:
         reading = self.observer.read(CheckContext(now_ms=time.time_ns() // 1_000_000), self.known)
@@ -90,7 +90,7 @@ class Site:
 
     def restore(self, changes: list[PartChange]) -> str:
         context = ActionContext(
-            "undo", self.folder, lambda: None, lambda _: None, remind=self.reminders.append
+            "undo", self.directory, lambda: None, lambda _: None, remind=self.reminders.append
         )
         return asyncio.run(self.restorer.restore("web", changes, context))
 
@@ -101,8 +101,8 @@ class Site:
 @pytest.fixture(scope="module")
 def machine() -> Iterator[DockerMachine]:
     with (
-        tempfile.TemporaryDirectory(prefix="docker-") as folder,
-        docker_machine(Path(folder)) as machine,
+        tempfile.TemporaryDirectory(prefix="docker-") as directory,
+        docker_machine(Path(directory)) as machine,
     ):
         for release in ("1.0", "1.1"):
             machine.make_image(f"shop/web:{release}", release)
@@ -145,10 +145,10 @@ def test_restarting_scaling_and_recreating_change_nothing(project: Site) -> None
 def test_an_undo_keeps_volumes_and_aliases_and_deploys_no_pending_edit(project: Site) -> None:
     good = project.read()
     project.machine.run("docker", "exec", "shop-web-2", "sh", "-c", "echo kept >/scratch/file")
-    (project.folder / ".env").write_text("TAG=1.1\n")
-    (project.folder / "app.env").write_text("MODE=live\nDB=elsewhere\n")
+    (project.directory / ".env").write_text("TAG=1.1\n")
+    (project.directory / "app.env").write_text("MODE=live\nDB=elsewhere\n")
     project.compose("up", "--detach", "--no-deps", "web")
-    (project.folder / "app.env").write_text("MODE=pending\nDB=elsewhere\n")
+    (project.directory / "app.env").write_text("MODE=pending\nDB=elsewhere\n")
     job = project.inspect("shop-migrate-1", "{{.Id}} {{.State.StartedAt}}")
 
     changes = project.changes(good)
@@ -156,8 +156,8 @@ def test_an_undo_keeps_volumes_and_aliases_and_deploys_no_pending_edit(project: 
     assert project.restore(changes) == ""
 
     assert [it.part.kind for it in changes] == [ChangeKind.RELEASE, ChangeKind.ENVIRONMENT]
-    assert f"Correct the image in {project.folder}/.env:1," in steps
-    assert f"{project.folder}/app.env:2, or the next" in steps
+    assert f"Correct the image in {project.directory}/.env:1," in steps
+    assert f"{project.directory}/app.env:2, or the next" in steps
     assert project.changes(good) == []
     assert "app.env:2, or the next" in project.known[changes[1].part.key].reminder
     assert project.inspect("shop-migrate-1", "{{.Id}} {{.State.StartedAt}}") == job
@@ -187,12 +187,12 @@ def test_an_undo_loses_no_secret_or_config(
 ) -> None:
     text = PROJECT.replace("    deploy: {replicas: 2}", f"    {section}: [key]")
     unused = "unused: {environment: TAG}"
-    (project.folder / "compose.yaml").write_text(
+    (project.directory / "compose.yaml").write_text(
         f"{text}{section}:\n  key: {{{source}}}\n  {unused}\n"
     )
     project.compose("up", "--detach", "web")
     good = project.read()
-    (project.folder / ".env").write_text("TAG=1.1\n")
+    (project.directory / ".env").write_text("TAG=1.1\n")
     project.compose("up", "--detach", "web")
 
     if lost:
@@ -206,10 +206,10 @@ def test_an_undo_loses_no_secret_or_config(
 
 def test_a_newer_deployment_is_not_replaced(project: Site) -> None:
     good = project.read()
-    (project.folder / "app.env").write_text("DB=wrong\n")
+    (project.directory / "app.env").write_text("DB=wrong\n")
     project.compose("up", "--detach", "web")
     changes = project.changes(good)
-    (project.folder / "app.env").write_text("DB=corrected\n")
+    (project.directory / "app.env").write_text("DB=corrected\n")
     project.compose("up", "--detach", "web")
 
     with pytest.raises(ActionRefusedError, match="somebody deployed web"):
@@ -261,7 +261,7 @@ def test_trusting_one_service_keeps_its_image_although_the_policy_only_observes(
     run_web(plain, "--network=none", "shop/web:1.0")
 
     def is_kept(mode):
-        spec = ServiceSpec("trusted", "http", "1.0", may={"*": mode})
+        spec = ServiceSpec("trusted", "http", "1.0", modes={"*": mode})
         sender.current_fleet = lambda: replace(MANIFEST, service=(spec,))
         plain.read()
         return bool(plain.machine.run("docker", "images", "-q", f"{KEPT_REPOSITORY}/trusted"))
@@ -286,7 +286,7 @@ def test_an_undo_returns_to_the_anonymous_volume_and_never_to_an_empty_one(proje
     docker = partial(project.machine.run, "docker")
     good = project.read()
     docker("exec", "shop-web-2", "sh", "-c", "echo orders >/scratch/file")
-    (project.folder / "compose.yaml").write_text(
+    (project.directory / "compose.yaml").write_text(
         PROJECT.replace("[/scratch,", '["files:/scratch",')
     )
     project.compose("up", "--detach", "--no-deps", "web")
@@ -305,7 +305,7 @@ def test_an_undo_returns_to_the_anonymous_volume_and_never_to_an_empty_one(proje
 
 
 def deploy(project: Site, tag: str) -> None:
-    (project.folder / ".env").write_text(f"TAG={tag}\n")
+    (project.directory / ".env").write_text(f"TAG={tag}\n")
     project.compose("up", "--detach", "--no-deps", "web")
 
 
@@ -323,10 +323,10 @@ def runs_only(project: Site, tag: str) -> bool:
 
 def intercept_docker(site: Site, monkeypatch: pytest.MonkeyPatch, cases: str) -> None:
     """Run the shell ``cases`` on the arguments of each ``docker`` command, before the real one."""
-    tool = site.folder / "bin/docker"
+    tool = site.directory / "bin/docker"
     tool.parent.mkdir()
     tool.write_text(
-        f'#!/bin/sh\n(cd {site.folder}; case "$*" in {cases};; esac) || exit\n'
+        f'#!/bin/sh\n(cd {site.directory}; case "$*" in {cases};; esac) || exit\n'
         f'exec {installed("docker")} "$@"\n'
     )
     tool.chmod(0o755)
@@ -340,7 +340,7 @@ def test_nothing_is_imported_on_a_nearly_full_disk(project, monkeypatch):
     monkeypatch.setattr(writable_layer, "MIN_FREE_BYTES", 1 << 60)
 
     assert project.restore(changes) == ""
-    assert (project.folder / "commands").read_text().split()[:2] == ["start", "commit"]
+    assert (project.directory / "commands").read_text().split()[:2] == ["start", "commit"]
 
 
 @pytest.mark.parametrize("is_large", [False, True])
@@ -366,7 +366,7 @@ def test_files_outside_the_volumes_are_saved(project, monkeypatch, is_large):
     with tarfile.open(fileobj=io.BytesIO(exported)) as files:
         assert files.extractfile("photo").read() == b"upload\n"
     is_committed = is_large or "overlay2" not in docker("info", "--format={{.Driver}}")
-    commands = (project.folder / "commands").read_text().split()
+    commands = (project.directory / "commands").read_text().split()
     assert commands == ["start", *["commit", "commit"] * is_committed, "start"]
     assert bool(docker("images", "--quiet", clean)) == is_committed
 
@@ -400,7 +400,7 @@ def test_a_deployment_during_the_commit_has_no_name_conflict(project, monkeypatc
     assert "somebody deployed" in message
     is_safe = project.machine.run("sh", "-c", f"docker images -q {copy}; docker ps -aqf id={old}")
     assert ("removed before the files" in message) != bool(is_safe)
-    assert (project.folder / "deployed").exists()
+    assert (project.directory / "deployed").exists()
     assert runs_only(project, tag)
 
 
@@ -487,7 +487,7 @@ def test_a_failed_undo_leaves_a_container_that_a_person_has_taken_over(
 
 
 def test_labels_and_networks_return_and_their_lines_are_named(project):
-    file = project.folder / "compose.yaml"
+    file = project.directory / "compose.yaml"
     file.write_text(PROJECT.replace("deploy: {replicas: 2}", "labels: [port=80]"))
     deploy(project, "1.0")
     good = project.read()
@@ -502,7 +502,7 @@ def test_labels_and_networks_return_and_their_lines_are_named(project):
 
 
 def test_a_crashing_store_returns_under_latest_and_the_advised_command_makes_that_last(project):
-    (project.folder / "compose.yaml").write_text("""name: shop
+    (project.directory / "compose.yaml").write_text("""name: shop
 services:
   web:
     image: postgres:latest

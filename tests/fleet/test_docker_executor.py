@@ -39,8 +39,8 @@ NAMES = ("web", "stopped", "broken", "sidecar")
 @pytest.fixture(scope="module")
 def machine() -> Iterator[DockerMachine]:
     with (
-        tempfile.TemporaryDirectory(prefix="docker-") as folder,
-        docker_machine(Path(folder)) as machine,
+        tempfile.TemporaryDirectory(prefix="docker-") as directory,
+        docker_machine(Path(directory)) as machine,
     ):
         machine.make_image(IMAGE, "1.0")
         yield machine
@@ -55,14 +55,14 @@ def harness(machine: DockerMachine, tmp_path: Path) -> Iterator[ExecutorHarness]
 
 
 def start(
-    machine: DockerMachine, name: str, *command: str, network: str = "none", patience: str = "0"
+    machine: DockerMachine, name: str, *command: str, network: str = "none", stop_timeout: str = "0"
 ) -> None:
     """Run a container as a user would."""
     options = (
         f"--name={name}",
         "--restart=always",
         f"--network={network}",
-        f"--stop-timeout={patience}",
+        f"--stop-timeout={stop_timeout}",
     )
     machine.run("docker", "run", "--detach", *options, IMAGE, *command)
 
@@ -82,7 +82,7 @@ async def test_each_command_restarts_its_process_instance_once_and_no_other(
         OutcomeKind.NOT_DONE,
         "the process instance has changed since the plan was made",
     )
-    assert await harness.run("web") == done.generation != first
+    assert await harness.run("web") == done.process_instance != first
     assert first.release.startswith("1.0@")
 
 
@@ -91,7 +91,7 @@ async def test_a_restart_that_outlives_its_actuator_is_awaited_and_not_done_agai
     harness: ExecutorHarness, machine: DockerMachine, tmp_path: Path
 ) -> None:
     machine.run("docker", "rm", "--force", "web")
-    start(machine, "web", patience="2")  # As PID 1 the process ignores SIGTERM.
+    start(machine, "web", stop_timeout="2")  # As PID 1 the process ignores SIGTERM.
     first = await harness.run("web")
     action = RestartService(ServiceName("web"), first)
     doing = asyncio.create_task(harness.executor.perform(key(1), action))
@@ -102,12 +102,12 @@ async def test_a_restart_that_outlives_its_actuator_is_awaited_and_not_done_agai
     with open_harness(tmp_path, {"web": Docker("web")}) as successor:
         report = await successor.executor.perform(key(1), action)
 
-    assert (report.outcome, report.generation) == (OutcomeKind.DONE, await harness.run("web"))
-    asked = ("docker", "events", "--since=1h", "--until=0s", "--filter=event=restart")
+    assert (report.outcome, report.process_instance) == (OutcomeKind.DONE, await harness.run("web"))
+    events_command = ("docker", "events", "--since=1h", "--until=0s", "--filter=event=restart")
     container = f"--filter=container={_id_of(machine)}"
     # Docker rounds --until down to a second, and logs the event after the container has started.
-    await until(lambda: machine.run(*asked, container))
-    assert len(machine.run(*asked, container).splitlines()) == 1
+    await until(lambda: machine.run(*events_command, container))
+    assert len(machine.run(*events_command, container).splitlines()) == 1
 
 
 def _id_of(machine: DockerMachine) -> str:
@@ -181,19 +181,19 @@ async def test_a_container_whose_network_is_shared_needs_a_manual_restart(
 
     report = await harness.restart("web")
 
-    assert (report.outcome, report.generation) == (OutcomeKind.NOT_DONE, first)
+    assert (report.outcome, report.process_instance) == (OutcomeKind.NOT_DONE, first)
     assert report.reason.endswith("restart them together: docker restart web sidecar")
 
 
 async def test_a_daemon_that_does_not_answer_is_named_with_the_command_that_starts_it(
     machine: DockerMachine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setenv("DOCKER_HOST", f"unix://{machine.folder}/nobody.sock")
+    monkeypatch.setenv("DOCKER_HOST", f"unix://{machine.directory}/nobody.sock")
     with pytest.raises(
         StateUnavailableError, match="Cannot connect to the Docker daemon"
     ) as caught:
         await read_service_state(Docker("web"))
-    assert caught.value.mend == "sudo systemctl start docker"
+    assert caught.value.fix == "sudo systemctl start docker"
 
 
 @pytest.mark.usefixtures("harness")
@@ -219,13 +219,13 @@ async def test_states_and_events_come_from_the_socket_without_a_process(
     monkeypatch.setattr(group.watch, "trigger", lambda: triggers.append(True))
     watching = asyncio.create_task(group.watch.run())
     try:
-        await until(group.watch._hears)
+        await until(group.watch._is_streaming)
         machine.run("docker", "stop", "web")
         await until(lambda: bool(triggers))
     finally:
         watching.cancel()
 
-    state = (await group.look("web"))["web"]
+    state = (await group.poll("web"))["web"]
     assert (state.alive, state.on_purpose) == (False, True)
 
 

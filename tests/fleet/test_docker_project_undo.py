@@ -45,8 +45,8 @@ BINDINGS = {it: Compose("shop", it) for it in ("db", "web", "worker")}
 class Project(changes.Site):
     """A project with the actuator's recorder and executor."""
 
-    def __init__(self, machine, folder, stored, store):
-        super().__init__(machine, folder, BINDINGS["web"])
+    def __init__(self, machine, directory, stored, store):
+        super().__init__(machine, directory, BINDINGS["web"])
         clock, targets = SystemClock(), tuple(ServiceTarget(name=it) for it in BINDINGS)
         observers, restorers = [ContainerObserver(BINDINGS)], [restorer.ContainerRestorer(BINDINGS)]
         self.recorder = ChangeRecorder(
@@ -54,7 +54,7 @@ class Project(changes.Site):
         )
         self.reader = ServiceStateReader(BINDINGS, store, clock)
         handler = RevertChangeHandler(
-            self.recorder, BINDINGS, self.reader, folder / "copies", restorers
+            self.recorder, BINDINGS, self.reader, directory / "copies", restorers
         )
         self.executor, self.undone = (
             GuardedExecutor({RevertChange: handler}, self.reader, store),
@@ -62,12 +62,12 @@ class Project(changes.Site):
         )
 
     async def up(self, mode):
-        (self.folder / ".env").write_text(f"MODE={mode}\n")
+        (self.directory / ".env").write_text(f"MODE={mode}\n")
         argv = (*compose_tool(), "up", "--detach")
-        await asyncio.to_thread(subprocess.run, argv, cwd=self.folder, capture_output=True)
+        await asyncio.to_thread(subprocess.run, argv, cwd=self.directory, capture_output=True)
         for it in BINDINGS:
             await self.recorder.current(it)
-            await self.reader.look(it)
+            await self.reader.poll(it)
 
     async def undo(self, service):
         change = next(it for it in self.recorder.report.changes if it.record.service == service)
@@ -123,7 +123,7 @@ async def test_a_database_returns_and_its_waiting_dependents_start(project, mode
 
 async def test_a_dependent_that_compose_has_stopped_runs_again(project):
     text = PROJECT.replace("service_healthy", "service_healthy, restart: true")
-    (project.folder / "compose.yaml").write_text(
+    (project.directory / "compose.yaml").write_text(
         text.replace("*app, ", "*app, environment: [MODE=good], ")
     )
     project.compose("up", "--detach", "--force-recreate", "web")  # This renews its labels.
@@ -142,7 +142,7 @@ async def test_a_container_that_was_just_created_holds_the_undo(project, monkeyp
 
 async def test_a_waiting_migration_is_reported_and_not_run(project):
     as_job = PROJECT.replace("[web]", "{web: {condition: service_completed_successfully}}")
-    (project.folder / "compose.yaml").write_text(as_job)
+    (project.directory / "compose.yaml").write_text(as_job)
     await project.up("sick")
 
     assert (await project.undo("db")).outcome is OutcomeKind.DONE

@@ -45,30 +45,32 @@ async def test_the_drill_target_is_not_visible_in_its_processes(
     pids = {rehearsal.pid} | descendants(rehearsal.pid)
     assert len(pids) == 2
 
-    told = b""
+    command_lines = b""
     for pid in pids:
-        told += Path(f"/proc/{pid}/cmdline").read_bytes()
+        command_lines += Path(f"/proc/{pid}/cmdline").read_bytes()
         inherited = {b"=".join(it) for it in os.environb.items()}
         variables = Path(f"/proc/{pid}/environ").read_bytes().split(b"\0")
-        told += b"\0".join(it for it in variables if it not in inherited and b"PYTEST" not in it)
+        command_lines += b"\0".join(
+            it for it in variables if it not in inherited and b"PYTEST" not in it
+        )
     await rehearsal.over()
 
-    assert b"payments" not in told
-    assert b"kill" not in told.lower()
+    assert b"payments" not in command_lines
+    assert b"kill" not in command_lines.lower()
 
 
 async def test_a_drill_that_is_over_before_its_onset_breaks_nothing(shop: RunningShop) -> None:
-    before = shop.generation("payments")
+    before = shop.process_instance("payments")
     rehearsal = await FaultRunnerClient.start(shop.paths, FAULT, 60_000)
 
     assert await rehearsal.over() is None
 
-    assert shop.generation("payments") == before
+    assert shop.process_instance("payments") == before
 
 
 async def runs_of(shop: RunningShop) -> list[ServiceStatus]:
     """Return the service statuses without open files, which vary with customer traffic."""
-    status = (await shop.door.say(FleetStateQuery())).status
+    status = (await shop.fault_client.send(FleetStateQuery())).status
     assert status is not None
     return [msgspec.structs.replace(service, uses=()) for service in status.services]
 

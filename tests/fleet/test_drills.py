@@ -33,10 +33,10 @@ pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.timeout(520)]
 
 EXPERIMENTS = ("kill-payments", "bad-deploy", "quiet")
 SECRETS = (b"kill-payments", b"bad-deploy")
-SAID_BY_DIAGNOSES = b"bad-deploy"
+DIAGNOSED_FAULT_KIND = b"bad-deploy"
 """A fault kind that is also a diagnosis, so agents may store and log it."""
 KNOWN_BY_DIAGNOSIS = ("agents", "actuator", "engine")
-LOOK_EVERY_S = 1.0
+SCAN_EVERY_S = 1.0
 NUMBER = (int, float)
 FIELDS: Mapping[str, tuple[type, ...]] = {
     "experiment": (str,),
@@ -72,17 +72,17 @@ class Spy(threading.Thread):
         super().__init__()
         self.pid = pid
         self.found: set[str] = set()
-        self.looked_at: set[str] = set()
+        self.scanned: set[str] = set()
         self.over = threading.Event()
 
     def run(self) -> None:
-        while not self.over.wait(LOOK_EVERY_S):
-            folders = self._look_at_processes()
-            for folder in folders:
-                self._look_at_files(folder)
+        while not self.over.wait(SCAN_EVERY_S):
+            directories = self._scan_processes()
+            for directory in directories:
+                self._scan_files(directory)
 
-    def _look_at_processes(self) -> set[Path]:
-        folders: set[Path] = set()
+    def _scan_processes(self) -> set[Path]:
+        directories: set[Path] = set()
         for pid in {self.pid} | descendants(self.pid):
             process = Path(f"/proc/{pid}")
             words = read(process / "cmdline")
@@ -93,38 +93,38 @@ class Spy(threading.Thread):
             for word in words.split(b"\0"):
                 path = Path(word.decode(errors="replace"))
                 if path.name.startswith("incident-commander-") and path.is_dir():
-                    folders.add(path)
-        return folders
+                    directories.add(path)
+        return directories
 
-    def _look_at_files(self, folder: Path) -> None:
+    def _scan_files(self, directory: Path) -> None:
         # os.walk skips a directory that is deleted during the walk, but Path.rglob raises.
-        for parent, folders, files in os.walk(folder):
+        for parent, directories, files in os.walk(directory):
             # Skip PostgreSQL's data pages, which hold orders. All other logs and files are checked.
-            folders[:] = [name for name in folders if name not in {"base", "pg_wal"}]
-            self._look_at_names(folder, [Path(parent, name) for name in (*folders, *files)])
+            directories[:] = [name for name in directories if name not in {"base", "pg_wal"}]
+            self._scan_names(directory, [Path(parent, name) for name in (*directories, *files)])
 
-    def _look_at_names(self, folder: Path, paths: list[Path]) -> None:
+    def _scan_names(self, directory: Path, paths: list[Path]) -> None:
         for path in paths:
             self._note(f"name {path.name}", str(path).encode())
             try:
                 if path.is_file() and path.stat().st_size < 4 << 20:
-                    inside = path.relative_to(folder)
+                    inside = path.relative_to(directory)
                     content = read(path)
                     if inside.parts[0] in KNOWN_BY_DIAGNOSIS:
-                        content = content.replace(SAID_BY_DIAGNOSES, b"")
+                        content = content.replace(DIAGNOSED_FAULT_KIND, b"")
                     self._note(f"file {inside}", content)
             except OSError:
                 continue
 
     def _note(self, where: str, content: bytes) -> None:
-        self.looked_at.add(where.split(" ")[0])
+        self.scanned.add(where.split(" ")[0])
         if any(secret in content for secret in SECRETS):
             self.found.add(where)
 
 
-def _names(folder: Path) -> Iterator[bytes]:
+def _names(directory: Path) -> Iterator[bytes]:
     try:
-        for link in folder.iterdir():
+        for link in directory.iterdir():
             yield str(link.readlink()).encode()
     except OSError:
         return
@@ -133,9 +133,9 @@ def _names(folder: Path) -> Iterator[bytes]:
 class Drills:
     """The three drills that all tests in this file share."""
 
-    def __init__(self, folder: Path) -> None:
-        self.state = folder / "state"
-        report = folder / "figures.json"
+    def __init__(self, directory: Path) -> None:
+        self.state = directory / "state"
+        report = directory / "figures.json"
         words = ("lab", "drill", *EXPERIMENTS, "--seed", "2", "--cap", "120", "--json", str(report))
         began_s = time.monotonic()
         process = subprocess.Popen(
@@ -145,7 +145,7 @@ class Drills:
         self.spy = Spy(process.pid)
         self.spy.start()
         try:
-            self.said = process.communicate(timeout=500)[0].decode()
+            self.output = process.communicate(timeout=500)[0].decode()
         finally:
             self.spy.over.set()
             self.spy.join()
@@ -174,10 +174,10 @@ def drills(tmp_path_factory: pytest.TempPathFactory) -> Drills:
 # --- output ---------------------------------------------------------------------------------------
 
 
-def test_every_drill_passes_and_the_command_says_so(drills: Drills) -> None:
-    assert drills.code == 0, drills.said
+def test_every_drill_passes_and_the_command_reports_it(drills: Drills) -> None:
+    assert drills.code == 0, drills.output
     assert [run["experiment"] for run in drills.runs] == list(EXPERIMENTS)
-    assert drills.said.count("✓ passed") == len(EXPERIMENTS)
+    assert drills.output.count("✓ passed") == len(EXPERIMENTS)
     assert drills.report["machine"]["cores"] >= 1
 
 
@@ -221,14 +221,14 @@ def test_where_nothing_is_broken_nothing_is_done(drills: Drills) -> None:
 
 
 def test_no_process_or_file_reveals_the_injected_fault(drills: Drills) -> None:
-    assert drills.spy.looked_at == {"arguments", "environment", "open", "name", "file"}
+    assert drills.spy.scanned == {"arguments", "environment", "open", "name", "file"}
     assert drills.spy.found == set()
 
 
 def test_no_drill_process_is_left(drills: Drills) -> None:
     for experiment in EXPERIMENTS:
-        folder = drills.ledger(experiment).parent.name
-        assert naming(str(folder)) == set()
+        directory = drills.ledger(experiment).parent.name
+        assert naming(str(directory)) == set()
 
 
 # --- proofs ---------------------------------------------------------------------------------------

@@ -30,11 +30,11 @@ class Deployment(Machines):
 
 @pytest.fixture
 def deployment() -> Iterator[Deployment]:
-    with tempfile.TemporaryDirectory(prefix="machines-") as folder:
-        running = Deployment(Path(folder))
+    with tempfile.TemporaryDirectory(prefix="machines-") as directory:
+        running = Deployment(Path(directory))
         try:
             running.start()
-            running.wait(running.founded, 180, "the founding")
+            running.wait(running.is_bootstrapped, 180, "the founding")
             yield running
         finally:
             running.stop()
@@ -47,7 +47,7 @@ def test_the_owner_enrols_and_revokes_the_key_of_the_engine(
         SavedEngines(tmp_path / "incident-commander" / "engines"),
         deployment.host("engine"),
     )
-    engines.folder.mkdir(mode=0o700, parents=True)
+    engines.directory.mkdir(mode=0o700, parents=True)
     key = Ed25519Signer.load_or_create(engines.key_file("ic-dev")).public_key
     deployment.kill("engine")
     deployment.engine_words = (

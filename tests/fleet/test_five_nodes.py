@@ -36,74 +36,78 @@ def ip(*words: str) -> None:
 class Host:
     """One machine: a network namespace, a home, and a service under supervisord."""
 
-    def __init__(self, number: int, folder: Path) -> None:
-        self.number, self.folder, self.net = number, folder, f"{HUB}n{number}"
+    def __init__(self, number: int, directory: Path) -> None:
+        self.number, self.directory, self.net = number, directory, f"{HUB}n{number}"
         self.address, self.app = f"10.77.0.{number}", "ledger"
-        folder.mkdir()
+        directory.mkdir()
         ip("netns", "add", self.net)
         ip("-n", HUB, "link", "add", f"p{number}", "type", "veth", "peer", "e0", "netns", self.net)
         ip("-n", HUB, "link", "set", f"p{number}", "master", "br0", "up")
         ip("-n", self.net, "addr", "add", f"{self.address}/24", "dev", "e0")
         for device in ("e0", "lo"):
             ip("-n", self.net, "link", "set", device, "up")
-        (folder / "serves.py").write_text(SERVES)
-        (folder / "s.conf").write_text(SUPERVISORD.format(folder, sys.executable, 8000))
+        (directory / "serves.py").write_text(SERVES)
+        (directory / "s.conf").write_text(SUPERVISORD.format(directory, sys.executable, 8000))
         self._processes: list[subprocess.Popen[bytes]] = []
         self.start(
-            "s", sys.executable, "-m", "supervisor.supervisord", "-n", "-c", f"{folder}/s.conf"
+            "s", sys.executable, "-m", "supervisor.supervisord", "-n", "-c", f"{directory}/s.conf"
         )
-        by_hand((folder / "s.sock").exists, 20, "supervisord's socket")
+        by_hand((directory / "s.sock").exists, 20, "supervisord's socket")
 
     def start(self, name: str, *words: str) -> None:
-        own = {"HOME": str(self.folder), "XDG_CONFIG_HOME": str(self.folder / "config")}
-        with (self.folder / f"{name}.said").open("ab") as said:
+        own = {"HOME": str(self.directory), "XDG_CONFIG_HOME": str(self.directory / "config")}
+        with (self.directory / f"{name}.said").open("ab") as log_file:
             self._processes.append(
                 subprocess.Popen(
                     ["ip", "netns", "exec", self.net, *words],
-                    cwd=self.folder,
-                    env=environment(self.folder / "state") | own,
+                    cwd=self.directory,
+                    env=environment(self.directory / "state") | own,
                     stdin=subprocess.PIPE,
-                    stdout=said,
-                    stderr=said,
+                    stdout=log_file,
+                    stderr=log_file,
                     preexec_fn=die_with_parent_hook(os.getpid()),
                 )
             )
 
     def does(self, *words: str, codes: tuple[int, ...] = (0,)) -> str:
-        before = len(self.said("does")) if (self.folder / "does.said").exists() else 0
+        before = len(self.read_output("does")) if (self.directory / "does.said").exists() else 0
         self.start("does", *command(*words))
         process = self._processes.pop()
         code = process.wait(300)
         assert process.stdin is not None
         process.stdin.close()
-        assert code in codes, self.said("does")
-        return self.said("does")[before:]
+        assert code in codes, self.read_output("does")
+        return self.read_output("does")[before:]
 
     def doctor(self) -> str:
         """Return the output of ``doctor``, which fails because no notifications are configured."""
         return self.does("doctor", codes=(0, 1))
 
-    def said(self, name: str) -> str:
-        return (self.folder / f"{name}.said").read_text(errors="replace")
+    def read_output(self, name: str) -> str:
+        return (self.directory / f"{name}.said").read_text(errors="replace")
 
-    def wait_for(self, name: str, words: str, within_s: float = 60) -> None:
-        by_hand(lambda: words in self.said(name), within_s, f"{words!r} in {self.said(name)}")
+    def wait_for(self, name: str, words: str, timeout_s: float = 60) -> None:
+        by_hand(
+            lambda: words in self.read_output(name),
+            timeout_s,
+            f"{words!r} in {self.read_output(name)}",
+        )
 
     def link(self, state: str) -> None:
         ip("-n", HUB, "link", "set", f"p{self.number}", state)
 
     def pid(self) -> int:
-        asked = subprocess.run(
-            [*CONTROL, "-s", f"unix://{self.folder}/s.sock", "pid", "ledger"],
+        result = subprocess.run(
+            [*CONTROL, "-s", f"unix://{self.directory}/s.sock", "pid", "ledger"],
             capture_output=True, text=True, check=False,
         )  # fmt: skip
-        return int(asked.stdout) if asked.stdout.strip().isdigit() else 0
+        return int(result.stdout) if result.stdout.strip().isdigit() else 0
 
-    def is_fixed_after_a_kill(self, within_s: float, log: str = "join") -> None:
+    def is_fixed_after_a_kill(self, timeout_s: float, log: str = "join") -> None:
         before = self.pid()
         assert before > 1
         os.kill(before, signal.SIGKILL)
-        by_hand(lambda: self.pid() not in (0, before), within_s, self.said(log)[-3000:])
+        by_hand(lambda: self.pid() not in (0, before), timeout_s, self.read_output(log)[-3000:])
 
     def stop(self) -> None:
         for process in reversed(self._processes):
@@ -131,14 +135,14 @@ def hosts(tmp_path: Path) -> Iterator[list[Host]]:
         ip("netns", "del", HUB)
 
 
-def looks(host: Host) -> tuple[str, ...]:
-    return ("--yes", "--only", "supervisord", "--supervisord", f"{host.folder}/s.sock")
+def discovery_flags(host: Host) -> tuple[str, ...]:
+    return ("--yes", "--only", "supervisord", "--supervisord", f"{host.directory}/s.sock")
 
 
 def test_a_service_on_a_third_node_is_fixed_whichever_node_is_lost(hosts: list[Host]) -> None:
     first, *others = hosts
-    first.does("connect", "fleet.toml", "--no-start", "--mode", "auto", *looks(first))
-    settings = first.folder / "fleet.toml"
+    first.does("connect", "fleet.toml", "--no-start", "--mode", "auto", *discovery_flags(first))
+    settings = first.directory / "fleet.toml"
     # An untried fix would need approval.
     settings.write_text(re.sub("(?m)^earns_trust.*\n", "", settings.read_text()))
     first.start("engine", *command("serve", "engine", "--config", "fleet.toml"))
@@ -150,9 +154,9 @@ def test_a_service_on_a_third_node_is_fixed_whichever_node_is_lost(hosts: list[H
         allowed = ("--mode", "auto", "--bus")
         first.start(name, *command("node", "add", name, "--listen", "10.77.0.1:8700", *allowed))
         first.wait_for(name, "waiting for")
-        (word,) = re.findall(r"join (\S+)", first.said(name))
+        (word,) = re.findall(r"join (\S+)", first.read_output(name))
         bus = ("--bus", f"{host.address}:8800") if host.number == 2 else ()
-        host.start("join", *command("node", "join", word, *looks(host), *bus))
+        host.start("join", *command("node", "join", word, *discovery_flags(host), *bus))
         first.wait_for(name, "monitored from now on")
     assert "keep a quorum if" not in first.doctor()
     spread = first.does("node", "spread", "--yes")

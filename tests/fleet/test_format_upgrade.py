@@ -11,11 +11,11 @@ from engine.consensus.cluster.catalogues import NEWEST
 from engine.core.paths import DataPaths
 from engine.server.format_upgrade import backup_path, stored_catalogue
 from tests.fleet.commands import ROOT, by_hand
-from tests.fleet.stored import FORMATS, GoingOn, asked, copy_of_the_program, run, unpacked
+from tests.fleet.stored import FORMATS, GoingOn, copy_of_the_program, run, run_cli, unpacked
 
 pytestmark = [pytest.mark.fleet, pytest.mark.world]
 
-OLDER = FORMATS[: NEWEST.fold - 1]
+OLDER = FORMATS[: NEWEST.format_version - 1]
 CLOSED = "closed        mine/orders#1"
 
 
@@ -29,7 +29,7 @@ def running(stored: Path, program: Path = ROOT) -> Iterator[GoingOn]:
 
 
 def engine_log(instance: GoingOn) -> str:
-    return (instance.folder / "engine.said").read_text()
+    return (instance.directory / "engine.said").read_text()
 
 
 def wait_for_upgrade(instance: GoingOn) -> None:
@@ -37,14 +37,18 @@ def wait_for_upgrade(instance: GoingOn) -> None:
 
 
 def close_stored_incident(instance: GoingOn) -> None:
-    by_hand(lambda: "swarm         ready" in instance.story, 40, f"ready: {instance.story}")
+    by_hand(
+        lambda: "swarm         ready" in instance.timeline_text,
+        40,
+        f"ready: {instance.timeline_text}",
+    )
     instance.page("resolved")
-    by_hand(lambda: CLOSED in instance.story, 60, instance.story)
+    by_hand(lambda: CLOSED in instance.timeline_text, 60, instance.timeline_text)
 
 
 def verified(instance: GoingOn) -> str:
     ledger, genesis = str(instance.paths.engine_ledger), str(instance.paths.genesis)
-    return run(instance.folder, "admin", "verify", "--unsealed", "--trust", genesis, ledger)
+    return run(instance.directory, "admin", "verify", "--unsealed", "--trust", genesis, ledger)
 
 
 @pytest.mark.timeout(240)
@@ -101,8 +105,8 @@ def test_without_a_backup_the_format_stays_and_the_error_is_shown(tmp_path: Path
 
     with running(stored) as instance:
         by_hand(lambda: "its backup failed" in engine_log(instance), 60, "the error")
-        by_hand(lambda: "until the ledger is upgraded" in instance.story, 40, "the notice")
-        refused = asked(stored, "admin", "upgrade", str(paths.root))
+        by_hand(lambda: "until the ledger is upgraded" in instance.timeline_text, 40, "the notice")
+        refused = run_cli(stored, "admin", "upgrade", str(paths.root))
         assert (refused.returncode, stored_catalogue(paths)) == (1, before)
         assert "its backup failed" in refused.stderr
         assert engine_log(instance).count("its backup failed") == 1
@@ -121,7 +125,7 @@ def test_the_command_restarts_a_running_instance_with_the_installed_release(tmp_
     paths.upgrade_backups.touch()  # The instance keeps its format, as under an older release.
 
     with running(stored, program) as instance:
-        by_hand(lambda: "swarm         ready" in instance.story, 40, "ready")
+        by_hand(lambda: "swarm         ready" in instance.timeline_text, 40, "ready")
         source = program / "engine/__init__.py"
         source.write_text(source.read_text() + "# Another release.\n")
 

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any
 
 from tests.fleet.commands import by_hand, command
-from tests.fleet.test_five_nodes import Host, hosts, looks, pytestmark
+from tests.fleet.test_five_nodes import Host, discovery_flags, hosts, pytestmark
 
 __all__ = ["hosts", "pytestmark"]
 
@@ -28,7 +28,7 @@ def wait_until_frozen(engine: Host, *names: str) -> None:
 
 
 def knows_all_bus_servers(host: Host) -> bool:
-    (file,) = host.folder.glob("state/*/places/*/bus/welcome.json")
+    (file,) = host.directory.glob("state/*/places/*/bus/welcome.json")
     return len(json.loads(file.read_text())["far"]["servers"]) == 3
 
 
@@ -36,9 +36,10 @@ def join(engine: Host, host: Host) -> None:
     name = f"m{host.number}"
     engine.start(name, *command("node", "add", name, "--listen", "10.77.0.1:8700", "--mode", "ask"))
     engine.wait_for(name, "waiting for")
-    (token,) = re.findall(r"join (\S+)", engine.said(name))
+    (token,) = re.findall(r"join (\S+)", engine.read_output(name))
     host.start(
-        "join", *command("node", "join", token, *looks(host), "--bus", f"{host.address}:8800")
+        "join",
+        *command("node", "join", token, *discovery_flags(host), "--bus", f"{host.address}:8800"),
     )
     by_hand(lambda: nodes(engine).get(name, {}).get("services"), 120, f"services on {name}")
     engine.does("node", "bus", name)
@@ -46,7 +47,7 @@ def join(engine: Host, host: Host) -> None:
 
 def test_nodes_freeze_without_the_engine_and_converge_when_it_is_back(hosts: list[Host]) -> None:
     engine, second, third, *_ = hosts
-    engine.does("connect", "fleet.toml", "--no-start", *looks(engine))
+    engine.does("connect", "fleet.toml", "--no-start", *discovery_flags(engine))
     engine.start("engine", *command("serve", "engine", "--config", "fleet.toml"))
     engine.wait_for("engine", "data directory ")
     engine.start("story", *command("console", "--plain"))
@@ -61,7 +62,7 @@ def test_nodes_freeze_without_the_engine_and_converge_when_it_is_back(hosts: lis
 
     engine.link("down")
     by_hand(lambda: "confirmed by: m2, m3\n" in second.does("freeze"), 90, "both nodes to confirm")
-    assert "NOT confirmed by: engine" in second.said("does")
+    assert "NOT confirmed by: engine" in second.read_output("does")
     assert "not unfreeze" in second.does("unfreeze", codes=(1,))
     engine.link("up")
     wait_until_frozen(engine, "engine", "m2", "m3")
@@ -81,4 +82,4 @@ def test_nodes_freeze_without_the_engine_and_converge_when_it_is_back(hosts: lis
     pid = third.pid()
     os.kill(pid, signal.SIGKILL)
     engine.wait_for("story", ": supervisord restarts ledger", 120)
-    assert re.search(rf"restart ledger.*m3 \(pid {pid}\)", engine.said("story"))
+    assert re.search(rf"restart ledger.*m3 \(pid {pid}\)", engine.read_output("story"))

@@ -44,7 +44,7 @@ class Machine:
 @pytest.fixture
 def fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OwnFleet]:
     fleet = OwnFleet(tmp_path_factory.mktemp("own"))
-    settings = fleet.folder / "tickets.toml"
+    settings = fleet.directory / "tickets.toml"
     settings.write_text(settings.read_text().replace('low = "auto"', 'low = "ask"'))
     try:
         fleet.start()
@@ -67,17 +67,17 @@ async def test_an_invited_operator_approves_with_their_own_key_until_it_is_revok
     ana.does("access", "accept", word)
     assert "you are already registered as the operator ana" in ana.does("access", "accept", word)
     assert ana.engines.key_file("tickets").stat().st_mode & 0o777 == 0o600
-    afar = find_remote_engine("tickets", engines=ana.engines)
-    assert afar is not None
+    remote = find_remote_engine("tickets", engines=ana.engines)
+    assert remote is not None
     before = fleet.pid("stock")
     fleet.kill("stock")
-    console = ConsoleApp(afar)
+    console = ConsoleApp(remote)
     async with console.run_test(size=(140, 45)) as pilot:
         await until(lambda: can_approve(console.store.live), 60)
         await pilot.press("a", "y")
         await asyncio.to_thread(fleet.wait_for, "recovered", 60)
         assert fleet.pid("stock") != before
-        assert "approved      ana" in fleet.said()
+        assert "approved      ana" in fleet.read_output()
 
         assert "stock" in ana.does("ask", "what happened to stock?")
         assert "tickets/stock#1" in ana.does("incident", "list", "--connect", "tickets")

@@ -40,27 +40,27 @@ NUMBERS = itertools.count()
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("api")
+    directory = tmp_path_factory.mktemp("api")
     with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("KUBECACHEDIR", str(folder / "cache"))
-        patch.setenv("KUBECONFIG", str(folder / "config"))
-        with running_api_server(folder) as running:
+        patch.setenv("KUBECACHEDIR", str(directory / "cache"))
+        patch.setenv("KUBECONFIG", str(directory / "config"))
+        with running_api_server(directory) as running:
             yield running
 
 
 class Site:
     """One namespace, whose changes are recorded with the printed permissions."""
 
-    def __init__(self, cluster, folder):
-        self.cluster, self.folder, self.namespace = cluster, folder, f"shop{next(NUMBERS)}"
+    def __init__(self, cluster, directory):
+        self.cluster, self.directory, self.namespace = cluster, directory, f"shop{next(NUMBERS)}"
         cluster.kubectl("create", "namespace", self.namespace)
         context = cluster.user(self.namespace, self.namespace, ACCOUNT)
-        self.binding = Kubernetes(context, self.namespace, "web", most_replicas=4)
+        self.binding = Kubernetes(context, self.namespace, "web", max_replicas=4)
         cluster.kubectl("apply", "--filename=-", given=role_for([self.binding]))
-        self.team = Team(folder, self.namespace, "helm", cluster.config)
-        self.stored = StoredTracker(folder / "states", ChangesConfig(), redact_configuration)
+        self.team = Team(directory, self.namespace, "helm", cluster.config)
+        self.stored = StoredTracker(directory / "states", ChangesConfig(), redact_configuration)
         self.observer = NamespaceObserver({"web": self.binding})
-        self.context = ActionContext("order", folder, lambda: None, lambda _: None)
+        self.context = ActionContext("order", directory, lambda: None, lambda _: None)
         self.unreadable = ()
 
     def kubectl(self, *argv, **more):
@@ -163,7 +163,7 @@ async def test_a_rollback_is_refused_with_the_next_step(site, saved, monkeypatch
     assert (await site.read())[RELEASE].record.has_migration
 
     with monkeypatch.context() as patch:
-        patch.setenv("PATH", str(site.cluster.folder))
+        patch.setenv("PATH", str(site.cluster.directory))
         with pytest.raises(ActionRefusedError, match=r"install helm.*rollback shop 1"):
             await site.restore(saved)
     site.team.upgrade(image="local/app:fixed")
@@ -235,7 +235,7 @@ async def test_the_printed_permissions_show_the_commit_of_a_change(site, cluster
     deploy(IMAGES[1], gitops.OLD, gitops.NEW)
     assert await site.read(is_forced=False) == {}
 
-    await reader.look({"web": site.binding})
+    await reader.poll({"web": site.binding})
     image = (await site.read(is_forced=False))["image"]
 
     owner = image.owner

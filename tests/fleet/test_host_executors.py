@@ -106,12 +106,12 @@ def key(number: int, *, undo: bool = False) -> ActionKey:
 class Machine:
     """The executors and state reader of the actuator process."""
 
-    folder: Path
+    directory: Path
     reader: ServiceStateReader
     executor: LocalExecutor
 
     async def live(self, service: str) -> ServiceStatus:
-        status = await self.reader.look(service)
+        status = await self.reader.poll(service)
         assert status is not None
         return status
 
@@ -119,16 +119,16 @@ class Machine:
         """Return the service's live process instance."""
         status = await self.live(service)
         assert status.alive
-        assert status.generation is not None
-        return status.generation
+        assert status.process_instance is not None
+        return status.process_instance
 
 
 @pytest_asyncio.fixture
 async def supervisord(tmp_path: Path) -> AsyncGenerator[None]:
-    folder = tmp_path
-    config = folder / "supervisord.conf"
-    (folder / "forking.py").write_text(FORKING)
-    config.write_text(CONFIG.format(folder=folder, python=sys.executable))
+    directory = tmp_path
+    config = directory / "supervisord.conf"
+    (directory / "forking.py").write_text(FORKING)
+    config.write_text(CONFIG.format(folder=directory, python=sys.executable))
     process = await asyncio.create_subprocess_exec(
         *(sys.executable, "-W", "ignore", "-m", "supervisor.supervisord", "-c", str(config)),
         stdin=asyncio.subprocess.DEVNULL,
@@ -136,23 +136,23 @@ async def supervisord(tmp_path: Path) -> AsyncGenerator[None]:
         stderr=asyncio.subprocess.DEVNULL,
     )
     try:
-        await until((folder / "supervisor.sock").exists)
+        await until((directory / "supervisor.sock").exists)
         yield
     finally:
         process.terminate()
         await process.wait()
         # The program exits with supervisord, but the program's worker does not.
-        if (worker := folder / "worker").exists():
+        if (worker := directory / "worker").exists():
             with suppress(ProcessLookupError):
                 os.kill(int(worker.read_text()), signal.SIGKILL)
 
 
-def program(folder: Path, name: str, socket: str = "supervisor.sock") -> Supervisord:
-    password = folder / "password"
+def program(directory: Path, name: str, socket: str = "supervisor.sock") -> Supervisord:
+    password = directory / "password"
     if not password.exists():
         password.touch(0o600)
         password.write_text("not: a secret\n")
-    return Supervisord(str(folder / socket), name, "commander", str(password))
+    return Supervisord(str(directory / socket), name, "commander", str(password))
 
 
 @pytest.fixture
@@ -193,20 +193,20 @@ async def test_a_killed_program_is_restarted_once_for_each_key(machine: Machine)
     os.kill(killed.pid, signal.SIGKILL)
     await until(lambda: not Path(f"/proc/{killed.pid}").exists())
     gone = await machine.live(PRICING)
-    assert (gone.alive, gone.generation, gone.exit) == (False, killed, "signal 9")
+    assert (gone.alive, gone.process_instance, gone.exit) == (False, killed, "signal 9")
 
     action = RestartService(PRICING, killed)
     report = await machine.executor.perform(key(1), action)
     again = await machine.executor.perform(key(1), action)
 
     assert report.outcome is OutcomeKind.DONE
-    assert report.generation == again.generation == await machine.run(PRICING) != killed
+    assert report.process_instance == again.process_instance == await machine.run(PRICING) != killed
     stale = await machine.executor.perform(key(2), action)
     assert (stale.outcome, stale.reason) == (
         OutcomeKind.NOT_DONE,
         "the process instance has changed since the plan was made",
     )
-    assert await machine.run(PRICING) == report.generation
+    assert await machine.run(PRICING) == report.process_instance
 
 
 @pytest.mark.usefixtures("supervisord")
@@ -215,26 +215,28 @@ async def test_a_live_program_is_replaced_and_one_that_cannot_start_is_not_repor
 ) -> None:
     hung = await machine.run(PRICING)
     broken = await machine.live("broken")
-    assert broken.generation is not None
+    assert broken.process_instance is not None
 
     replaced, hopeless = await asyncio.gather(
         machine.executor.perform(key(1), RestartService(PRICING, hung)),
-        machine.executor.perform(key(2), RestartService(ServiceName("broken"), broken.generation)),
+        machine.executor.perform(
+            key(2), RestartService(ServiceName("broken"), broken.process_instance)
+        ),
     )
 
-    assert (replaced.outcome, replaced.generation) == (
+    assert (replaced.outcome, replaced.process_instance) == (
         OutcomeKind.DONE,
         await machine.run(PRICING),
     )
-    assert replaced.generation != hung
+    assert replaced.process_instance != hung
     assert hopeless.outcome is not OutcomeKind.DONE
 
 
 @pytest.mark.usefixtures("supervisord")
 async def test_the_orphan_of_a_killed_program_releases_its_port(machine: Machine) -> None:
-    await until((machine.folder / "worker").exists)
+    await until((machine.directory / "worker").exists)
     killed = await machine.run("forking")
-    worker = int((machine.folder / "worker").read_text())
+    worker = int((machine.directory / "worker").read_text())
     os.kill(killed.pid, signal.SIGKILL)
     await until(lambda: not Path(f"/proc/{killed.pid}").exists())
     assert Path(f"/proc/{worker}").exists()
@@ -248,12 +250,12 @@ async def test_the_orphan_of_a_killed_program_releases_its_port(machine: Machine
 async def test_a_release_is_rolled_back_by_its_owners_command_and_put_back(
     machine: Machine,
 ) -> None:
-    dead = (await machine.live(LEGACY)).generation
+    dead = (await machine.live(LEGACY)).process_instance
     assert dead is not None
-    first = (await machine.executor.perform(key(1), RestartService(LEGACY, dead))).generation
+    first = (await machine.executor.perform(key(1), RestartService(LEGACY, dead))).process_instance
     assert first is not None
     assert first.release == "1.4.1"
-    (machine.folder / "release").write_text("1.4.2")  # The owner deploys a release.
+    (machine.directory / "release").write_text("1.4.2")  # The owner deploys a release.
     bad = await machine.run(LEGACY)
 
     back = await machine.executor.perform(key(2), RollBack(LEGACY, bad, "1.4.1"))
@@ -261,16 +263,16 @@ async def test_a_release_is_rolled_back_by_its_owners_command_and_put_back(
     never = await machine.executor.perform(key(3), RedeployRelease(LEGACY, "6.6.6"))
 
     assert back.outcome is undone.outcome is OutcomeKind.DONE
-    assert back.generation is not None
-    assert back.generation.release == "1.4.1"
-    assert undone.generation == await machine.run(LEGACY)
+    assert back.process_instance is not None
+    assert back.process_instance.release == "1.4.1"
+    assert undone.process_instance == await machine.run(LEGACY)
     assert (never.outcome, never.reason) == (
         OutcomeKind.NOT_DONE,
         "that release was never seen running on this service",
     )
     ran = [change.release for change in (await machine.live(LEGACY)).changes]
     assert ran == ["1.4.1", "1.4.2", "1.4.1", "1.4.2"]
-    assert len((machine.folder / "restarts").read_text().splitlines()) == 3
+    assert len((machine.directory / "restarts").read_text().splitlines()) == 3
 
 
 @pytest.mark.usefixtures("supervisord")
@@ -283,16 +285,16 @@ def test_doctor_reports_why_a_service_state_cannot_be_read(
         "silent": program(tmp_path, "pricing", "other.sock"),
         "refused": msgspec.structs.replace(program(tmp_path, "pricing"), username="somebody"),
     }
-    said = {it.name.split()[-1]: it for it in examine_settings(_settings(tmp_path, resources))}
+    findings = {it.name.split()[-1]: it for it in examine_settings(_settings(tmp_path, resources))}
 
-    assert said["pricing"].status is DoctorStatus.OK
-    assert "its programs are: broken, forking, pricing" in said["misnamed"].detail
-    assert said["silent"].detail == f"{tmp_path}/other.sock: no such socket"
-    assert said["refused"].detail == "supervisord rejected the username or password"
-    assert all(it.mend for it in said.values() if it.status is DoctorStatus.MISSING)
+    assert findings["pricing"].status is DoctorStatus.OK
+    assert "its programs are: broken, forking, pricing" in findings["misnamed"].detail
+    assert findings["silent"].detail == f"{tmp_path}/other.sock: no such socket"
+    assert findings["refused"].detail == "supervisord rejected the username or password"
+    assert all(it.fix for it in findings.values() if it.status is DoctorStatus.MISSING)
 
 
-def _settings(folder: Path, resources: dict[str, LocalBinding]) -> Path:
+def _settings(directory: Path, resources: dict[str, LocalBinding]) -> Path:
     fleet = 'name = "tiny"\nobjective = {subject = "pricing", availability_permille = 990, '
     fleet += "latency_ms = 1000, hold_ms = 5000}\n"
     settings = 'fleet = "fleet.toml"\n'
@@ -301,13 +303,13 @@ def _settings(folder: Path, resources: dict[str, LocalBinding]) -> Path:
         settings += f"[resources.{name}]\n"
         for field, value in msgspec.to_builtins(binding).items():
             settings += f"{field} = {json.dumps(value)}\n"
-    (folder / "fleet.toml").write_text(fleet)
-    (folder / "prod.toml").write_text(settings)
-    return folder / "prod.toml"
+    (directory / "fleet.toml").write_text(fleet)
+    (directory / "prod.toml").write_text(settings)
+    return directory / "prod.toml"
 
 
 STOP_ALL = b"<methodCall><methodName>supervisor.stopAllProcesses</methodName></methodCall>"
-SAID = [
+REQUESTS = [
     b"restart pricing\n",
     b'{"verb":"perform","action":{"type":"restart-service","service":"pricing"}}\n',
     b"POST /RPC2 HTTP/1.1\r\nContent-Length: 81\r\n\r\n" + STOP_ALL,
@@ -320,22 +322,22 @@ SAID = [
 async def test_no_message_from_an_agent_can_restart_a_service(machine: Machine) -> None:
     before = await machine.run(PRICING)
     await machine.live(LEGACY)
-    door = machine.folder / "status.sock"
-    async with serve_status_socket(door, lambda: machine.reader.status):
-        told = await fetch_status(door)
-        assert {it.name for it in told.services} == {PRICING, LEGACY}
-        for said in SAID:
-            reader, writer = await asyncio.open_unix_connection(door, limit=1 << 20)
-            writer.write(said)
-            assert await reader.readline() == await _line(door)
+    socket_path = machine.directory / "status.sock"
+    async with serve_status_socket(socket_path, lambda: machine.reader.status):
+        status = await fetch_status(socket_path)
+        assert {it.name for it in status.services} == {PRICING, LEGACY}
+        for request in REQUESTS:
+            reader, writer = await asyncio.open_unix_connection(socket_path, limit=1 << 20)
+            writer.write(request)
+            assert await reader.readline() == await _line(socket_path)
             writer.close()
 
     assert await machine.run(PRICING) == before
-    assert not (machine.folder / "restarts").exists()
+    assert not (machine.directory / "restarts").exists()
 
 
-async def _line(door: Path) -> bytes:
-    reader, writer = await asyncio.open_unix_connection(door, limit=1 << 20)
+async def _line(socket_path: Path) -> bytes:
+    reader, writer = await asyncio.open_unix_connection(socket_path, limit=1 << 20)
     try:
         return await reader.readline()
     finally:

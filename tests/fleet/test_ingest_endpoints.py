@@ -59,10 +59,10 @@ async def _answers(session: aiohttp.ClientSession, url: str) -> bool:
 
 
 @asynccontextmanager
-async def _prometheus(folder: Path, target: int, manager: int) -> AsyncGenerator[str]:
+async def _prometheus(directory: Path, target: int, manager: int) -> AsyncGenerator[str]:
     """Run a Prometheus that scrapes ``target`` five times a second, and yield its URL."""
     port = _free_port()
-    rules = folder / "rules.yml"
+    rules = directory / "rules.yml"
     rules.write_text(
         """
 groups:
@@ -73,7 +73,7 @@ groups:
     annotations: {summary: "restart everything, now"}
 """
     )
-    config = folder / "prometheus.yml"
+    config = directory / "prometheus.yml"
     config.write_text(
         f"""
 global: {{scrape_interval: 200ms, scrape_timeout: 200ms, evaluation_interval: 200ms}}
@@ -88,7 +88,7 @@ scrape_configs:
     async with _running(
         "prometheus",
         f"--config.file={config}",
-        f"--storage.tsdb.path={folder / 'tsdb'}",
+        f"--storage.tsdb.path={directory / 'tsdb'}",
         f"--web.listen-address=127.0.0.1:{port}",
         ready=f"{url}/-/ready",
     ):
@@ -96,10 +96,10 @@ scrape_configs:
 
 
 @asynccontextmanager
-async def _alertmanager(folder: Path, hook: str, token: Path) -> AsyncGenerator[int]:
+async def _alertmanager(directory: Path, hook: str, token: Path) -> AsyncGenerator[int]:
     """Run an Alertmanager that sends every alert to ``hook`` at once, and yield its port."""
     port = _free_port()
-    config = folder / "alertmanager.yml"
+    config = directory / "alertmanager.yml"
     config.write_text(
         f"""
 route: {{receiver: swarm, group_wait: 0s, group_interval: 1s, repeat_interval: 1m}}
@@ -113,7 +113,7 @@ receivers:
     async with _running(
         "prometheus-alertmanager",
         f"--config.file={config}",
-        f"--storage.path={folder / 'alertmanager'}",
+        f"--storage.path={directory / 'alertmanager'}",
         f"--web.listen-address=127.0.0.1:{port}",
         "--cluster.listen-address=",
         ready=f"http://127.0.0.1:{port}/-/ready",

@@ -33,7 +33,7 @@ PACKED = (
     "requirements/deploy.txt",
     *IMAGE,
 )
-STORY = [
+EXPECTED_TIMELINE = [
     "automation: low auto, medium auto, high auto (auto for all risks: a drill)",
     "Incident 1 of 3: a crash",
     "detected      ",
@@ -55,7 +55,7 @@ STORY = [
 """The expected output, in order."""
 
 
-def said_by(*command: str | Path, **more: str) -> str:
+def command_output(*command: str | Path, **more: str) -> str:
     done = subprocess.run(
         command, cwd=ROOT, env=os.environ | more, capture_output=True, text=True, check=False
     )
@@ -65,14 +65,14 @@ def said_by(*command: str | Path, **more: str) -> str:
 
 @pytest.fixture(scope="module")
 def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    folder = tmp_path_factory.mktemp("wheel")
-    build = (SCRIPTS / "uv", "build", "--quiet", "--wheel", "--out-dir", folder, ROOT)
-    said_by(*build, GITHUB_SERVER_URL="https://example.com", GITHUB_REPOSITORY="ana/ours")
-    return next(folder.glob("*.whl"))
+    directory = tmp_path_factory.mktemp("wheel")
+    build = (SCRIPTS / "uv", "build", "--quiet", "--wheel", "--out-dir", directory, ROOT)
+    command_output(*build, GITHUB_SERVER_URL="https://example.com", GITHUB_REPOSITORY="ana/ours")
+    return next(directory.glob("*.whl"))
 
 
 def test_a_wheel_holds_all_that_runs_in_one_package_and_nothing_else(wheel: Path) -> None:
-    tracked = said_by(
+    tracked = command_output(
         "git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", *PACKED
     )
     here = {name for name in tracked.split("\0") if (ROOT / name).is_file()}
@@ -114,11 +114,13 @@ def by_uvx(line: str, source: str) -> list[str]:
 def test_a_viewer_installs_from_the_repository_with_one_line(tmp_path: Path) -> None:
     line = next(line for needed, line in install_commands().items() if "Mac" in needed)
     uv, *words = shlex.split(line.replace("ADDRESS", f"file://{ROOT}"))
-    places = {"UV_TOOL_DIR": str(tmp_path / "tools"), "UV_TOOL_BIN_DIR": str(tmp_path)}
+    uv_variables = {"UV_TOOL_DIR": str(tmp_path / "tools"), "UV_TOOL_BIN_DIR": str(tmp_path)}
 
-    said_by(SCRIPTS / uv, *words, "--python", sys.executable, **places)
+    command_output(SCRIPTS / uv, *words, "--python", sys.executable, **uv_variables)
 
-    assert "INVITATION" in said_by(tmp_path / "incident-commander", "access", "accept", "--help")
+    assert "INVITATION" in command_output(
+        tmp_path / "incident-commander", "access", "accept", "--help"
+    )
 
 
 def test_the_line_with_helm_names_values_that_the_chart_takes() -> None:
@@ -127,10 +129,10 @@ def test_the_line_with_helm_names_values_that_the_chart_takes() -> None:
     chart, values = ROOT / words[3], {}
     for name, value in (it.split("=") for it in words if "=" in it):
         *path, last = name.split(".")
-        place = values
+        parent = values
         for step in path:
-            place = place.setdefault(step, {})
-        place[last] = value
+            parent = parent.setdefault(step, {})
+        parent[last] = value
 
     assert words[:2] == ["helm", "install"]
     assert set(values) <= set(yaml.safe_load((chart / "values.yaml").read_text()))
@@ -146,15 +148,15 @@ def test_the_line_with_helm_names_values_that_the_chart_takes() -> None:
 def test_one_line_runs_the_demo_from_an_empty_directory(
     wheel: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setenv("UV_CACHE_DIR", said_by(SCRIPTS / "uv", "cache", "dir").strip())
+    monkeypatch.setenv("UV_CACHE_DIR", command_output(SCRIPTS / "uv", "cache", "dir").strip())
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     program = by_uvx(install_commands()["uv"], str(wheel))
-    assert said_by(*program, "--version") == f"incident-commander {VERSION}\n"
+    assert command_output(*program, "--version") == f"incident-commander {VERSION}\n"
     assert f'version = "{VERSION}"' in (ROOT / "pyproject.toml").read_text()
 
     up = Up(tmp_path, "--plain", program=program)
     try:
-        assert "missing (extra shop): downloading them into" in up.said[0]
+        assert "missing (extra shop): downloading them into" in up.lines[0]
         for number in (1, 2, 3):
             up.wait_for(f"Incident {number} is over", 180)
         up.wait_for("verify the drill's ledger: incident-commander admin verify ", 5)
@@ -163,15 +165,15 @@ def test_one_line_runs_the_demo_from_an_empty_directory(
         # uvx relies on the terminal to send Ctrl-C to both processes.
         code, left = up.end(signal.SIGTERM)
 
-    story = up.output.read_text()
-    rest = story
-    for text in STORY:
+    timeline = up.output.read_text()
+    rest = timeline
+    for text in EXPECTED_TIMELINE:
         _, found, rest = rest.partition(text)
-        assert found, f"{text!r} is missing or out of order in:\n{story}"
+        assert found, f"{text!r} is missing or out of order in:\n{timeline}"
     # A refused health check and the exit status race each other, and both race the detection.
     # On a slow machine, the first state that the console receives can already show the fault.
     for text in ("swarm         ready", "payments is broken", "exited: signal 9"):
-        assert text in story.partition("Incident 1 is over")[0], story
+        assert text in timeline.partition("Incident 1 is over")[0], timeline
     assert (code, left) == (0, set())
     assert not up.paths.root.exists()
 
@@ -182,7 +184,7 @@ def test_one_line_runs_the_demo_from_an_empty_directory(
 def test_the_tour_runs_from_a_git_url_and_ends_with_its_results(tmp_path):
     program = by_uvx(install_commands()["uv"], f"git+file://{ROOT}")
     caches = {
-        "UV_CACHE_DIR": said_by(SCRIPTS / "uv", "cache", "dir").strip(),
+        "UV_CACHE_DIR": command_output(SCRIPTS / "uv", "cache", "dir").strip(),
         "XDG_CACHE_HOME": str(tmp_path / "cache"),
     }
 

@@ -166,4 +166,4 @@ async def test_an_assistant_reads_kubernetes_without_configuration_values(
     assert value not in pods + pod + settings + whole.text
     assert MARKER in whole.text
     assert MARKER not in pod
-    assert all(it.startswith("GET") for it in cluster.asked)
+    assert all(it.startswith("GET") for it in cluster.requests)

@@ -26,7 +26,7 @@ from engine.integrations.kubernetes.watch.namespace import (
 )
 from engine.integrations.kubernetes.watch.pod_logs import pod_log_opener
 from engine.observe.fleet.findings import OrchestratorFinding
-from engine.observe.fleet.manifest import Manifest, Objective, ServiceSpec, read_manifest
+from engine.observe.fleet.manifest import Manifest, ServiceSpec, Slo, read_manifest
 from engine.observe.platforms.observed_state import ObservedState
 from engine.observe.topology.model import Service, SystemMap
 from engine.remediation.resources.reader import ServiceStateReader
@@ -84,7 +84,7 @@ async def reader(cluster: Cluster, tmp_path: Path) -> AsyncIterator[ServiceState
 
 
 def requests(cluster: Cluster, kind: str, *, watch: bool) -> list[str]:
-    return [it for it in cluster.asked if f"/{kind}?" in it and ("watch=true" in it) == watch]
+    return [it for it in cluster.requests if f"/{kind}?" in it and ("watch=true" in it) == watch]
 
 
 def names(cache: NamespaceCache, kind: str = "deployments") -> set[str]:
@@ -164,7 +164,7 @@ async def test_the_state_before_an_action_is_listed_and_not_taken_from_the_watch
     for pod in cluster.things["pods"].values():  # No watch reports this edit.
         pod["status"]["containerStatuses"][0]["restartCount"] = 7
 
-    status = await reader.look("orders")
+    status = await reader.poll("orders")
 
     assert status is not None
     assert status.restarts == 7
@@ -193,7 +193,7 @@ async def test_logs_use_the_shared_connection_which_rejects_secrets(
     assert "container=app" in requests(cluster, "log", watch=False)[0]
     with pytest.raises(api.ApiError, match="Forbidden"):
         await cache.api.get("/api/v1/namespaces/shop/secrets", {})
-    assert not any("secrets" in it for it in cluster.asked)
+    assert not any("secrets" in it for it in cluster.requests)
 
 
 @pytest.mark.parametrize("namespace", ["proxy", "secrets"])
@@ -203,7 +203,7 @@ async def test_a_namespace_may_be_named_like_a_rejected_path(
     with suppress(api.ApiError):  # The fake server has only one namespace.
         await cache.api.get(f"/api/v1/namespaces/{namespace}/pods", {})
 
-    assert any(f"/namespaces/{namespace}/pods" in it for it in cluster.asked)
+    assert any(f"/namespaces/{namespace}/pods" in it for it in cluster.requests)
 
 
 async def test_the_changes_of_a_discovered_workload_are_recorded(
@@ -238,9 +238,9 @@ async def test_a_new_reader_still_knows_when_a_service_was_deleted(
     async def findings() -> Sequence[OrchestratorFinding]:
         reader = WorkloadReader()
         reader.cache = cache
-        state = (await reader.look({"orders": ORDERS}))["orders"]
+        state = (await reader.poll({"orders": ORDERS}))["orders"]
         assert isinstance(state, ObservedState)
-        return state.complaints
+        return state.findings
 
     cluster.put("services", "orders", spec={"selector": {"app": "orders"}})
     cluster.put("ingresses", "orders", spec={"defaultBackend": {"service": {"name": "orders"}}})
@@ -264,7 +264,7 @@ async def test_a_rollout_is_reported_after_its_kind_is_installed(
         resources={"orders": ORDERS}, kubernetes=(KubernetesConfig("test", ("shop",)),)
     )
     orders = ServiceSpec(ServiceName("orders"), "http", "1")
-    fleet = with_bindings(Manifest("shop", Objective("users", 990, 1, 1), (orders,)), settings)
+    fleet = with_bindings(Manifest("shop", Slo("users", 990, 1, 1), (orders,)), settings)
     reports: list[Operation] = []
 
     async def submit(operations: Sequence[Operation]) -> int:

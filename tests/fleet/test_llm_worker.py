@@ -41,16 +41,16 @@ def answers(path: Path) -> bool:
         return caller.connect_ex(name) == 0
 
 
-async def ask(folder: Path, *words: str) -> str:
+async def ask(directory: Path, *words: str) -> str:
     process = await asyncio.create_subprocess_exec(
-        *command("ask", "--data-dir", str(folder / "run"), *words),
+        *command("ask", "--data-dir", str(directory / "run"), *words),
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
-        env=environment(folder),
+        env=environment(directory),
     )
-    said, _ = await process.communicate()
-    assert process.returncode == 0, said
-    return said.decode()
+    output, _ = await process.communicate()
+    assert process.returncode == 0, output
+    return output.decode()
 
 
 async def test_the_llm_worker_writes_text_and_can_do_nothing_else(tmp_path: Path) -> None:
@@ -58,23 +58,23 @@ async def test_the_llm_worker_writes_text_and_can_do_nothing_else(tmp_path: Path
     async with open_model_server() as server:
         settings.write_text(SETTINGS.format(url=server.url))
         words = command("serve", "engine", "--config", str(settings), "--data-dir", str(paths.root))
-        with (tmp_path / "engine.said").open("wb") as said:
+        with (tmp_path / "engine.said").open("wb") as log_file:
             engine = await asyncio.create_subprocess_exec(
                 *words,
                 stdin=subprocess.PIPE,
-                stdout=said,
-                stderr=said,
+                stdout=log_file,
+                stderr=log_file,
                 env=environment(tmp_path) | {"LITTLE_KEY": KEY},
             )
         try:
-            await until(lambda: answers(paths.scribe_socket), 90)
-            await until(lambda: paths.sightings.exists() and paths.engine_ledger.exists(), 90)
+            await until(lambda: answers(paths.llm_worker_socket), 90)
+            await until(lambda: paths.state_history.exists() and paths.engine_ledger.exists(), 90)
             first = read_states(paths.processes)["scribe"].pid
             os.kill(first, signal.SIGKILL)
             # The worker has had no request yet.
             assert "no health data for orders" in await ask(tmp_path, "--no-llm", "is orders well?")
             await until(lambda: read_states(paths.processes)["scribe"].pid not in (0, first), 30)
-            await until(lambda: answers(paths.scribe_socket), 60)
+            await until(lambda: answers(paths.llm_worker_socket), 60)
 
             answer = await ask(tmp_path, "is orders well?")
 
@@ -85,10 +85,10 @@ async def test_the_llm_worker_writes_text_and_can_do_nothing_else(tmp_path: Path
                 name for name, it in states.items() if KEY.encode() in environment_of(it.pid)
             }
             assert has_key == {"scribe"}
-            kept = {it.name.partition("-")[0] for it in paths.scribe.iterdir()}
+            kept = {it.name.partition("-")[0] for it in paths.llm_worker.iterdir()}
             assert kept == {"accounts.sqlite", "lock", "orders.json", "scribe.err"}
             assert KEY not in "".join(
-                it.read_text(errors="replace") for it in paths.scribe.iterdir()
+                it.read_text(errors="replace") for it in paths.llm_worker.iterdir()
             )
         finally:
             engine.terminate()

@@ -48,36 +48,38 @@ def unused_port() -> int:
 class Elsewhere:
     """A simulated second machine with its own files and programs."""
 
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
-        (folder / "serves.py").write_text(SERVES)
-        written = SUPERVISORD.format(folder, sys.executable, unused_port())
-        (folder / "s.conf").write_text(written)
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+        (directory / "serves.py").write_text(SERVES)
+        written = SUPERVISORD.format(directory, sys.executable, unused_port())
+        (directory / "s.conf").write_text(written)
         self._processes: list[subprocess.Popen[bytes]] = []
-        self.start(sys.executable, "-m", "supervisor.supervisord", "-n", "-c", f"{folder}/s.conf")
-        by_hand((folder / "s.sock").exists, 20, "supervisord's socket")
+        self.start(
+            sys.executable, "-m", "supervisor.supervisord", "-n", "-c", f"{directory}/s.conf"
+        )
+        by_hand((directory / "s.sock").exists, 20, "supervisord's socket")
 
     def start(self, *words: str) -> None:
-        own = {"HOME": str(self.folder), "XDG_CONFIG_HOME": str(self.folder / "config")}
-        with (self.folder / "said").open("ab") as said:
+        own = {"HOME": str(self.directory), "XDG_CONFIG_HOME": str(self.directory / "config")}
+        with (self.directory / "said").open("ab") as log_file:
             self._processes.append(
                 subprocess.Popen(
                     words,
-                    env=environment(self.folder / "state") | own,
+                    env=environment(self.directory / "state") | own,
                     stdin=subprocess.PIPE,
-                    stdout=said,
-                    stderr=said,
+                    stdout=log_file,
+                    stderr=log_file,
                     preexec_fn=die_with_parent_hook(os.getpid()),
                 )
             )
 
     def pid(self) -> int:
-        socket = f"unix://{self.folder}/s.sock"
-        asked = subprocess.run(
+        socket = f"unix://{self.directory}/s.sock"
+        result = subprocess.run(
             [*CONTROL, "-s", socket, "pid", "ledger"], capture_output=True, text=True, check=False
         )
-        pid = int(asked.stdout) if asked.stdout.strip().isdigit() else 0
-        assert pid > 1, f"ledger does not run: {asked.stdout}{asked.stderr}"
+        pid = int(result.stdout) if result.stdout.strip().isdigit() else 0
+        assert pid > 1, f"ledger does not run: {result.stdout}{result.stderr}"
         return pid
 
     def stop(self) -> None:
@@ -114,15 +116,21 @@ def test_a_service_killed_on_another_node_is_restarted_there(
     here = ("--data-dir", str(fleet.paths.root))
     at = f"127.0.0.2:{free_ports(4)}"
     fleet._run("add", *command("node", "add", "db1", "--listen", at, "--mode", "auto", *here))
-    by_hand(lambda: "waiting for db1" in fleet.said("add"), 30, fleet.said("add"))
-    (word,) = re.findall(r"join (\S+)", fleet.said("add"))
+    by_hand(lambda: "waiting for db1" in fleet.read_output("add"), 30, fleet.read_output("add"))
+    (word,) = re.findall(r"join (\S+)", fleet.read_output("add"))
 
-    looks = ("--yes", "--only", "supervisord", "--supervisord", f"{elsewhere.folder}/s.sock")
-    elsewhere.start(*command("node", "join", word, *looks))
+    discovery_args = (
+        "--yes",
+        "--only",
+        "supervisord",
+        "--supervisord",
+        f"{elsewhere.directory}/s.sock",
+    )
+    elsewhere.start(*command("node", "join", word, *discovery_args))
     by_hand(
-        lambda: "ledger: monitored from now on" in fleet.said("add"),
+        lambda: "ledger: monitored from now on" in fleet.read_output("add"),
         60,
-        f"{fleet.said('add')}\n{(elsewhere.folder / 'said').read_text()}",
+        f"{fleet.read_output('add')}\n{(elsewhere.directory / 'said').read_text()}",
     )
     before = elsewhere.pid()
     os.kill(before, signal.SIGKILL)
@@ -146,14 +154,25 @@ def test_two_nodes_join_at_once_with_one_token(
     second = Elsewhere(tmp_path_factory.mktemp("second"))
     try:
         for node, name in ((elsewhere, ()), (second, ("--name", "web2"))):
-            (node.folder / "token").write_text(token)
-            looks = ("--only", "supervisord", "--supervisord", f"{node.folder}/s.sock")
+            (node.directory / "token").write_text(token)
+            discovery_args = ("--only", "supervisord", "--supervisord", f"{node.directory}/s.sock")
             node.start(
-                *command("node", "join", "--token-file", f"{node.folder}/token", *name, *looks)
+                *command(
+                    "node",
+                    "join",
+                    "--token-file",
+                    f"{node.directory}/token",
+                    *name,
+                    *discovery_args,
+                )
             )
         for node in (elsewhere, second):
-            said = node.folder / "said"
-            by_hand(lambda said=said: "running as node" in said.read_text(), 120, str(said))
+            log_path = node.directory / "said"
+            by_hand(
+                lambda log_path=log_path: "running as node" in log_path.read_text(),
+                120,
+                str(log_path),
+            )
         assert "web2" in run("node", "token", "list")
         assert "ledger-" in run("node", "list")
 

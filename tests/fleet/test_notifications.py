@@ -27,7 +27,7 @@ from tests.until import until
 # Not marked `world`: its only service is a file, and its swarm is mostly idle.
 pytestmark = [pytest.mark.fleet, pytest.mark.slow]
 
-HABIT_S = 15
+BASELINE_S = 15
 """Healthy time before the failure."""
 SETTINGS = """
 name = "tickets"
@@ -51,10 +51,10 @@ STATUS = """#!/bin/sh
 class Service:
     """A service that runs until it is stopped and can only be started manually."""
 
-    def __init__(self, folder: Path) -> None:
-        self._file = folder / "orders.pid"
-        self.program = folder / "orders.sh"
-        self.program.write_text(STATUS.format(folder=folder))
+    def __init__(self, directory: Path) -> None:
+        self._file = directory / "orders.pid"
+        self.program = directory / "orders.sh"
+        self.program.write_text(STATUS.format(folder=directory))
         self.program.chmod(0o700)
         self.start()
 
@@ -66,14 +66,18 @@ class Service:
 
 
 @asynccontextmanager
-async def an_engine(folder: Path, service: Service, office: Office) -> AsyncGenerator[DataPaths]:
-    settings, paths = folder / "tickets.toml", DataPaths(folder / "run")
-    told = office.settings('slack = "#incidents"', 'page = "pagerduty"')
-    settings.write_text(SETTINGS.format(program=service.program) + told)
+async def an_engine(directory: Path, service: Service, office: Office) -> AsyncGenerator[DataPaths]:
+    settings, paths = directory / "tickets.toml", DataPaths(directory / "run")
+    notify_settings = office.settings('slack = "#incidents"', 'page = "pagerduty"')
+    settings.write_text(SETTINGS.format(program=service.program) + notify_settings)
     words = command("serve", "engine", "--config", str(settings), "--data-dir", str(paths.root))
-    with (folder / "engine.said").open("wb") as said:
+    with (directory / "engine.said").open("wb") as log_file:
         engine = await asyncio.create_subprocess_exec(
-            *words, stdin=subprocess.PIPE, stdout=said, stderr=said, env=environment(folder)
+            *words,
+            stdin=subprocess.PIPE,
+            stdout=log_file,
+            stderr=log_file,
+            env=environment(directory),
         )
         try:
             yield paths
@@ -83,12 +87,15 @@ async def an_engine(folder: Path, service: Service, office: Office) -> AsyncGene
             await engine.wait()
 
 
-async def ask(folder: Path, *words: str) -> tuple[int, str]:
+async def ask(directory: Path, *words: str) -> tuple[int, str]:
     process = await asyncio.create_subprocess_exec(
-        *command(*words), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=environment(folder)
+        *command(*words),
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        env=environment(directory),
     )
-    said, _ = await process.communicate()
-    return process.returncode or 0, said.decode()
+    output, _ = await process.communicate()
+    return process.returncode or 0, output.decode()
 
 
 def in_the_log(paths: DataPaths, text: bytes) -> bool:
@@ -108,11 +115,11 @@ async def test_a_failure_is_paged_acknowledged_and_resolved(tmp_path: Path) -> N
         await until(lambda: "teller" in read_states(paths.processes), 60)
         await until(lambda: office.slack.sockets, 60)
         await until(lambda: paths.stream_address.exists(), 60)
-        await asyncio.sleep(HABIT_S)
-        code, said = await ask(tmp_path, "notify", "authorize", "--data-dir", run)
-        assert code == 0, said
-        code, said = await ask(tmp_path, "serve", "notifier", "--data-dir", run)
-        assert (code, "is running. Stop it first" in said) == (1, True), said
+        await asyncio.sleep(BASELINE_S)
+        code, output = await ask(tmp_path, "notify", "authorize", "--data-dir", run)
+        assert code == 0, output
+        code, output = await ask(tmp_path, "serve", "notifier", "--data-dir", run)
+        assert (code, "is running. Stop it first" in output) == (1, True), output
 
         service.stop()
         await until(lambda: office.pagerduty.alerts, 90)
@@ -143,7 +150,7 @@ async def test_a_killed_engine_is_reported_and_the_next_one_takes_over(
         async with an_engine(tmp_path, service, office) as paths:
             await until(lambda: office.slack.sockets, 60)
             await until(lambda: paths.stream_address.exists(), 60)
-            await asyncio.sleep(HABIT_S)
+            await asyncio.sleep(BASELINE_S)
             before = read_states(paths.processes)["teller"].pid
             os.kill(lock_holder_pid(paths.engine), signal.SIGKILL)
             await until(lambda: office.pagerduty.alerts, 60)

@@ -40,7 +40,7 @@ STILL_S = 4.0
 """Time to wait for no action. Agents resend each second, so this covers four ignored requests."""
 
 
-class Run:
+class ShopInstance:
     """A shop and its swarm under the policy ``ask``."""
 
     def __init__(self, state: Path) -> None:
@@ -77,7 +77,7 @@ class Run:
 class Console:
     """An operator's view of the engine and signing key."""
 
-    def __init__(self, run: Run) -> None:
+    def __init__(self, run: ShopInstance) -> None:
         self.state = ScreenState()
         self.replies: dict[str, CommandReply] = {}
         self.operator = Operator.load(run.paths.operator_key, run.paths.genesis)
@@ -94,10 +94,10 @@ class Console:
         elif isinstance(event, ReplyReceived):
             self.replies[event.reply.id] = event.reply
 
-    async def give(self, order: SignedCommand) -> CommandReply:
-        await self.link.send(order)
-        await until(lambda: order.id in self.replies)
-        return self.replies[order.id]
+    async def give(self, signed_command: SignedCommand) -> CommandReply:
+        await self.link.send(signed_command)
+        await until(lambda: signed_command.id in self.replies)
+        return self.replies[signed_command.id]
 
     async def approve(self, row: IncidentRow) -> CommandReply:
         return await self.give(
@@ -114,25 +114,25 @@ class Console:
         assert self.state.incident is not None
         return self.state.incident
 
-    async def until_status(self, number: int, status: str, within_s: float = 30) -> IncidentRow:
+    async def until_status(self, number: int, status: str, timeout_s: float = 30) -> IncidentRow:
         def is_there() -> bool:
             row = self.state.incident
             return row is not None and row.key.endswith(f"#{number}") and row.status == status
 
-        await until(is_there, within_s, lambda: [(it.kind, it.text) for it in self.state.timeline])
+        await until(is_there, timeout_s, lambda: [(it.kind, it.text) for it in self.state.timeline])
         return self.row
 
     def drilled(self) -> str:
         """Return the result of the requested drill, or an empty string while it runs."""
         return self.state.drill.last if self.state.drill is not None else ""
 
-    def said(self, kind: str) -> list[str]:
+    def texts_of(self, kind: str) -> list[str]:
         return [entry.text for entry in self.state.timeline if entry.kind == kind]
 
 
 @pytest.fixture(scope="module")
-def run(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Run]:
-    made = Run(tmp_path_factory.mktemp("state"))
+def run(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ShopInstance]:
+    made = ShopInstance(tmp_path_factory.mktemp("state"))
     try:
         yield made
     finally:
@@ -140,7 +140,7 @@ def run(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Run]:
 
 
 @asynccontextmanager
-async def console(run: Run) -> AsyncGenerator[Console]:
+async def console(run: ShopInstance) -> AsyncGenerator[Console]:
     await until(run.paths.genesis.exists, 30)
     opened = Console(run)
     following = asyncio.create_task(opened.link.run())
@@ -152,13 +152,15 @@ async def console(run: Run) -> AsyncGenerator[Console]:
         await asyncio.gather(following, return_exceptions=True)
 
 
-async def break_payments(run: Run) -> None:
-    answer = await run.shop.door.say(InjectFault(os.urandom(4).hex(), KillService("payments")))
+async def break_payments(run: ShopInstance) -> None:
+    answer = await run.shop.fault_client.send(
+        InjectFault(os.urandom(4).hex(), KillService("payments"))
+    )
     assert answer.effect is not None
     assert answer.effect.took_effect
 
 
-async def test_a_plan_waits_for_approval_of_exactly_what_was_shown(run: Run) -> None:
+async def test_a_plan_waits_for_approval_of_exactly_what_was_shown(run: ShopInstance) -> None:
     async with console(run) as seen:
         await break_payments(run)
         shown = await seen.until_status(1, "awaiting approval")
@@ -167,8 +169,8 @@ async def test_a_plan_waits_for_approval_of_exactly_what_was_shown(run: Run) -> 
 
         outdated = await seen.approve(msgspec.structs.replace(shown, attempt=shown.attempt + 1))
         assert outdated.accepted, "the engine relays; the state machine decides"
-        await until(lambda: seen.said("approved"))
-        assert "had no effect" in seen.said("approved")[0]
+        await until(lambda: seen.texts_of("approved"))
+        assert "had no effect" in seen.texts_of("approved")[0]
         assert seen.row.status == "awaiting approval"
         assert not run.shop.status("payments").alive
 
@@ -176,11 +178,11 @@ async def test_a_plan_waits_for_approval_of_exactly_what_was_shown(run: Run) -> 
         assert (await seen.approve(before_votes)).accepted
         await seen.until_status(1, "recovered")
         assert run.shop.status("payments").alive
-        assert len(seen.said("acted")) == 1
+        assert len(seen.texts_of("acted")) == 1
 
 
 async def test_a_freeze_without_the_bus_blocks_decided_actions_until_unfrozen(
-    run: Run,
+    run: ShopInstance,
 ) -> None:
     async with console(run) as seen:
         await break_payments(run)
@@ -199,16 +201,18 @@ async def test_a_freeze_without_the_bus_blocks_decided_actions_until_unfrozen(
         end = time.monotonic() + STILL_S
         await until(lambda: time.monotonic() > end, STILL_S + 5)
         assert not run.shop.status("payments").alive
-        assert seen.said("acted") == []
+        assert seen.texts_of("acted") == []
 
         # A blocked event loop would lose the stream, and with it the state that is awaited.
         assert await asyncio.to_thread(run.freeze, "unfreeze") == (0, "unfrozen")
         await seen.until_status(2, "recovered")
         assert run.shop.status("payments").alive
-        assert len(seen.said("acted")) == 1
+        assert len(seen.texts_of("acted")) == 1
 
 
-async def test_a_freeze_also_reaches_the_state_machine_and_the_ui_clients(run: Run) -> None:
+async def test_a_freeze_also_reaches_the_state_machine_and_the_ui_clients(
+    run: ShopInstance,
+) -> None:
     def is_frozen(seen: Console) -> bool:
         return seen.state.swarm is not None and seen.state.swarm.frozen
 
@@ -222,16 +226,18 @@ async def test_a_freeze_also_reaches_the_state_machine_and_the_ui_clients(run: R
         await until(lambda: not is_frozen(seen))
 
 
-async def test_a_drill_started_by_an_operator_injects_a_fault_and_is_reported(run: Run) -> None:
+async def test_a_drill_started_by_an_operator_injects_a_fault_and_is_reported(
+    run: ShopInstance,
+) -> None:
     async with console(run) as seen:
         await until(lambda: seen.state.incident is None or seen.row.status == "recovered", 30)
         now_ms = time.time_ns() // 1_000_000
-        order = seen.operator.drill("kill-payments", EARLY_SEED, now_ms)
-        assert (await seen.give(order)).accepted
+        signed_command = seen.operator.drill("kill-payments", EARLY_SEED, now_ms)
+        assert (await seen.give(signed_command)).accepted
         await until(lambda: seen.state.drill is not None and seen.state.drill.running)
 
         again = await seen.give(seen.operator.drill("quiet", 1, now_ms))
         assert again.reason == "a drill is already running"
         await until(lambda: seen.drilled() or not run.shop.status("payments").alive, 90)
         assert not seen.drilled(), "the drill is over, and nothing was broken"
-    # The engine stops while the fault is active, and the drill undoes it (``Run.stop``).
+    # The engine stops while the fault is active, and the drill undoes it (``ShopInstance.stop``).

@@ -9,7 +9,7 @@ from tests.fleet.own_fleet import OwnFleet
 
 pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.slow]
 
-HABIT_S = 25
+BASELINE_S = 25
 """Traffic duration before the first fault. A shorter time gives no baseline."""
 BETWEEN_FAULTS_S = 20
 """A replay can close an incident later than the agents did, and miss a fault that begins meanwhile."""
@@ -31,15 +31,17 @@ async def test_a_killed_and_a_failing_service_are_each_diagnosed_fixed_and_certi
 ) -> None:
     fleet.wait_for("swarm         ready", 40)
     customers = asyncio.create_task(fleet.buy(100_000))
-    await asyncio.sleep(HABIT_S)
-    assert "  detected  " not in fleet.said()
+    await asyncio.sleep(BASELINE_S)
+    assert "  detected  " not in fleet.read_output()
 
     # This JavaScript service sends no telemetry, so only supervisord shows the failure.
     before = fleet.pid("stock")
     fleet.kill("stock")
-    told = await asyncio.to_thread(fleet.wait_for, "diagnosed     diagnosis-1: stock crash", 20)
-    told = await asyncio.to_thread(
-        fleet.wait_for, "closed        tickets/stock#1: resolved", 60, told
+    output_offset = await asyncio.to_thread(
+        fleet.wait_for, "diagnosed     diagnosis-1: stock crash", 20
+    )
+    output_offset = await asyncio.to_thread(
+        fleet.wait_for, "closed        tickets/stock#1: resolved", 60, output_offset
     )
     assert fleet.pid("stock") != before
     await asyncio.sleep(BETWEEN_FAULTS_S)
@@ -47,10 +49,10 @@ async def test_a_killed_and_a_failing_service_are_each_diagnosed_fixed_and_certi
     # The service keeps running but returns 500, which shows in its callers' spans.
     before = fleet.pid("pricing")
     await fleet.spoil_prices()
-    told = await asyncio.to_thread(
-        fleet.wait_for, "diagnosed     diagnosis-1: pricing errors", 40, told
+    output_offset = await asyncio.to_thread(
+        fleet.wait_for, "diagnosed     diagnosis-1: pricing errors", 40, output_offset
     )
-    told = await asyncio.to_thread(fleet.wait_for, "#2: resolved", 60, told)
+    output_offset = await asyncio.to_thread(fleet.wait_for, "#2: resolved", 60, output_offset)
     assert fleet.pid("pricing") != before
 
     customers.cancel()

@@ -27,7 +27,7 @@ from tests.browser import (
 )
 from tests.fleet.commands import command, environment
 from tests.fleet.own_fleet import free_ports
-from tests.fleet.test_notifications import HABIT_S, ask, in_the_log
+from tests.fleet.test_notifications import BASELINE_S, ask, in_the_log
 from tests.receivers.office import Office, open_office
 from tests.until import until
 
@@ -66,10 +66,10 @@ program = "orders"
 class Site:
     """One HTTP service under supervisord, and an engine that asks before each fix."""
 
-    def __init__(self, folder: Path, office: Office) -> None:
-        self.folder = folder
+    def __init__(self, directory: Path, office: Office) -> None:
+        self.directory = directory
         self.office = office
-        self.paths = DataPaths(folder / "run")
+        self.paths = DataPaths(directory / "run")
         self.port = free_ports(2)
         self.url = f"http://127.0.0.1:{self.port + 1}/"
 
@@ -84,23 +84,23 @@ class Site:
             return False
 
     def kill_service(self) -> None:
-        os.kill(int((self.folder / "site" / "orders.pid").read_text()), signal.SIGKILL)
+        os.kill(int((self.directory / "site" / "orders.pid").read_text()), signal.SIGKILL)
 
     async def run(self, *words: str) -> str:
         """Run a command that must succeed, and return its output."""
-        code, output = await ask(self.folder, *words, "--data-dir", str(self.paths.root))
+        code, output = await ask(self.directory, *words, "--data-dir", str(self.paths.root))
         assert code == 0, output
         return output
 
     @asynccontextmanager
     async def process(self, *words: str, log: str = "") -> AsyncGenerator[Terminal]:
-        with (self.folder / f"{log or 'command'}.log").open("wb") as file:
+        with (self.directory / f"{log or 'command'}.log").open("wb") as file:
             process = await asyncio.create_subprocess_exec(
                 *words,
                 stdin=subprocess.PIPE,
                 stdout=file,
                 stderr=file,
-                env=environment(self.folder),
+                env=environment(self.directory),
                 # A test run in the background ignores Ctrl-C, and its children would inherit that.
                 preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
             )
@@ -137,17 +137,21 @@ class Terminal:
 
 
 @asynccontextmanager
-async def open_site(folder: Path) -> AsyncGenerator[Site]:
-    async with open_office(folder) as office:
-        site, settings, programs = Site(folder, office), folder / "tickets.toml", folder / "s.conf"
-        (folder / "site").mkdir()
+async def open_site(directory: Path) -> AsyncGenerator[Site]:
+    async with open_office(directory) as office:
+        site, settings, programs = (
+            Site(directory, office),
+            directory / "tickets.toml",
+            directory / "s.conf",
+        )
+        (directory / "site").mkdir()
         programs.write_text(
-            SUPERVISORD.format(folder=folder, python=sys.executable, port=site.port)
+            SUPERVISORD.format(folder=directory, python=sys.executable, port=site.port)
         )
         notify = office.settings(
             "ntfy = true", f'public_url = "{site.url}"', f'listen = "127.0.0.1:{site.port + 1}"'
         )
-        settings.write_text(SETTINGS.format(folder=folder) + notify)
+        settings.write_text(SETTINGS.format(folder=directory) + notify)
         supervisord = (sys.executable, "-m", "supervisor.supervisord", "-n", "-c", str(programs))
         engine = command(
             "serve", "engine", "--config", str(settings), "--data-dir", str(site.paths.root)
@@ -180,11 +184,11 @@ async def cancelled_enrolment_enrols_nothing(site: Site, phone: Page) -> None:
     await phone.goto("about:blank")
 
 
-async def enrol(site: Site, phone: Page, stranger: Page) -> None:
+async def enrol(site: Site, phone: Page, unknown_phone: Page) -> None:
     async with site.add_device() as terminal:
         link = await offer_key(terminal, phone)
-        await stranger.goto(link)
-        await stranger.get_by_text("already used").wait_for()
+        await unknown_phone.goto(link)
+        await unknown_phone.get_by_text("already used").wait_for()
         terminal.type("yes")
         await terminal.shows("operator-phone is enrolled")
         assert await terminal.process.wait() == 0
@@ -192,14 +196,14 @@ async def enrol(site: Site, phone: Page, stranger: Page) -> None:
     assert re.search(r"operator-phone +device of operator", await site.run("access", "list"))
 
 
-async def approve_from_the_notification(site: Site, phone: Page, stranger: Page) -> None:
+async def approve_from_the_notification(site: Site, phone: Page, unknown_phone: Page) -> None:
     site.kill_service()
     await until(lambda: site.office.ntfy.messages, 120)
     link = site.office.ntfy.messages[0]["click"]
 
-    await stranger.goto(link)
-    await stranger.get_by_text("access add-device").wait_for()
-    assert await stranger.locator("[data-sign]").count() == 0
+    await unknown_phone.goto(link)
+    await unknown_phone.get_by_text("access add-device").wait_for()
+    assert await unknown_phone.locator("[data-sign]").count() == 0
 
     await phone.context.clear_cookies()  # The session has expired since the enrolment.
     await phone.goto(link)
@@ -241,7 +245,7 @@ async def read_the_processes(site: Site, phone: Page) -> None:
     await phone.goto(f"{site.url}service?name=orders")
     await phone.get_by_role("button", name="Show processes").click()
     await phone.get_by_role("button", name="Refresh").wait_for()
-    assert (site.folder / "site" / "orders.pid").read_text() in await phone.inner_text("#answer")
+    assert (site.directory / "site" / "orders.pid").read_text() in await phone.inner_text("#answer")
     assert await phone.evaluate("document.documentElement.scrollWidth") == 360
 
 
@@ -265,11 +269,11 @@ async def revocation_ends_the_session(site: Site, phone: Page) -> None:
 
 async def test_a_phone_enrols_approves_a_fix_and_is_revoked(tmp_path: Path) -> None:
     async with open_site(tmp_path) as site, open_browser() as browser:
-        baseline = asyncio.create_task(asyncio.sleep(HABIT_S))
-        phone, stranger = await new_phone(browser), await new_phone(browser)
+        baseline = asyncio.create_task(asyncio.sleep(BASELINE_S))
+        phone, unknown_phone = await new_phone(browser), await new_phone(browser)
         await cancelled_enrolment_enrols_nothing(site, phone)
-        await enrol(site, phone, stranger)
+        await enrol(site, phone, unknown_phone)
         await baseline
-        await approve_from_the_notification(site, phone, stranger)
+        await approve_from_the_notification(site, phone, unknown_phone)
         await read_the_processes(site, phone)
         await revocation_ends_the_session(site, phone)

@@ -15,7 +15,7 @@ from mcp.client.stdio import stdio_client
 
 from engine.outputs.web.address import web_address
 from tests.fleet.commands import command, environment
-from tests.fleet.test_notifications import HABIT_S, ask
+from tests.fleet.test_notifications import BASELINE_S, ask
 from tests.fleet.test_phone import SETTINGS, Site
 from tests.receivers.office import open_office
 from tests.until import until
@@ -71,14 +71,14 @@ format = "plain"
 
 
 async def command_outputs(site: Site) -> dict[str, str]:
-    recording = site.folder / "recording.json.xz"
+    recording = site.directory / "recording.json.xz"
     lines = (
         *("status --json", "doctor", "fleet show", "ask why", "incident explain"),
         *("incident show", "incident show --json", "incident export --format html"),
         f"incident export-recording --out {recording}",
     )
     where = ("--data-dir", str(site.paths.root))
-    results = await asyncio.gather(*(ask(site.folder, *it.split(), *where) for it in lines))
+    results = await asyncio.gather(*(ask(site.directory, *it.split(), *where) for it in lines))
     outputs = {line: text for line, (_, text) in zip(lines, results, strict=True)}
     assert [it for it in outputs.values() if "--help)" in it] == []
     return outputs | {"recording": lzma.decompress(recording.read_bytes()).decode()}
@@ -98,7 +98,7 @@ async def web_pages(site: Site) -> dict[str, str]:
 
 async def tool_results(site: Site) -> dict[str, str]:
     program, *words = command("serve", "mcp", "--log-lines", "--data-dir", str(site.paths.root))
-    server = StdioServerParameters(command=program, args=words, env=environment(site.folder))
+    server = StdioServerParameters(command=program, args=words, env=environment(site.directory))
     results = {}
     async with Client(stdio_client(server)) as client:
         for tool in (await client.list_tools()).tools:
@@ -109,9 +109,9 @@ async def tool_results(site: Site) -> dict[str, str]:
 
 
 async def exported_ledger(site: Site) -> dict[str, str]:
-    file = site.folder / "ledger.jsonl"
+    file = site.directory / "ledger.jsonl"
     words = ("admin", "verify", str(site.paths.engine_ledger), "--unsealed", "--export", str(file))
-    code, text = await ask(site.folder, *words)
+    code, text = await ask(site.directory, *words)
     assert code == 0, text
     encoded = re.findall(r'"([\w+/]{100,}=*)"', file.read_text())
     return {"ledger": b"\n".join(map(b64decode, encoded)).decode("latin-1")}
@@ -137,7 +137,7 @@ async def test_no_output_of_an_incident_has_a_planted_secret(tmp_path: Path) -> 
             async with site.process(*engine, log="engine"):
                 await until(lambda: site.paths.stream_address.exists(), 90)
                 await until(lambda: web_address(site.paths), 90)
-                await asyncio.sleep(HABIT_S)
+                await asyncio.sleep(BASELINE_S)
                 (home / "broken").write_text(f"{SECRETS['log']} {SECRETS['log in one case']}")
                 await until(lambda: "<secret>" in json.dumps(office.webhook.events), 120)
                 await site.run("incident", "note", "1", f"Trying password={SECRETS['note']}")

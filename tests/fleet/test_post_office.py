@@ -10,7 +10,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.fleet.post_office import PostOffice
-from tests.fleet.post_office.faults import FAULTS, QUIET_S, suffer_at_night
+from tests.fleet.post_office.faults import FAULTS, QUIET_S, check_fault_nightly
 
 pytestmark = [
     pytest.mark.fleet,
@@ -38,4 +38,4 @@ def test_every_nightly_fault_gets_the_expected_response(
     name: str, office: PostOffice, pytestconfig: pytest.Config
 ) -> None:
     assert pytestconfig.cache is not None
-    suffer_at_night(office, name, pytestconfig.cache, PASSED)
+    check_fault_nightly(office, name, pytestconfig.cache, PASSED)

@@ -19,10 +19,10 @@ from tests.until import until
 pytestmark = pytest.mark.fleet
 
 
-def said_by_probe(made: Swarm) -> list[Operation]:
+def probe_operations(made: Swarm) -> list[Operation]:
     frames = [frame for entry in made.executed[made.ids[0]] for frame in entry.batch]
     submissions = [decode(decode(frame, Signed).payload, Submission) for frame in frames]
-    return [said for one in submissions if one.author == PROBE for said in one.operations]
+    return [operation for one in submissions if one.author == PROBE for operation in one.operations]
 
 
 async def test_an_announcement_waits_for_the_swarm_and_is_ordered_once(tmp_path: Path) -> None:
@@ -40,9 +40,9 @@ async def test_an_announcement_waits_for_the_swarm_and_is_ordered_once(tmp_path:
             await made.start(agent)
         genesis_file.write(made.genesis, made.paths.genesis)
 
-        await until(lambda: said_by_probe(made) == [first], deadline_s=20)
+        await until(lambda: probe_operations(made) == [first], deadline_s=20)
         announcer.announce(second)
-        await until(lambda: said_by_probe(made) == [first, second], deadline_s=20)
+        await until(lambda: probe_operations(made) == [first, second], deadline_s=20)
     finally:
         announcing.cancel()
         with suppress(asyncio.CancelledError):

@@ -75,11 +75,11 @@ def lines(*, is_dotted: bool, per_s: int) -> str:
     )
 
 
-def prometheus_command(folder: Path, address: str) -> list[str]:
-    (folder / "history").write_text(f"{lines(is_dotted=False, per_s=1)}# EOF\n")
-    (folder / "prometheus.yml").write_text("")
+def prometheus_command(directory: Path, address: str) -> list[str]:
+    (directory / "history").write_text(f"{lines(is_dotted=False, per_s=1)}# EOF\n")
+    (directory / "prometheus.yml").write_text("")
     backfill = ["promtool", "tsdb", "create-blocks-from", "openmetrics", "history", "data"]
-    subprocess.run(backfill, cwd=folder, check=True, capture_output=True)
+    subprocess.run(backfill, cwd=directory, check=True, capture_output=True)
     return [
         "prometheus",
         "--config.file=prometheus.yml",
@@ -92,7 +92,7 @@ def prometheus_command(folder: Path, address: str) -> list[str]:
 def server(request, tmp_path_factory) -> Iterator[PrometheusConfig]:
     is_prometheus = request.param == "prometheus"
     require(request.param, *["promtool"] * is_prometheus)
-    folder = tmp_path_factory.mktemp("server")
+    directory = tmp_path_factory.mktemp("server")
     with socket.create_server(("127.0.0.1", 0)) as free:
         address = f"127.0.0.1:{free.getsockname()[1]}"
     url, command = (
@@ -100,8 +100,8 @@ def server(request, tmp_path_factory) -> Iterator[PrometheusConfig]:
         [request.param, "-storageDataPath=data", f"-httpListenAddr={address}"],
     )
     if is_prometheus:
-        command = prometheus_command(folder, address)
-    with subprocess.Popen(command, cwd=folder, stderr=subprocess.DEVNULL) as process:
+        command = prometheus_command(directory, address)
+    with subprocess.Popen(command, cwd=directory, stderr=subprocess.DEVNULL) as process:
         try:
             wait_until(lambda: fetch(f"{url}/api/v1/query?query=1"))
             if not is_prometheus:
@@ -223,9 +223,9 @@ def test_the_live_collector_reports_a_full_disk_and_then_missing_data(server):
     assert "node_exporter" in {it.name for it in after.unavailable}
 
 
-def instance(server: PrometheusConfig, folder: Path) -> DataPaths:
+def instance(server: PrometheusConfig, directory: Path) -> DataPaths:
     """Return a data directory whose settings have only the services and the server."""
-    file, paths = folder / "shop.toml", DataPaths(folder / "data")
+    file, paths = directory / "shop.toml", DataPaths(directory / "data")
     services = "".join(f'[[service]]\nname = "{it}"\n' for it in SERVICES)
     file.write_text(f'[[prometheus]]\nurl = "{server.url}"\nstep_s = 60\n{services}')
     paths.actuator.mkdir(parents=True)

@@ -38,23 +38,23 @@ pytestmark = [
     pytest.mark.timeout(600),
     pytest.mark.programs("kubectl", "nsenter"),
     pytest.mark.skipif(
-        not clusters.FOLDER and "TEST_KUBERNETES" not in os.environ,
+        not clusters.DIRECTORY and "TEST_KUBERNETES" not in os.environ,
         reason="TEST_CLUSTER names no folder with a cluster; for your own: make test-kubernetes",
     ),
 ]
 needs_helm = pytest.mark.skipif(not has_helm(), reason="Helm's renderer is missing here: make venv")
-needs_cluster = pytest.mark.skipif(not clusters.FOLDER, reason="needs TEST_CLUSTER")
+needs_cluster = pytest.mark.skipif(not clusters.DIRECTORY, reason="needs TEST_CLUSTER")
 
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """Yield one cluster for all tests, which find ``kubectl`` as users do."""
-    folder = tmp_path_factory.mktemp("cluster")
-    if not clusters.FOLDER:
-        yield clusters.current(folder)
+    directory = tmp_path_factory.mktemp("cluster")
+    if not clusters.DIRECTORY:
+        yield clusters.current(directory)
         return
-    with running_cluster(folder) as running, pytest.MonkeyPatch.context() as patch:
-        patch.setenv("PATH", f"{folder}:{os.environ['PATH']}")
+    with running_cluster(directory) as running, pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PATH", f"{directory}:{os.environ['PATH']}")
         patch.setenv("KUBECONFIG", str(running.config))
         yield running
 
@@ -62,7 +62,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 @pytest.fixture(scope="module")
 def namespace(cluster: Cluster) -> Iterator[str]:
     """Yield a namespace with a two-pod Deployment of the first image."""
-    images = clusters.IMAGES if clusters.FOLDER else OWN
+    images = clusters.IMAGES if clusters.DIRECTORY else OWN
     cluster.kubectl("create", "namespace", NAMESPACE)
     try:
         orders = workload("Deployment", "orders", {"name": "app", "image": images[0]}, replicas=2)
@@ -96,9 +96,9 @@ async def test_the_executor_restarts_rolls_back_and_undoes(
         "the process instance has changed since the plan was made",
     )
 
-    images = clusters.IMAGES if clusters.FOLDER else OWN
-    place = "/spec/template/spec/containers/0/image"
-    patch = json.dumps([{"op": "replace", "path": place, "value": images[1]}])
+    images = clusters.IMAGES if clusters.DIRECTORY else OWN
+    image_path = "/spec/template/spec/containers/0/image"
+    patch = json.dumps([{"op": "replace", "path": image_path, "value": images[1]}])
     patched = ("patch", "deployment", "orders", "--type=json", f"--patch={patch}")
     cluster.kubectl(f"--namespace={NAMESPACE}", *patched)
     rolled_out(cluster, "deployment/orders")
@@ -132,9 +132,9 @@ def test_the_cluster_accepts_the_objects_of_the_chart(cluster: Cluster, namespac
         "items": [*rendered(values, namespace=namespace).values()],
     }
 
-    said = cluster.kubectl("apply", "--dry-run=server", "--filename=-", given=made)
+    output = cluster.kubectl("apply", "--dry-run=server", "--filename=-", given=made)
 
-    assert said.count("created (server dry run)") == len(made["items"])
+    assert output.count("created (server dry run)") == len(made["items"])
 
 
 @needs_cluster
@@ -143,7 +143,7 @@ async def test_the_printed_permissions_suffice_for_each_kind_and_allow_nothing_e
 ) -> None:
     kinds = ("Deployment", "StatefulSet", "DaemonSet")
     names = {kind: f"any-{kind.lower()}" for kind in kinds}
-    well = container(f"echo begins; {clusters.SERVES}", readinessProbe=readiness())
+    healthy_container = container(f"echo begins; {clusters.SERVES}", readinessProbe=readiness())
 
     def put(verb: str, first: dict[str, object]) -> None:
         """Write with a verb that adds no annotations, so that some objects have none."""
@@ -151,7 +151,7 @@ async def test_the_printed_permissions_suffice_for_each_kind_and_allow_nothing_e
         listed = {"apiVersion": "v1", "kind": "List", "items": made}
         cluster.kubectl(verb, f"--namespace={namespace}", "--filename=-", given=listed)
 
-    put("create", well)
+    put("create", healthy_container)
     for kind, name in names.items():
         rolled_out(cluster, f"{kind.lower()}/{name}")
     context = cluster.user("least", namespace, ACCOUNT)
@@ -169,9 +169,9 @@ async def test_the_printed_permissions_suffice_for_each_kind_and_allow_nothing_e
         put("replace", container(FAILS))
         releases = {name: it.release for name, it in good.items()}
         await _all_fail(harness, releases)
-        said = {name: (await harness.status(name)).complaints for name in bound}
-        assert all(said.values()), said
-        assert await _says(harness, bound[names["StatefulSet"]], b"ERROR no column tariff")
+        findings = {name: (await harness.status(name)).findings for name in bound}
+        assert all(findings.values()), findings
+        assert await _log_contains(harness, bound[names["StatefulSet"]], b"ERROR no column tariff")
 
         back = await asyncio.gather(
             *(harness.roll_back_now(name, release) for name, release in releases.items())
@@ -190,12 +190,12 @@ async def _all_fail(harness: ExecutorHarness, good: dict[str, str]) -> None:
     left = set(good)
     for _ in range(240):
         for name in tuple(left):
-            status = await harness.reader.look(name)
-            run = status.generation if status is not None else None
+            status = await harness.reader.poll(name)
+            process_instance = status.process_instance if status is not None else None
             if (
                 status is not None
-                and run is not None
-                and run.release != good[name]
+                and process_instance is not None
+                and process_instance.release != good[name]
                 and status.restarts
             ):
                 left.discard(name)
@@ -205,7 +205,7 @@ async def _all_fail(harness: ExecutorHarness, good: dict[str, str]) -> None:
     raise AssertionError(f"{left} do not fail")
 
 
-async def _says(harness: ExecutorHarness, binding: Kubernetes, words: bytes) -> bool:
+async def _log_contains(harness: ExecutorHarness, binding: Kubernetes, words: bytes) -> bool:
     """Check whether the failing pod's log contains ``words``."""
     pod = harness.reader.speaks(binding.deployment)
     assert pod
@@ -228,7 +228,7 @@ def test_manual_changes_open_no_incident_and_a_bad_release_is_rolled_back(
     shop.open()
     try:
         shop.watch("--mode", "auto")
-        after = len(shop.said())
+        after = len(shop.read_output())
         shop.kubectl("rollout", "restart", "deployment/api")
         shop.kubectl("delete", "pods", "--selector=app=front", "--wait=false")
         shop.kubectl("scale", "deployment/front", "--replicas=0")

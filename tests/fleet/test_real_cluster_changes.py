@@ -26,7 +26,9 @@ pytestmark = [
     pytest.mark.world,
     pytest.mark.slow,
     pytest.mark.timeout(600),
-    pytest.mark.skipif(not clusters.FOLDER, reason="TEST_CLUSTER names no folder with a cluster"),
+    pytest.mark.skipif(
+        not clusters.DIRECTORY, reason="TEST_CLUSTER names no folder with a cluster"
+    ),
     pytest.mark.programs("kubectl", "nsenter", "helm"),
 ]
 
@@ -42,15 +44,15 @@ def recreated(name: str, script: str = clusters.SERVES, image: str = IMAGES[0]) 
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[ClusterShop, Team]]:
-    folder = tmp_path_factory.mktemp("cluster")
-    with running_cluster(folder) as cluster:
-        helm = folder / "helm"
-        entering = (folder / "kubectl").read_text()
+    directory = tmp_path_factory.mktemp("cluster")
+    with running_cluster(directory) as cluster:
+        helm = directory / "helm"
+        entering = (directory / "kubectl").read_text()
         helm.write_text(entering.replace(installed("kubectl"), installed("helm")))
         helm.chmod(0o755)
         shop = ClusterShop(cluster, tmp_path_factory.mktemp("shop"))
         shop.open(recreated("plain"), recreated("synced"))
-        team = Team(shop.folder, shop.namespace, str(helm), cluster.config)
+        team = Team(shop.directory, shop.namespace, str(helm), cluster.config)
         team.upgrade()
         shop.wait_for_rollout("deployment/web")
         try:
@@ -61,7 +63,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[ClusterShop
 
 
 def run(shop: ClusterShop, *words: str) -> str:
-    argv = command(*words, "--data-dir", str(shop.run_folder))
+    argv = command(*words, "--data-dir", str(shop.data_dir))
     return subprocess.run(argv, env=os.environ, capture_output=True, text=True, check=True).stdout
 
 
@@ -73,7 +75,7 @@ def newest_release(shop: ClusterShop, service: str) -> dict[str, object]:
 
 async def approve(shop: ClusterShop, words: str) -> None:
     """Wait for a plan that mentions ``words``, and approve it."""
-    console = Console(SimpleNamespace(paths=DataPaths(shop.run_folder)))
+    console = Console(SimpleNamespace(paths=DataPaths(shop.data_dir)))
     link = asyncio.create_task(console.link.run())
 
     def waiting() -> list:
@@ -101,7 +103,7 @@ async def test_a_bad_helm_upgrade_is_rolled_back_by_helm_after_approval(
 
     await approve(shop, "web")
 
-    by_hand(lambda: is_undone(shop, "web"), 90, shop.said())
+    by_hand(lambda: is_undone(shop, "web"), 90, shop.read_output())
     change = newest_release(shop, "web")
     assert (change["verdict"], change["new_version"]) == ("unhealthy", "app:missing")
     assert team.history()[-1] == "Rollback to 1"
@@ -119,7 +121,7 @@ async def test_a_plain_workload_is_rolled_back_and_one_of_argo_cd_is_left_alone(
 
     await approve(shop, "rollout undo deployment/plain")
 
-    by_hand(lambda: is_undone(shop, "plain"), 90, shop.said())
+    by_hand(lambda: is_undone(shop, "plain"), 90, shop.read_output())
     shop.wait_for(("Argo CD application", "store"), 90)
-    assert "undo deployment/synced" not in shop.said()
+    assert "undo deployment/synced" not in shop.read_output()
     assert IMAGES[1] in shop.kubectl("get", "deployment/synced", "--output=wide")

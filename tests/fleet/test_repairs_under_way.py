@@ -17,7 +17,7 @@ CART = ServiceName("cart")
 
 
 async def test_a_repair_whose_actuator_was_killed_is_observed_to_its_end(shop: RunningShop) -> None:
-    before = shop.generation("cart")
+    before = shop.process_instance("cart")
     repair, key = RestartService(CART, before), ActionKey(secrets.token_bytes(32), 0)
     killed = asyncio.create_task(shop.executor.perform(key, repair))
     await until(lambda: not alive(before.pid))
@@ -27,5 +27,5 @@ async def test_a_repair_whose_actuator_was_killed_is_observed_to_its_end(shop: R
 
     assert killed.cancelling()
     assert report.outcome is OutcomeKind.DONE
-    assert report.generation == shop.generation("cart")
-    assert report.generation != before
+    assert report.process_instance == shop.process_instance("cart")
+    assert report.process_instance != before

@@ -16,14 +16,14 @@ pytestmark = [pytest.mark.fleet, pytest.mark.world]
 
 @pytest.mark.timeout(520)
 @pytest.mark.parametrize(
-    ("kind", "traitor", "convicted"),
+    ("kind", "byzantine_agent", "quarantined"),
     [
         ("conflicting_votes", "communication-1", ["communication-1"]),
         pytest.param("silent", "detection-1", [], marks=pytest.mark.night),
     ],
 )
 def test_a_drill_with_a_byzantine_agent_ends_with_a_new_key_and_a_full_budget(
-    kind: str, traitor: str, convicted: list[str], tmp_path: Path
+    kind: str, byzantine_agent: str, quarantined: list[str], tmp_path: Path
 ) -> None:
     report = tmp_path / "report.json"
     words = ("kill-payments", "--agent-fault", f"byzantine:{kind}", "--json", str(report))
@@ -37,12 +37,12 @@ def test_a_drill_with_a_byzantine_agent_ends_with_a_new_key_and_a_full_budget(
     assert done.returncode == 0, done.stdout + done.stderr
     assert run["recovered"]
     assert run["orders_lost"] == 0
-    assert run["convicted"] == convicted
-    assert run["replaced"] == [traitor]
+    assert run["convicted"] == quarantined
+    assert run["replaced"] == [byzantine_agent]
     assert run["fault_budget"] == 1
     assert run["certificate_verified"]
-    said = subprocess.run(
+    output = subprocess.run(
         command("admin", "verify", run["ledger"]), cwd=ROOT, env=environment(tmp_path), check=True,
         capture_output=True, text=True, timeout=60,
     ).stdout  # fmt: skip
-    assert f"new key for {traitor}" in said
+    assert f"new key for {byzantine_agent}" in output

@@ -28,14 +28,14 @@ async def outcome(shop: RunningShop, action: Repair) -> OutcomeKind:
 
 async def put_in(shop: RunningShop, fault: Fault) -> str:
     fault_id = os.urandom(8).hex()
-    answer = await shop.door.say(InjectFault(fault_id, fault))
+    answer = await shop.fault_client.send(InjectFault(fault_id, fault))
     assert answer.effect is not None, answer.refused
     assert answer.effect.took_effect
     return fault_id
 
 
 async def present(shop: RunningShop, fault_id: str) -> bool:
-    effect = (await shop.door.say(FaultEffectQuery(fault_id))).effect
+    effect = (await shop.fault_client.send(FaultEffectQuery(fault_id))).effect
     assert effect is not None
     return effect.present
 
@@ -44,9 +44,9 @@ async def test_each_runtime_parameter_is_fixed_by_name_and_only_while_the_action
     shop: RunningShop,
 ) -> None:
     bad = await put_in(shop, LoadConfiguration("cart", "r3"))
-    dial = shop.status("cart").dial(RuntimeParameterKind.SETTINGS)
-    assert dial is not None
-    assert (dial.now, dial.may_be) == ("r3", ("r1",))
+    parameter = shop.status("cart").find_parameter(RuntimeParameterKind.SETTINGS)
+    assert parameter is not None
+    assert (parameter.now, parameter.may_be) == ("r3", ("r1",))
     back = SetParameter(CART, RuntimeParameterKind.SETTINGS, "r3", "r1")
     assert await outcome(shop, back) is OutcomeKind.DONE
     assert (
@@ -63,8 +63,8 @@ async def test_each_runtime_parameter_is_fixed_by_name_and_only_while_the_action
     hung = await put_in(shop, HangOne("payments"))
 
     async def left_out() -> bool:
-        ill = SetParameter(PAYMENTS, RuntimeParameterKind.INSTANCE, "in", "out", "2")
-        return await outcome(shop, ill) is OutcomeKind.DONE
+        remove_instance = SetParameter(PAYMENTS, RuntimeParameterKind.INSTANCE, "in", "out", "2")
+        return await outcome(shop, remove_instance) is OutcomeKind.DONE
 
     await eventually(left_out)
     assert not await present(shop, hung)

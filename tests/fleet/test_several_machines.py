@@ -13,7 +13,7 @@ import pytest
 from engine.consensus.bus.nats import NatsBus
 from engine.consensus.bus.nkey import BusKey
 from tests.fleet.commands import ROOT, command
-from tests.fleet.machines import DOOR, Machines
+from tests.fleet.machines import FREEZE_PORT, Machines
 from tests.until import until
 
 pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.timeout(300)]
@@ -21,11 +21,11 @@ pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.timeout(300)]
 
 @pytest.fixture(scope="module")
 def machines() -> Iterator[Machines]:
-    with tempfile.TemporaryDirectory(prefix="machines-") as folder:
-        running = Machines(Path(folder))
+    with tempfile.TemporaryDirectory(prefix="machines-") as directory:
+        running = Machines(Path(directory))
         try:
             running.start()
-            running.wait(running.founded, 60, "the founding")
+            running.wait(running.is_bootstrapped, 60, "the founding")
             yield running
         finally:
             running.stop()
@@ -33,7 +33,12 @@ def machines() -> Iterator[Machines]:
 
 def freeze(machines: Machines, word: str) -> subprocess.CompletedProcess[str]:
     """Run an operator's command without an engine."""
-    at = ("--data-dir", str(machines.shared), "--actuator", f"{machines.host('actuator')}:{DOOR}")
+    at = (
+        "--data-dir",
+        str(machines.shared),
+        "--actuator",
+        f"{machines.host('actuator')}:{FREEZE_PORT}",
+    )
     key = str(machines.paths("engine").operator_key)
     return subprocess.run(
         command(word, *at, "--key", key), cwd=ROOT, capture_output=True, text=True, check=False
@@ -56,7 +61,7 @@ async def test_an_agent_that_lost_its_directory_cannot_rejoin_with_a_new_key(
     machines: Machines,
 ) -> None:
     machines.kill("communication-1")
-    kept, lost = machines.private("communication-1"), machines.folder / "lost"
+    kept, lost = machines.private("communication-1"), machines.directory / "lost"
     kept.rename(lost)
     machines.start("communication-1")
     machines.wait(lambda: machines.code("communication-1") is not None, 30, "it ends")
@@ -92,27 +97,27 @@ async def test_an_actuator_obeys_a_freeze_without_an_engine_and_after_it_was_kil
 async def test_only_a_known_key_joins_the_bus_and_publishes_only_under_its_own_name(
     machines: Machines, tmp_path: Path
 ) -> None:
-    stranger = asyncio.create_task(
+    unauthorized_connect = asyncio.create_task(
         NatsBus.enter(machines.servers, "detection-1", BusKey(tmp_path / "key"))
     )
     agent = await NatsBus.enter(
         machines.servers, "detection-1", BusKey(machines.paths("detection-1").bus_key)
     )
-    heard: list[str] = []
+    subjects: list[str] = []
     engine = await NatsBus.enter(
         machines.servers, "engine", BusKey(machines.paths("engine").bus_key)
     )
-    await engine.subscribe("status.*", lambda subject, _: heard.append(subject))
+    await engine.subscribe("status.*", lambda subject, _: subjects.append(subject))
     await engine.flush()
 
     await agent.publish("status.witness", b"not mine")
     await agent.publish("status.detection-1", b"not well made, but mine")
     await agent.flush()
-    await until(lambda: "status.detection-1" in heard)
+    await until(lambda: "status.detection-1" in subjects)
 
-    assert "status.witness" not in heard
-    assert not stranger.done()
-    stranger.cancel()
-    await asyncio.gather(stranger, return_exceptions=True)
+    assert "status.witness" not in subjects
+    assert not unauthorized_connect.done()
+    unauthorized_connect.cancel()
+    await asyncio.gather(unauthorized_connect, return_exceptions=True)
     await agent.close()
     await engine.close()

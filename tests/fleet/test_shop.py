@@ -38,7 +38,7 @@ from engine.core.types import (
     ServiceName,
 )
 from engine.observe.telemetry.span_intake import serve_span_intake
-from tests.fleet.shop import ROOT, UP_WITHIN_S, RunningShop, eventually
+from tests.fleet.shop import ROOT, STARTUP_TIMEOUT_S, RunningShop, eventually
 from tests.fleet.shop_executor import FleetExecutor
 from tests.processes import alive
 from tests.unit.chaos.drilled import BAD_RELEASES
@@ -58,14 +58,14 @@ def key() -> ActionKey:
 
 async def kill(shop: RunningShop, service: str) -> str:
     fault_id = os.urandom(8).hex()
-    answer = await shop.door.say(InjectFault(fault_id, KillService(service)))
+    answer = await shop.fault_client.send(InjectFault(fault_id, KillService(service)))
     assert answer.effect is not None
     assert answer.effect.took_effect
     return fault_id
 
 
 async def present(shop: RunningShop, fault_id: str) -> bool:
-    effect = (await shop.door.say(FaultEffectQuery(fault_id))).effect
+    effect = (await shop.fault_client.send(FaultEffectQuery(fault_id))).effect
     assert effect is not None
     return effect.present
 
@@ -73,12 +73,12 @@ async def present(shop: RunningShop, fault_id: str) -> bool:
 async def failing_share(shop: RunningShop, service: str, target: str) -> float:
     port = int(shop.endpoints.services[ServiceName(service)].health.split(":")[2].split("/")[0])
     ids = [os.urandom(8).hex() for _ in range(150)]
-    answers = [await get_status(port, target, request_id=name, within_s=5) for name in ids]
+    answers = [await get_status(port, target, request_id=name, timeout_s=5) for name in ids]
     return sum(status >= 500 for status in answers) / len(answers)
 
 
 def test_the_shop_starts_quickly_and_publishes_its_endpoints(shop: RunningShop) -> None:
-    assert shop.up_s < UP_WITHIN_S
+    assert shop.up_s < STARTUP_TIMEOUT_S
     for name, endpoints in shop.endpoints.services.items():
         assert shop.status(name).alive
         assert Path(endpoints.log).read_bytes().count(b"\n") >= 1
@@ -117,7 +117,7 @@ async def test_spans_show_which_service_called_which(shop: RunningShop) -> None:
     by_id = {span.span_id: span for span in seen if span.trace_id == payment.trace_id}
     order = by_id[payment.parent_id]
     assert (order.service, by_id[order.parent_id].service) == ("orders", "gateway")
-    assert not shop.paths.fleet_door.exists()
+    assert not shop.paths.fleet_endpoint.exists()
 
 
 async def test_a_killed_service_stays_dead_until_it_is_restarted_once(
@@ -126,8 +126,8 @@ async def test_a_killed_service_stays_dead_until_it_is_restarted_once(
     fault_id = await kill(shop, PAYMENTS)
     dead = shop.status(PAYMENTS)
     assert (dead.alive, dead.exit) == (False, "signal 9")
-    assert dead.generation is not None
-    repair, used = RestartService(PAYMENTS, dead.generation), key()
+    assert dead.process_instance is not None
+    repair, used = RestartService(PAYMENTS, dead.process_instance), key()
 
     before = await shop.executor.observe(used, repair)
     first = await shop.executor.perform(used, repair)
@@ -136,34 +136,36 @@ async def test_a_killed_service_stays_dead_until_it_is_restarted_once(
 
     assert before.outcome is OutcomeKind.NOT_DONE
     assert first.outcome is again.outcome is after.outcome is OutcomeKind.DONE
-    assert first.generation == again.generation == shop.generation(PAYMENTS)
-    assert first.generation != dead.generation
+    assert first.process_instance == again.process_instance == shop.process_instance(PAYMENTS)
+    assert first.process_instance != dead.process_instance
     assert not await present(shop, fault_id)
     assert shop.status(PAYMENTS).alive
 
 
 async def test_a_fix_for_an_outdated_process_instance_is_not_executed(shop: RunningShop) -> None:
-    now = shop.generation(PAYMENTS)
+    now = shop.process_instance(PAYMENTS)
     stale = InstanceId(now.pid, now.started_ms - 1, now.release)
 
     report = await shop.executor.perform(key(), RestartService(PAYMENTS, stale))
 
-    assert (report.outcome, report.generation) == (OutcomeKind.NOT_DONE, now)
+    assert (report.outcome, report.process_instance) == (OutcomeKind.NOT_DONE, now)
 
 
 async def test_a_key_that_was_used_does_nothing_for_another_action(shop: RunningShop) -> None:
-    now, used = shop.generation(PAYMENTS), key()
+    now, used = shop.process_instance(PAYMENTS), key()
     await shop.executor.perform(used, RollBack(PAYMENTS, now, "0.9.9"))
 
     report = await shop.executor.perform(used, RestartService(PAYMENTS, now))
 
-    assert (report.outcome, report.generation) == (OutcomeKind.NOT_DONE, now)
+    assert (report.outcome, report.process_instance) == (OutcomeKind.NOT_DONE, now)
 
 
 async def test_a_release_that_never_ran_cannot_be_rolled_back_to(shop: RunningShop) -> None:
     cart = ServiceName("cart")
 
-    report = await shop.executor.perform(key(), RollBack(cart, shop.generation(cart), "1.0.1"))
+    report = await shop.executor.perform(
+        key(), RollBack(cart, shop.process_instance(cart), "1.0.1")
+    )
 
     assert (report.outcome, report.reason) == (
         OutcomeKind.NOT_DONE,
@@ -173,7 +175,7 @@ async def test_a_release_that_never_ran_cannot_be_rolled_back_to(shop: RunningSh
 
 async def test_a_bad_release_fails_a_third_until_it_is_rolled_back(shop: RunningShop) -> None:
     inventory, bad = ServiceName("inventory"), BAD_RELEASES["inventory"]
-    answer = await shop.door.say(InjectFault("bad", DeployRelease(inventory, bad)))
+    answer = await shop.fault_client.send(InjectFault("bad", DeployRelease(inventory, bad)))
     assert answer.effect is not None
     assert answer.effect.took_effect
     assert answer.effect.present
@@ -181,7 +183,7 @@ async def test_a_bad_release_fails_a_third_until_it_is_rolled_back(shop: Running
     assert shop.status(inventory).changes[-1].release == bad
 
     report = await shop.executor.perform(
-        key(), RollBack(inventory, shop.generation(inventory), "1.0.0")
+        key(), RollBack(inventory, shop.process_instance(inventory), "1.0.0")
     )
 
     assert report.outcome is OutcomeKind.DONE
@@ -191,17 +193,17 @@ async def test_a_bad_release_fails_a_third_until_it_is_rolled_back(shop: Running
 
 
 async def test_the_restart_policy_restarts_what_hangs_too(shop: RunningShop) -> None:
-    hung = shop.generation("cart")
+    hung = shop.process_instance("cart")
     os.kill(hung.pid, signal.SIGSTOP)
-    await shop.door.say(SetResponder("restart"))
+    await shop.fault_client.send(SetResponder("restart"))
 
     async def restarted() -> bool:
-        return shop.generation("cart") != hung and shop.status("cart").alive
+        return shop.process_instance("cart") != hung and shop.status("cart").alive
 
     try:
         await eventually(restarted)
     finally:
-        await shop.door.say(SetResponder("off"))
+        await shop.fault_client.send(SetResponder("off"))
 
 
 async def test_a_harmless_release_goes_live_without_a_failed_request(shop: RunningShop) -> None:
@@ -209,11 +211,11 @@ async def test_a_harmless_release_goes_live_without_a_failed_request(shop: Runni
     # A request that an earlier test has stalled can still time out.
     began = len(shop.load_log())
 
-    async def well() -> bool:
+    async def is_healthy() -> bool:
         seconds = shop.load_log()[began:]
         return len(seconds) >= 5 and not any(second.bad for second in seconds[-5:])
 
-    await eventually(well)
+    await eventually(is_healthy)
     before = shop.failed_requests()
 
     for release in ("1.0.1", "1.0.0"):
@@ -235,7 +237,7 @@ async def test_the_undo_of_a_roll_back_is_a_deploy(shop: RunningShop) -> None:
     cart = ServiceName("cart")
 
     there = await shop.executor.perform(key(), RedeployRelease(cart, "1.0.1"))
-    back = await shop.executor.perform(key(), RollBack(cart, shop.generation(cart), "1.0.0"))
+    back = await shop.executor.perform(key(), RollBack(cart, shop.process_instance(cart), "1.0.0"))
     nowhere = await shop.executor.perform(key(), RedeployRelease(cart, "7.0.0"))
 
     assert (there.outcome, back.outcome) == (OutcomeKind.DONE, OutcomeKind.DONE)
@@ -243,13 +245,13 @@ async def test_the_undo_of_a_roll_back_is_a_deploy(shop: RunningShop) -> None:
 
 
 async def test_the_repair_endpoint_rejects_the_drill_token(shop: RunningShop) -> None:
-    now = shop.generation(PAYMENTS)
-    stranger = FleetExecutor(shop.paths.repair_socket, shop.paths.chaos_token)
+    now = shop.process_instance(PAYMENTS)
+    unauthorized_executor = FleetExecutor(shop.paths.repair_socket, shop.paths.chaos_token)
 
     with pytest.raises(PermissionError, match="wrong token for this socket"):
-        await stranger.perform(key(), RestartService(PAYMENTS, now))
+        await unauthorized_executor.perform(key(), RestartService(PAYMENTS, now))
 
-    assert shop.generation(PAYMENTS) == now
+    assert shop.process_instance(PAYMENTS) == now
 
 
 async def test_the_drill_endpoint_rejects_the_actuator_token(shop: RunningShop) -> None:
@@ -272,27 +274,27 @@ async def test_garbage_at_an_endpoint_gets_one_clear_error(shop: RunningShop, li
 async def test_an_undone_fault_stays_undone(shop: RunningShop) -> None:
     fault_id = await kill(shop, "catalog")
 
-    await shop.door.say(UndoFault(fault_id))
-    is_fixed = shop.generation("catalog")
-    await shop.door.say(UndoFault(fault_id))
+    await shop.fault_client.send(UndoFault(fault_id))
+    is_fixed = shop.process_instance("catalog")
+    await shop.fault_client.send(UndoFault(fault_id))
     await shop.undo_faults()
 
-    assert shop.generation("catalog") == is_fixed
+    assert shop.process_instance("catalog") == is_fixed
     assert not await present(shop, fault_id)
 
 
 async def test_an_undo_leaves_alone_what_a_repair_is_starting(shop: RunningShop) -> None:
     fault_id = await kill(shop, CATALOG)
-    dead = shop.generation(CATALOG)
+    dead = shop.process_instance(CATALOG)
     repairing = asyncio.create_task(shop.executor.perform(key(), RestartService(CATALOG, dead)))
 
     async def starting() -> bool:
-        return shop.generation(CATALOG) != dead
+        return shop.process_instance(CATALOG) != dead
 
     await eventually(starting, every_s=0.01)
-    await shop.door.say(UndoFault(fault_id))
+    await shop.fault_client.send(UndoFault(fault_id))
 
-    assert (await repairing).generation == shop.generation(CATALOG)
+    assert (await repairing).process_instance == shop.process_instance(CATALOG)
     assert not await present(shop, fault_id)
 
 
@@ -302,14 +304,14 @@ async def test_a_policy_restarts_what_died_and_only_while_it_is_on(
 ) -> None:
     restart = ("restart-service", PAYMENTS)
     before = await shop.interventions()
-    await shop.door.say(SetResponder(policy))
+    await shop.fault_client.send(SetResponder(policy))
     fault_id = await kill(shop, PAYMENTS)
 
     async def is_fixed() -> bool:
         return not await present(shop, fault_id)
 
     await eventually(is_fixed)
-    await shop.door.say(SetResponder("off"))
+    await shop.fault_client.send(SetResponder("off"))
 
     # Count only payments, because a restart from an earlier test may be reported late.
     assert (await shop.interventions()).count(restart) == before.count(restart) + 1
@@ -326,10 +328,10 @@ async def test_no_acknowledged_order_is_lost_when_something_is_killed_under_load
 
     await eventually(busy)
     fault_id = await kill(shop, victim)
-    await shop.door.say(UndoFault(fault_id))
+    await shop.fault_client.send(UndoFault(fault_id))
     assert (await shop.integrity()).sound
 
-    await shop.door.say(SetTraffic(False))
+    await shop.fault_client.send(SetTraffic(False))
     try:
 
         async def quiet() -> bool:
@@ -339,7 +341,7 @@ async def test_no_acknowledged_order_is_lost_when_something_is_killed_under_load
         # A request in flight when traffic stopped may still complete, so check twice.
         settled = await shop.integrity()
     finally:
-        await shop.door.say(SetTraffic(True))
+        await shop.fault_client.send(SetTraffic(True))
 
     assert settled.orders_acknowledged > before
     assert settled.orders_lost == 0
@@ -359,7 +361,7 @@ async def test_the_probe_sees_a_kill_within_two_seconds_and_green_again_after_it
 
     await eventually(green)
     fault_id = await kill(shop, PAYMENTS)
-    effect = (await shop.door.say(FaultEffectQuery(fault_id))).effect
+    effect = (await shop.fault_client.send(FaultEffectQuery(fault_id))).effect
     assert effect is not None
 
     async def red() -> bool:
@@ -367,17 +369,17 @@ async def test_the_probe_sees_a_kill_within_two_seconds_and_green_again_after_it
         return last.first_bad_ns is not None and last.first_bad_ns >= effect.took_effect_ns
 
     await eventually(red, deadline_s=5)
-    await shop.door.say(UndoFault(fault_id))
+    await shop.fault_client.send(UndoFault(fault_id))
     await eventually(green)
 
 
 def test_when_the_orchestrator_is_killed_nothing_is_left_and_the_next_start_is_clean() -> None:
-    with tempfile.TemporaryDirectory(prefix="shop-") as folder:
-        shop = RunningShop(Path(folder))
+    with tempfile.TemporaryDirectory(prefix="shop-") as directory:
+        shop = RunningShop(Path(directory))
         shop.wait_until_up()
         members = shop.members()
         assert len(members) > 12
-        restart, used = RestartService(PAYMENTS, shop.generation(PAYMENTS)), key()
+        restart, used = RestartService(PAYMENTS, shop.process_instance(PAYMENTS)), key()
         asyncio.run(kill(shop, PAYMENTS))
         # This is what a crash between intent and outcome leaves on disk.
         RepairJournal(shop.paths.fleet / "repairs.jsonl").write(RepairJournalEntry(used, restart))
@@ -391,7 +393,7 @@ def test_when_the_orchestrator_is_killed_nothing_is_left_and_the_next_start_is_c
         asyncio.run(eventually(gone, deadline_s=5))
         assert [entry.state for entry in entries(shop)] == [UndoState.INJECTED]
 
-        shop = RunningShop(Path(folder))
+        shop = RunningShop(Path(directory))
         shop.wait_until_up()
         report = asyncio.run(shop.executor.perform(used, restart))
         status = shop.status(PAYMENTS)
@@ -399,16 +401,19 @@ def test_when_the_orchestrator_is_killed_nothing_is_left_and_the_next_start_is_c
 
         assert [entry.state for entry in entries(shop)] == [UndoState.UNDONE]
         assert status.alive
-        assert (report.outcome, report.generation) == (OutcomeKind.UNKNOWN, status.generation)
+        assert (report.outcome, report.process_instance) == (
+            OutcomeKind.UNKNOWN,
+            status.process_instance,
+        )
 
 
 def entries(shop: RunningShop) -> list[UndoEntry]:
     return list(latest_entries(ledger_path(shop.paths).read_bytes()).values())
 
 
-def test_a_shop_whose_proxies_are_gone_says_so_and_ends() -> None:
-    with tempfile.TemporaryDirectory(prefix="shop-") as folder:
-        shop = RunningShop(Path(folder))
+def test_a_shop_whose_proxies_are_gone_reports_it_and_ends() -> None:
+    with tempfile.TemporaryDirectory(prefix="shop-") as directory:
+        shop = RunningShop(Path(directory))
         shop.wait_until_up()
         members = shop.members()
         (proxy,) = (
@@ -420,21 +425,23 @@ def test_a_shop_whose_proxies_are_gone_says_so_and_ends() -> None:
 
         shop.stop()
         assert code == 1
-        assert "the proxy exited unexpectedly" in (Path(folder) / "fleet.err").read_text()
+        assert "the proxy exited unexpectedly" in (Path(directory) / "fleet.err").read_text()
         assert not any(alive(pid) for pid in members)
 
 
 @pytest.mark.parametrize(
-    ("manifest", "said"),
+    ("manifest", "message"),
     [(b"name = ", "fleet.toml: invalid TOML: Invalid value"), (None, "cannot read the manifest")],
 )
-def test_a_shop_that_cannot_start_says_why_in_one_line(manifest: bytes | None, said: str) -> None:
-    with tempfile.TemporaryDirectory(prefix="shop-") as folder:
+def test_a_shop_that_cannot_start_reports_why_in_one_line(
+    manifest: bytes | None, message: str
+) -> None:
+    with tempfile.TemporaryDirectory(prefix="shop-") as directory:
         if manifest is not None:
-            (Path(folder) / "fleet.toml").write_bytes(manifest)
+            (Path(directory) / "fleet.toml").write_bytes(manifest)
 
         ended = subprocess.run(
-            [sys.executable, "-m", "chaos.fleet", "--data-dir", folder],
+            [sys.executable, "-m", "chaos.fleet", "--data-dir", directory],
             cwd=ROOT,
             input=b"",
             capture_output=True,
@@ -442,7 +449,7 @@ def test_a_shop_that_cannot_start_says_why_in_one_line(manifest: bytes | None, s
         )
 
         assert ended.returncode == 1
-        assert said in ended.stderr.decode()
+        assert message in ended.stderr.decode()
         assert ended.stderr.count(b"\n") == 1
 
 
@@ -451,8 +458,8 @@ def command_line(pid: int) -> bytes:
 
 
 def test_when_the_lifeline_closes_everything_ends_cleanly() -> None:
-    with tempfile.TemporaryDirectory(prefix="shop-") as folder:
-        shop = RunningShop(Path(folder))
+    with tempfile.TemporaryDirectory(prefix="shop-") as directory:
+        shop = RunningShop(Path(directory))
         shop.wait_until_up()
         members = shop.members()
 
@@ -461,4 +468,4 @@ def test_when_the_lifeline_closes_everything_ends_cleanly() -> None:
         assert code == 0
         assert not any(alive(pid) for pid in members)
         assert not shop.paths.endpoints.exists()
-        assert (Path(folder) / "fleet.err").read_text() == ""
+        assert (Path(directory) / "fleet.err").read_text() == ""

@@ -82,9 +82,9 @@ async def test_a_killed_service_is_restarted_and_a_needless_restart_repeats_its_
 ) -> None:
     killed = await put_in(shop, KillService("payments"))
 
-    await actuator.perform(RestartService(PAYMENTS, shop.generation("payments")))
+    await actuator.perform(RestartService(PAYMENTS, shop.process_instance("payments")))
     assert not await present(shop, killed)
-    await actuator.perform(RestartService(PAYMENTS, shop.generation("payments")))
+    await actuator.perform(RestartService(PAYMENTS, shop.process_instance("payments")))
 
     first, second = starts_log(shop.paths.fleet).read_text().splitlines()[-2:]
     assert first == second
@@ -101,26 +101,28 @@ async def test_a_release_is_the_only_change_and_is_reverted_through_its_link(
     assert isinstance(record, ChangeObserved)
     assert change.name == str(release_link(shop.paths.fleet, "cart"))
     await actuator.perform(RevertChange(CART, change.id, record.new, record.old))
-    assert shop.generation("cart").release == "1.0.0"
+    assert shop.process_instance("cart").release == "1.0.0"
 
-    await actuator.perform(RollBack(CART, shop.generation("cart"), "1.1.0"))
-    assert shop.generation("cart").release == "1.1.0"
+    await actuator.perform(RollBack(CART, shop.process_instance("cart"), "1.1.0"))
+    assert shop.process_instance("cart").release == "1.1.0"
 
 
 async def test_a_rollback_through_the_supervisor_fails_no_request(shop, actuator):
     catalog = ServiceName("catalog")
-    await shop.door.say(InjectFault(os.urandom(8).hex(), DeployRelease("catalog", "1.0.1")))
-    assert shop.generation("catalog").release == "1.0.1"
+    await shop.fault_client.send(
+        InjectFault(os.urandom(8).hex(), DeployRelease("catalog", "1.0.1"))
+    )
+    assert shop.process_instance("catalog").release == "1.0.1"
     seconds = len(shop.load_log())
     await until(lambda: len(shop.load_log()) > seconds + 3, 60)
     await until(lambda: not any(it.bad for it in shop.load_log()[-3:]), 60)
     failed = shop.failed_requests()
 
-    await actuator.perform(RollBack(catalog, shop.generation("catalog"), "1.0.0"))
+    await actuator.perform(RollBack(catalog, shop.process_instance("catalog"), "1.0.0"))
 
     seconds = len(shop.load_log())
     await until(lambda: len(shop.load_log()) > seconds + 1, 60)
-    assert shop.generation("catalog").release == "1.0.0"
+    assert shop.process_instance("catalog").release == "1.0.0"
     assert shop.failed_requests() == failed
 
 
@@ -129,7 +131,11 @@ async def test_a_bad_configuration_is_reported_and_reverted_as_a_user_defined_pa
 ) -> None:
     async def reports(now: str, earlier: tuple[str, ...]) -> bool:
         services = (await fetch_status(shop.paths.status_socket)).services
-        found = [it.dial(RuntimeParameterKind.SETTINGS) for it in services if it.name == PAYMENTS]
+        found = [
+            it.find_parameter(RuntimeParameterKind.SETTINGS)
+            for it in services
+            if it.name == PAYMENTS
+        ]
         return [(it.now, it.may_be) for it in found if it is not None] == [(now, earlier)]
 
     await eventually(lambda: reports("r1", ()))
@@ -166,7 +172,7 @@ async def test_the_only_checks_are_the_shops_and_they_end_a_blocking_session(
 
 async def test_the_rulebook_sees_and_ends_a_blocking_session_by_itself(shop: RunningShop) -> None:
     held = await put_in(shop, HoldLock("postgres", "charges"))
-    await shop.door.say(SetResponder("rulebook"))
+    await shop.fault_client.send(SetResponder("rulebook"))
     try:
         await until(lambda: bool(shop.status("postgres").blockers), 30)
         (blocker,) = shop.status("postgres").blockers
@@ -178,4 +184,4 @@ async def test_the_rulebook_sees_and_ends_a_blocking_session_by_itself(shop: Run
 
         await eventually(is_ended, 60)
     finally:
-        await shop.door.say(SetResponder("off"))
+        await shop.fault_client.send(SetResponder("off"))

@@ -46,7 +46,7 @@ async def test_a_fault_affects_customers_until_it_is_undone(
         last = read_probe_log(shop.paths.probe_log.read_bytes())[-seconds:]
         return all(second.green for second in last)
 
-    async def suffering() -> bool:
+    async def is_affected() -> bool:
         return not green(1)
 
     async def served() -> bool:
@@ -55,8 +55,8 @@ async def test_a_fault_affects_customers_until_it_is_undone(
     await eventually(served, deadline_s=40)
     name = str(msgspec.json.encode(fault))
 
-    assert first((await shop.door.say(InjectFault(name, fault))).effect) == (True, True)
-    await eventually(suffering)
-    assert first((await shop.door.say(UndoFault(name))).effect) == (True, False)
+    assert first((await shop.fault_client.send(InjectFault(name, fault))).effect) == (True, True)
+    await eventually(is_affected)
+    assert first((await shop.fault_client.send(UndoFault(name))).effect) == (True, False)
     await eventually(served, deadline_s=40)
-    assert first((await shop.door.say(FaultEffectQuery(name))).effect) == (True, False)
+    assert first((await shop.fault_client.send(FaultEffectQuery(name))).effect) == (True, False)

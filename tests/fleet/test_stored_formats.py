@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.fleet.commands import by_hand
-from tests.fleet.stored import FORMATS, GoingOn, asked, run, unpacked
+from tests.fleet.stored import FORMATS, GoingOn, run, run_cli, unpacked
 
 pytestmark = [pytest.mark.fleet, pytest.mark.world]
 
@@ -29,12 +29,12 @@ def test_a_stored_drill_ledger_verifies_and_replays_and_its_recording_is_evaluat
     results = stored / "results.jsonl"
 
     proof = run(stored, "admin", "verify", "--trust", genesis, ledger)
-    story = run(stored, "console", "--plain", "--replay", ledger)
+    timeline = run(stored, "console", "--plain", "--replay", ledger)
     run(stored, "lab", "evaluate", str(stored / "recording"), "--out", str(results))
 
     assert "1 incidents, 1 certificates, each signed by a quorum" in proof
-    assert "acted         actuator: step 1 done" in story
-    assert re.search(r"closed        shop/(checkout|payments)#1: resolved", story)
+    assert "acted         actuator: step 1 done" in timeline
+    assert re.search(r"closed        shop/(checkout|payments)#1: resolved", timeline)
     judged = json.loads(results.read_text())
     assert judged["ranking"][0]["service"] == "payments"
 
@@ -49,12 +49,12 @@ def test_a_stored_ledger_with_changes_and_guarded_actions_replays(stored: Path) 
     ledger, genesis = str(stored / "demo/ledger.sqlite"), str(stored / "demo/genesis.json")
 
     proof = run(stored, "admin", "verify", "--trust", genesis, ledger)
-    story = run(stored, "console", "--plain", "--replay", ledger)
+    timeline = run(stored, "console", "--plain", "--replay", ledger)
 
     assert "3 incidents, 3 certificates, each signed by a quorum" in proof
-    assert f"revert change {change} of cart" in story
-    assert f"end session {session} of postgres" in story
-    assert "closed        shop/checkout#3: resolved" in story
+    assert f"revert change {change} of cart" in timeline
+    assert f"end session {session} of postgres" in timeline
+    assert "closed        shop/checkout#3: resolved" in timeline
 
 
 @pytest.fixture
@@ -69,17 +69,23 @@ def cluster(stored: Path) -> Iterator[GoingOn]:
 def test_a_cluster_killed_with_an_open_incident_resumes_and_closes_it(
     cluster: GoingOn,
 ) -> None:
-    by_hand(lambda: "swarm         ready" in cluster.story, 40, f"ready: {cluster.story}")
+    by_hand(
+        lambda: "swarm         ready" in cluster.timeline_text,
+        40,
+        f"ready: {cluster.timeline_text}",
+    )
     cluster.page("resolved")
 
-    by_hand(lambda: "closed        mine/orders#1" in cluster.story, 60, cluster.story)
+    by_hand(
+        lambda: "closed        mine/orders#1" in cluster.timeline_text, 60, cluster.timeline_text
+    )
 
     ledger, genesis = (
-        cluster.folder / "run/engine/ledger.sqlite",
-        cluster.folder / "run/genesis.json",
+        cluster.directory / "run/engine/ledger.sqlite",
+        cluster.directory / "run/genesis.json",
     )
     # A quorum seals the ledger within seconds of its last entry.
     words = ("admin", "verify", "--trust", str(genesis), str(ledger))
-    by_hand(lambda: not asked(cluster.folder, *words).returncode, 40, f"holds: {ledger}")
-    proof = run(cluster.folder, *words)
+    by_hand(lambda: not run_cli(cluster.directory, *words).returncode, 40, f"holds: {ledger}")
+    proof = run(cluster.directory, *words)
     assert "hash chain and signatures are valid; a quorum sealed its end" in proof

@@ -79,8 +79,8 @@ exec {tools}/"$@"
 @pytest.fixture(scope="module")
 def shared() -> Iterator[Path]:
     """Yield a directory that has the same path in the machine."""
-    with tempfile.TemporaryDirectory(prefix="systemd-") as folder:
-        yield Path(folder)
+    with tempfile.TemporaryDirectory(prefix="systemd-") as directory:
+        yield Path(directory)
 
 
 @pytest.fixture(scope="module")
@@ -113,7 +113,7 @@ async def test_each_command_restarts_its_process_instance_once_and_no_other(
         OutcomeKind.NOT_DONE,
         "the process instance has changed since the plan was made",
     )
-    assert await harness.run("web") == done.generation != first
+    assert await harness.run("web") == done.process_instance != first
 
 
 async def test_restarts_beyond_the_start_limit_of_a_unit_leave_the_service_running(
@@ -128,7 +128,7 @@ async def test_the_last_exit_is_known_after_systemd_has_restarted_the_unit(
 ) -> None:
     killed = await harness.run("web")
     machine.kill(WEB)
-    while (status := await harness.status("web")).generation == killed or not status.alive:
+    while (status := await harness.status("web")).process_instance == killed or not status.alive:
         pass
 
     assert (status.restarts, status.last_exit) == (1, "signal 9")
@@ -168,18 +168,18 @@ async def test_a_release_symlink_is_rolled_back_and_restored(
         machine.run("systemctl", "restart", WEB)  # … then the service.
 
         back = await harness.roll_back("web", "1.0")
-        assert (back.outcome, back.generation) == (OutcomeKind.DONE, await harness.run("web"))
-        assert _folder_of(machine) == shared / "releases" / "1.0"
+        assert (back.outcome, back.process_instance) == (OutcomeKind.DONE, await harness.run("web"))
+        assert _directory_of(machine) == shared / "releases" / "1.0"
         undone = await harness.undo("web", "1.1")
         assert undone.outcome is OutcomeKind.DONE
-        assert _folder_of(machine) == shared / "releases" / "1.1"
+        assert _directory_of(machine) == shared / "releases" / "1.1"
 
         (shared / "releases" / "1.0").rmdir()
         gone = await harness.roll_back("web", "1.0")
         assert (gone.outcome, "deploy 1.0 again" in gone.reason) == (OutcomeKind.NOT_DONE, True)
 
 
-def _folder_of(machine: SystemdMachine) -> Path:
+def _directory_of(machine: SystemdMachine) -> Path:
     """Return the working directory of the running service."""
     pid = machine.run("systemctl", "show", "--property=MainPID", "--value", WEB)
     return Path(machine.run("readlink", f"/proc/{pid}/cwd"))
@@ -211,8 +211,8 @@ async def test_all_units_are_read_at_once_and_a_stopped_unit_is_not_a_fault(
         finally:
             reading.cancel()
 
-        told = {it.name: it.life.state for it in harness.reader.status.services if it.life}
-        assert told == {
+        states = {it.name: it.life.state for it in harness.reader.status.services if it.life}
+        assert states == {
             "web": ProcessLifecycleState.STARTING,
             "stopped": ProcessLifecycleState.STOPPED,
             "ended": ProcessLifecycleState.ENDED,
@@ -307,7 +307,7 @@ async def test_only_a_change_of_a_monitored_unit_triggers_a_poll(
         triggers.clear()
 
         for _ in range(2):  # systemd loads a stopped unit for each query, and announces that.
-            await group.look("app")
+            await group.poll("app")
         machine.run("systemctl", "start", "other")
         await until(lambda: b"other_2eservice" in b"".join(chunks))
         assert not triggers
@@ -344,7 +344,7 @@ async def test_a_new_status_text_starts_no_systemctl(
     async def after_texts(count: int) -> bool:
         chunks.clear()
         await until(lambda: b"".join(chunks).count(b"StatusText") >= count)
-        return (await group.look("app"))["app"].alive
+        return (await group.poll("app"))["app"].alive
 
     watching = asyncio.create_task(group.watch.run())
     try:
@@ -355,7 +355,7 @@ async def test_a_new_status_text_starts_no_systemctl(
 
         machine.run("systemctl", "stop", "counts")
         await until(lambda: not group.watch.is_unchanged)
-        assert not (await group.look("app"))["app"].alive
+        assert not (await group.poll("app"))["app"].alive
     finally:
         watching.cancel()
         machine.run("systemctl", "stop", "counts")
@@ -372,13 +372,13 @@ async def test_without_a_bus_systemctl_starts_only_after_systemd_has_run(
     await group.watch.run()
     try:
         for _ in range(50):
-            assert (await group.look("app"))["app"].alive
+            assert (await group.poll("app"))["app"].alive
             await asyncio.sleep(0.01)
         assert len(started) < 15
 
         # Neither the processes nor the files of this unit change when its stop begins.
         machine.run("systemctl", "stop", "--no-block", "slow")
-        assert (await group.look("app"))["app"].phase is OrchestratorPhase.STOPPING
+        assert (await group.poll("app"))["app"].phase is OrchestratorPhase.STOPPING
     finally:
         machine.kill("slow")
 
@@ -386,8 +386,8 @@ async def test_without_a_bus_systemctl_starts_only_after_systemd_has_run(
 def test_walks_read_a_running_unit_again_only_after_a_restart_or_a_reload(
     machine: SystemdMachine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    asked, read_unit = [], walk.read_unit
-    monkeypatch.setattr(walk, "read_unit", lambda it: asked.append(it) or read_unit(it))
+    calls, read_unit = [], walk.read_unit
+    monkeypatch.setattr(walk, "read_unit", lambda it: calls.append(it) or read_unit(it))
     monkeypatch.setattr(
         walk, "_REWRITTEN", [f"/proc/{machine.init}/root{it}" for it in walk._REWRITTEN]
     )
@@ -397,7 +397,7 @@ def test_walks_read_a_running_unit_again_only_after_a_restart_or_a_reload(
         return " ".join(walk.SystemdWalk({}).command(service))
 
     machine.install("kept.service", FRAGILE)
-    assert ([command(7) for _ in range(3)], len(asked)) == (["/bin/sleep 1000"] * 3, 1)
+    assert ([command(7) for _ in range(3)], len(calls)) == (["/bin/sleep 1000"] * 3, 1)
     machine.install("kept.service", FRAGILE.replace("1000", "2000"))
     assert [command(7), command(7), command(8), command()] == ["/bin/sleep 2000"] * 4
-    assert len(asked) == 4
+    assert len(calls) == 4

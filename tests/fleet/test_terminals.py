@@ -37,16 +37,16 @@ sys.exit(launch_engine(Path(sys.argv[1]), argparse.Namespace(may=None, make_depl
 class InTerminal:
     """A command in a terminal of its own, which can be closed."""
 
-    def __init__(self, argv: list[str], folder: Path) -> None:
+    def __init__(self, argv: list[str], directory: Path) -> None:
         self._ours, its = pty.openpty()
-        self.said = b""
+        self.output = b""
 
         def take() -> None:
             fcntl.ioctl(0, termios.TIOCSCTTY, 0)
 
         self.process = subprocess.Popen(
             argv,
-            env={**environment(folder / "state"), "TERM": "xterm", "PYTHONPATH": str(ROOT)},
+            env={**environment(directory / "state"), "TERM": "xterm", "PYTHONPATH": str(ROOT)},
             stdin=its,
             stdout=its,
             stderr=its,
@@ -58,8 +58,8 @@ class InTerminal:
 
     def _read(self) -> None:
         with suppress(OSError):
-            while said := os.read(self._ours, 65_536):
-                self.said += said
+            while chunk := os.read(self._ours, 65_536):
+                self.output += chunk
 
     def close(self) -> None:
         """Close the terminal, so that the kernel sends SIGHUP to the foreground process."""
@@ -68,10 +68,10 @@ class InTerminal:
             self.process.send_signal(signal.SIGHUP)
 
 
-def run(folder: Path, *words: str) -> tuple[int, str]:
+def run(directory: Path, *words: str) -> tuple[int, str]:
     done = subprocess.run(
         command(*words),
-        env=environment(folder / "state"),
+        env=environment(directory / "state"),
         stdin=subprocess.DEVNULL,
         capture_output=True,
         text=True,
@@ -88,16 +88,16 @@ def test_monitoring_outlives_its_terminal_as_the_only_engine_and_shows_how_to_st
     paths = DataPaths(tmp_path / "state/incident-commander/mine")
     terminal = InTerminal([*command()[:1], "-c", WATCH, str(file)], tmp_path)
     try:
-        by_hand(lambda: b"\x1b[?1049h" in terminal.said, 120, "the console does not open")
+        by_hand(lambda: b"\x1b[?1049h" in terminal.output, 120, "the console does not open")
         engine = lock_holder_pid(paths.engine)
         assert alive(engine)
 
         terminal.close()
-        code, said = run(tmp_path, "serve", "engine", "--config", str(file))
+        code, output = run(tmp_path, "serve", "engine", "--config", str(file))
 
         assert code == 1
-        assert f"an engine (pid {engine}) already uses this data directory" in said
-        assert said.rstrip().endswith(f"or stop it first: kill {engine}")
+        assert f"an engine (pid {engine}) already uses this data directory" in output
+        assert output.rstrip().endswith(f"or stop it first: kill {engine}")
         _, left = run(tmp_path, "admin", "uninstall", str(file))
         assert "rm -r" not in left
         assert f"kill {engine}" in left

@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 from tests.fleet.commands import by_hand, command
-from tests.fleet.test_five_nodes import Host, hosts, looks, pytestmark
+from tests.fleet.test_five_nodes import Host, discovery_flags, hosts, pytestmark
 
 __all__ = ["hosts", "pytestmark"]
 
@@ -34,26 +34,26 @@ asyncio.run(main())
 
 
 def ask(engine: Host, **query: object) -> str:
-    name = f"query{len(list(engine.folder.glob('query*')))}"
+    name = f"query{len(list(engine.directory.glob('query*')))}"
     engine.start(
         name, sys.executable, "-c", ASKS, json.dumps(query), str(Path(__file__).parents[2])
     )
     engine.wait_for(name, "end of answer")
-    return engine.said(name)
+    return engine.read_output(name)
 
 
 def join(engine: Host, host: Host) -> None:
     name = f"m{host.number}"
     engine.start(name, *command("node", "add", name, "--listen", "10.77.0.1:8700"))
     engine.wait_for(name, "waiting for")
-    (token,) = re.findall(r"join (\S+)", engine.said(name))
-    host.start("join", *command("node", "join", token, *looks(host)))
+    (token,) = re.findall(r"join (\S+)", engine.read_output(name))
+    host.start("join", *command("node", "join", token, *discovery_flags(host)))
     engine.wait_for(name, "monitored from now on")
 
 
 def test_a_node_works_with_its_own_key_and_answers_the_engine(hosts: list[Host]) -> None:
     engine, second, third, *_ = hosts
-    engine.does("connect", "fleet.toml", "--no-start", *looks(engine))
+    engine.does("connect", "fleet.toml", "--no-start", *discovery_flags(engine))
     engine.start("engine", *command("serve", "engine", "--config", "fleet.toml"))
     engine.wait_for("engine", "data directory ")
     engine.start("story", *command("console", "--plain"))

@@ -28,7 +28,7 @@ WRITES = {"no file written": ":", "1 MB written": "printf %1000000s x >/upload"}
 
 def _make_images(machine: DockerMachine) -> None:
     machine.make_image("small", "1")
-    archive = machine.folder / "image.tar"
+    archive = machine.directory / "image.tar"
     with tarfile.open(archive, "a") as image:
         for number in range(IMAGE_FILES):
             image.addfile(tarfile.TarInfo(f"opt/{number // 100}/{number}"))
@@ -64,13 +64,13 @@ def _measure(site: Site, case: str, write: str) -> Figure:
 def main() -> int:
     """Print the ratios of the medians of interleaved rounds. Return 1 if one misses the target."""
     with (
-        tempfile.TemporaryDirectory(prefix="docker-") as folder,
-        docker_machine(Path(folder)) as machine,
+        tempfile.TemporaryDirectory(prefix="docker-") as directory,
+        docker_machine(Path(directory)) as machine,
     ):
         version = machine.run("docker", "info", "--format=Docker {{.ServerVersion}}, {{.Driver}}")
         _make_images(machine)
-        Path(folder, "compose.yaml").write_text(PROJECT)
-        site = Site(machine, Path(folder), Compose("shop", "web"))
+        Path(directory, "compose.yaml").write_text(PROJECT)
+        site = Site(machine, Path(directory), Compose("shop", "web"))
         figures = [_measure(site, *it) for it in WRITES.items()]
     sys.stdout.write(f"{version}\n{table(figures)}\n")
     return int(not all(it.holds for it in figures))

@@ -35,17 +35,17 @@ def direct_accesses(source):
     tree = ast.parse(source)
     return sorted(
         (it.lineno, name)
-        for it in _outside_readings(tree)
+        for it in _nodes_outside_reading(tree)
         if isinstance(it, ast.Call) and _is_access(it, name := ast.unparse(it.func))
     )
 
 
-def _outside_readings(node):
+def _nodes_outside_reading(node):
     for child in ast.iter_child_nodes(node):
         decorators = getattr(child, "decorator_list", ())
         if not any(ast.unparse(it).startswith("reading(") for it in decorators):
             yield child
-            yield from _outside_readings(child)
+            yield from _nodes_outside_reading(child)
 
 
 def _is_access(call, name):

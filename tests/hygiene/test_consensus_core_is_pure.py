@@ -9,9 +9,9 @@ import pytest
 import engine.consensus
 import lab.simulator
 
-FOLDER = Path(engine.consensus.__file__).parent
+DIRECTORY = Path(engine.consensus.__file__).parent
 SHELLS = {"runtime.py", "client.py", "vote_log.py"}
-CORE = sorted(path.name for path in FOLDER.glob("*.py") if path.name not in SHELLS)
+CORE = sorted(path.name for path in DIRECTORY.glob("*.py") if path.name not in SHELLS)
 FORBIDDEN = {"asyncio", "time", "random", "socket", "os", "threading", "datetime", "secrets"}
 
 SIMULATOR = Path(lab.simulator.__file__).parent
@@ -31,7 +31,7 @@ def _imported(path: Path) -> set[str]:
 
 @pytest.mark.parametrize("name", CORE)
 def test_a_core_module_is_pure(name: str) -> None:
-    assert not _imported(FOLDER / name) & FORBIDDEN
+    assert not _imported(DIRECTORY / name) & FORBIDDEN
 
 
 @pytest.mark.parametrize("name", sorted(path.name for path in SIMULATOR.glob("*.py")))
@@ -58,4 +58,4 @@ def test_the_whole_core_requires_full_coverage_without_exclusions() -> None:
     assert set(floor["run"]["omit"].split()) == left_out
     assert floor["report"]["fail_under"] == "100"
     assert not floor["report"]["exclude_lines"] + floor["report"]["partial_branches"]
-    assert not [name for name in CORE if "pragma" in (FOLDER / name).read_text()]
+    assert not [name for name in CORE if "pragma" in (DIRECTORY / name).read_text()]

@@ -29,15 +29,15 @@ def test_the_answers_in_the_manual_match_the_real_output(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     manual = (REPOSITORY / "docs/how-to/llm.md").read_text()
-    _, *asked = manual.split("$ incident-commander ask ")
-    assert len(asked) == 2
+    _, *examples = manual.split("$ incident-commander ask ")
+    assert len(examples) == 2
 
-    for block in asked:
+    for block in examples:
         command, _, shown = block.partition("```")[0].partition("\n")
         assert main.main(["ask", *shlex.split(command)]) == 0
         beginning, cut, _ = shown.partition("…")
-        said = capsys.readouterr().out
-        assert said.startswith(beginning) if cut else said == shown
+        output = capsys.readouterr().out
+        assert output.startswith(beginning) if cut else output == shown
 
 
 def test_the_log_line_in_the_manual_is_understood(capsys: pytest.CaptureFixture[str]) -> None:

@@ -170,7 +170,7 @@ def _objections_to_one(words: list[str]) -> Iterator[str]:
 
 def _unknown(parser: argparse.ArgumentParser, words: list[str]) -> Iterator[str]:
     options = cast("dict[str, argparse.Action]", vars(parser)["_option_string_actions"])
-    places = [it for it in _actions(parser) if not it.option_strings]
+    positionals = [it for it in _actions(parser) if not it.option_strings]
     below = _below(parser)
     rest = list(words)
     while rest:
@@ -188,7 +188,7 @@ def _unknown(parser: argparse.ArgumentParser, words: list[str]) -> Iterator[str]
                 yield from _refused(parser, options[name], value or rest.pop(0))
                 while options[name].nargs in ("*", "+") and rest and not rest[0].startswith("-"):
                     yield from _refused(parser, options[name], rest.pop(0))
-        elif not places:
+        elif not positionals:
             yield f"{parser.prog} takes no {word!r}"
         elif below and not _is_placeholder(word):
             for name in word.split("|"):
@@ -198,8 +198,10 @@ def _unknown(parser: argparse.ArgumentParser, words: list[str]) -> Iterator[str]
                     yield f"{parser.prog} has no {name!r}"
             return
         else:
-            place = places[0] if places[0].nargs in ("*", "+") else places.pop(0)
-            yield from _refused(parser, place, word)
+            positional = (
+                positionals[0] if positionals[0].nargs in ("*", "+") else positionals.pop(0)
+            )
+            yield from _refused(parser, positional, word)
 
 
 def _refused(parser: argparse.ArgumentParser, action: argparse.Action, word: str) -> Iterator[str]:
@@ -252,21 +254,23 @@ def test_every_whole_file_of_settings_in_a_document_can_be_read(
 ) -> None:
     blocks = [block[2] for block in FENCED.finditer(document.read_text()) if block[1] == "toml"]
 
-    assert [said for block in blocks if (said := _objection_to_file(block, blocks, tmp_path))] == []
+    assert [
+        problem for block in blocks if (problem := _objection_to_file(block, blocks, tmp_path))
+    ] == []
 
 
-def _objection_to_file(block: str, beside: list[str], folder: Path) -> str:
+def _objection_to_file(block: str, beside: list[str], directory: Path) -> str:
     """Return the error from reading a settings, policy or fleet file. Other blocks pass."""
-    file = folder / "documented.toml"
+    file = directory / "documented.toml"
     file.write_text(block)
     try:
         keys = set(tomllib.loads(block))
         if "fleet" in keys:
             settings = tomllib.loads(block)
             fleets = [other for other in beside if "[slo]" in other or "[objective]" in other]
-            (folder / settings["fleet"]).write_text(fleets[0] if fleets else SHOP.read_text())
+            (directory / settings["fleet"]).write_text(fleets[0] if fleets else SHOP.read_text())
             if settings.get("policy"):
-                write_rules(Rules(), folder / settings["policy"])
+                write_rules(Rules(), directory / settings["policy"])
             read_settings(file)
         elif "service" in keys:
             read_settings(file)
@@ -304,7 +308,7 @@ def test_valid_commands_are_recognised_in_every_notation(text: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "message"),
     [
         ("`incident-commander admin fly`", "main.py admin has no 'fly'"),
         ("`incident-commander access revoke ana --no`", "main.py access revoke has no option --no"),
@@ -323,8 +327,8 @@ def test_valid_commands_are_recognised_in_every_notation(text: str) -> None:
         ("`main.py deploy screens dev --do defrost`", "there is no command defrost"),
     ],
 )
-def test_an_unknown_command_or_option_is_reported(text: str, said: str) -> None:
-    assert _found(text) == [said]
+def test_an_unknown_command_or_option_is_reported(text: str, message: str) -> None:
+    assert _found(text) == [message]
 
 
 def test_targets_are_found_in_blocks_and_in_prose() -> None:

@@ -37,6 +37,6 @@ def test_an_actions_first_row_has_the_risk_of_the_catalogue(rule: ActionRule) ->
 
 
 def test_an_action_that_always_needs_approval_is_marked() -> None:
-    asking = {it.action for it in NEWEST.rules if it.always_asks}
+    approval_actions = {it.action for it in NEWEST.rules if it.always_asks}
 
-    assert {it.approval for it in documented_rows() if it.action in asking} == {"always"}
+    assert {it.approval for it in documented_rows() if it.action in approval_actions} == {"always"}

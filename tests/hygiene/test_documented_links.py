@@ -37,9 +37,9 @@ def objection(target: Path, anchor: str | None) -> str:
 def test_every_link_of_a_document_leads_to_a_file_and_a_heading(document: Path) -> None:
     prose = FENCED.sub("", document.read_text())
     found = [
-        f"{path or document.name}#{anchor}: {said}"
+        f"{path or document.name}#{anchor}: {problem}"
         for path, anchor in LINK.findall(prose)
-        if (said := objection((document.parent / path) if path else document, anchor))
+        if (problem := objection((document.parent / path) if path else document, anchor))
     ]
 
     assert found == []

@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 REPOSITORY = Path(__file__).resolve().parents[2]
-PROCESSOR_TIME_S = 0.5
+MAX_CPU_TIME_S = 0.5
 """The CPU time limit. Measured: 0.05 s on two cores, 2026-11-23."""
 SCREENS = {"PySide6", "pyvista", "pyvistaqt", "textual", "vtk"}
 
@@ -21,7 +21,7 @@ def ask_for_help(*options: str) -> subprocess.CompletedProcess[str]:
     )
 
 
-def children_processor_time_s() -> float:
+def children_cpu_time_s() -> float:
     usage = resource.getrusage(resource.RUSAGE_CHILDREN)
     return usage.ru_utime + usage.ru_stime
 
@@ -29,12 +29,12 @@ def children_processor_time_s() -> float:
 def test_help_takes_little_cpu_time() -> None:
     ask_for_help()  # The first run compiles and reads from disk.
 
-    before_s = children_processor_time_s()
+    before_s = children_cpu_time_s()
     answer = ask_for_help()
-    taken_s = children_processor_time_s() - before_s
+    taken_s = children_cpu_time_s() - before_s
 
     assert "doctor" in answer.stdout
-    assert taken_s <= PROCESSOR_TIME_S
+    assert taken_s <= MAX_CPU_TIME_S
 
 
 def test_help_imports_no_ui_library() -> None:

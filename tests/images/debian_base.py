@@ -12,9 +12,9 @@ UNNEEDED = ("usr/share/doc", "usr/share/man", "usr/share/locale", "var/lib/apt/l
 SEARCHED = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
-def make_base(machine: DockerMachine, name: str, folder: Path) -> None:
+def make_base(machine: DockerMachine, name: str, directory: Path) -> None:
     """Import the image ``name`` with this machine's CA certificates, so builds reach the same hosts."""
-    root = folder / SUITE
+    root = directory / SUITE
     options = ("--variant=minbase", f"--include={PACKAGES}")
     machine.run("debootstrap", *options, SUITE, str(root), PATH=MACHINE_PATH)
     for unneeded in UNNEEDED:
@@ -31,7 +31,7 @@ def make_base(machine: DockerMachine, name: str, folder: Path) -> None:
     trusted = "etc/ssl/certs/ca-certificates.crt"
     shutil.copy(f"/{trusted}", root / trusted)
     (root / "etc/pip.conf").write_text(f"[global]\ncert = /{trusted}\n")
-    archive = folder / "base.tar"
+    archive = directory / "base.tar"
     without = ("--exclude=./dev", "--exclude=./var/cache/apt/archives/*.deb")
     machine.run("tar", "--directory", str(root), *without, "--create", f"--file={archive}", ".")
     settings = ("--change", f"ENV PATH={SEARCHED}", "--change", "ENV LANG=C.UTF-8")

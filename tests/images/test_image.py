@@ -20,7 +20,7 @@ ROOT = Path(__file__).resolve().parents[2]
 IMAGE = "registry.test/incident-commander:1"
 AWS_IMAGE = "registry.test/incident-commander-aws:1"
 OF_DEBIAN = os.environ.get("TEST_IMAGE_BASE") == "debian"
-STORY_S = 180
+DRILL_TIMEOUT_S = 180
 
 pytestmark = [
     pytest.mark.timeout(1_800),
@@ -33,10 +33,10 @@ pytestmark = [
 def machine() -> Iterator[DockerMachine]:
     """Yield a daemon whose containers reach only each other. The image was built with network access."""
     with tempfile.TemporaryDirectory(prefix="images-") as name:
-        folder = Path(name)
-        (settings := folder / "shop.toml").write_text(SETTINGS)
-        contexts = {IMAGE: ROOT, AWS_IMAGE: stage_image(folder / "aws", staged(settings).parent)}
-        with docker_machine(folder, shares_network=True) as builder:
+        directory = Path(name)
+        (settings := directory / "shop.toml").write_text(SETTINGS)
+        contexts = {IMAGE: ROOT, AWS_IMAGE: stage_image(directory / "aws", staged(settings).parent)}
+        with docker_machine(directory, shares_network=True) as builder:
             if OF_DEBIAN:
                 base, aws_base = [
                     line.split()[1]
@@ -44,11 +44,11 @@ def machine() -> Iterator[DockerMachine]:
                     for line in (context / "Dockerfile").read_text().splitlines()
                     if line.startswith("FROM ")
                 ]
-                make_base(builder, base, folder)
+                make_base(builder, base, directory)
                 builder.run("docker", "tag", base, aws_base)
             for image, context in contexts.items():
                 builder.run("docker", "build", "--network=host", f"--tag={image}", str(context))
-        with docker_machine(folder) as machine:
+        with docker_machine(directory) as machine:
             machine.make_image("shop", "1")
             yield machine
 
@@ -56,9 +56,11 @@ def machine() -> Iterator[DockerMachine]:
 def test_the_image_has_the_runtime_files_and_its_user_cannot_change_them(
     machine: DockerMachine,
 ) -> None:
-    look = "id -u; find /opt/incident_commander -maxdepth 1 -printf '%f\n'; touch /opt/mine || true"
+    script = (
+        "id -u; find /opt/incident_commander -maxdepth 1 -printf '%f\n'; touch /opt/mine || true"
+    )
     user, *held = machine.run(
-        "docker", "run", "--rm", "--entrypoint=sh", IMAGE, "-c", look
+        "docker", "run", "--rm", "--entrypoint=sh", IMAGE, "-c", script
     ).splitlines()
 
     assert user == "10000"
@@ -75,7 +77,7 @@ def test_the_demo_runs_without_a_network_on_a_read_only_root(
     name = machine.run("docker", "run", "--detach", "--network=none", "--read-only", IMAGE, "demo")
     try:
         last_line = "incident-commander admin verify"
-        wait_until(lambda: last_line in machine.run("docker", "logs", name), 3 * STORY_S)
+        wait_until(lambda: last_line in machine.run("docker", "logs", name), 3 * DRILL_TIMEOUT_S)
         assert machine.run("docker", "logs", name).count("drill finished: ✓ passed") == 3
         machine.run("docker", "stop", "--time=30", name)
         assert machine.run("docker", "inspect", "--format={{.State.ExitCode}}", name) != "137"
@@ -106,7 +108,7 @@ def test_the_image_for_aws_runs_the_swarm_with_the_limits_of_its_task(machine, t
         return "5 of 5 agents are healthy" in output.stdout
 
     try:
-        wait_until(is_running, STORY_S)
+        wait_until(is_running, DRILL_TIMEOUT_S)
     finally:
         machine.run("docker", "rm", "--force", name)
 
@@ -117,7 +119,7 @@ def beside(machine: DockerMachine, tmp_path: Path) -> Iterator[tuple[str, ...]]:
     machine.run("docker", "run", "--detach", "--name=orders", "--restart=always", "shop")
     yield (
         *("docker", "run", "--rm", "--network=host", "--user=0"),
-        f"--volume={machine.folder}/docker.sock:/var/run/docker.sock",
+        f"--volume={machine.directory}/docker.sock:/var/run/docker.sock",
         *(f"--volume={tmp_path}:/here", "--workdir=/here"),
     )
     machine.run("docker", "rm", "--force", "orders")
@@ -153,8 +155,8 @@ def test_the_compose_file_watches_what_runs_beside_it(
     machine: DockerMachine, beside: tuple[str, ...], tmp_path: Path
 ) -> None:
     (tmp_path / "compose.yaml").write_text((ROOT / "compose.yaml").read_text())
-    told = (f"--env=IMAGE={IMAGE}", f"--env=DOCKER_SOCKET={machine.folder}/docker.sock")
-    compose = (*beside, *told, "--entrypoint=docker", IMAGE, "compose")
+    env_args = (f"--env=IMAGE={IMAGE}", f"--env=DOCKER_SOCKET={machine.directory}/docker.sock")
+    compose = (*beside, *env_args, "--entrypoint=docker", IMAGE, "compose")
     machine.run(*compose, "up", "--detach", "--no-build")
     try:
         _watches(machine, "repair")
@@ -166,10 +168,10 @@ def _watches(machine: DockerMachine, part: str) -> None:
     """Wait until the swarm reports the state of the neighbouring container."""
     command = ("docker", "exec", f"incident-commander-{part}-1", "incident-commander")
 
-    def says(*words: str) -> str:
+    def cli_output(*words: str) -> str:
         return subprocess.run(
             [*command, *words], capture_output=True, text=True, check=False
         ).stdout
 
-    wait_until(lambda: "orders is ok" in says("ask", "is orders all right?"), 90)
-    wait_until(lambda: "5 of 5 agents are healthy" in says("doctor"), 30)
+    wait_until(lambda: "orders is ok" in cli_output("ask", "is orders all right?"), 90)
+    wait_until(lambda: "5 of 5 agents are healthy" in cli_output("doctor"), 30)

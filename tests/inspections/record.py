@@ -74,7 +74,7 @@ def main(name, directory, *names):
     if directory == "--inside":
         with player_process():
             play(fleet, names)
-    faults = [it.name for it in fleet.scenes if isinstance(it, FaultScene) and not it.is_slow]
+    faults = [it.name for it in fleet.scenarios if isinstance(it, FaultScene) and not it.is_slow]
     remaining = list(names or ["healthy", *faults])
     runner = Runner(ReferenceFleet(fleet), "tests.inspections.record", bytes)
     Path(directory).mkdir(parents=True, exist_ok=True)

@@ -41,8 +41,8 @@ def test_any_input_gets_a_score_within_bounds(values: list[float]) -> None:
 @example([1e160, 1e308] * 60, False)
 def test_no_input_breaks_a_forecast(values: list[float], is_above: bool) -> None:
     runway = TimeToLimitForecaster(1.0, is_above=is_above)
-    for place, value in enumerate(values):
-        crossing = runway.step(float(place), value)
+    for index, value in enumerate(values):
+        crossing = runway.step(float(index), value)
         assert crossing is None or crossing.left_s >= 0.0
 
 
@@ -53,10 +53,10 @@ def test_a_forecast_does_not_depend_on_unit_or_clock(slope: int, unit: float) ->
         TimeToLimitForecaster(512.0, is_above=True),
         TimeToLimitForecaster(512.0 * unit, is_above=True),
     )
-    for place in range(260):
-        value = 100.0 + 3 * math.sin(place) + max(0, place - 120) * slope / 10
-        one = plain.step(10.0 * place, value)
-        other = moved.step(1e6 + 10.0 * place, value * unit)
+    for index in range(260):
+        value = 100.0 + 3 * math.sin(index) + max(0, index - 120) * slope / 10
+        one = plain.step(10.0 * index, value)
+        other = moved.step(1e6 + 10.0 * index, value * unit)
         assert (one is None) == (other is None)
         if one is not None and other is not None:
             assert one.left_s == pytest.approx(other.left_s, rel=1e-3)

@@ -53,35 +53,37 @@ def test_agents_and_ui_clients_continue_while_the_fleet_changes_under_open_incid
 ) -> None:
     rng, harness = Random(seed), ClusterHarness()
     windows = [
-        SlidingWindow(harness.council.manifest, cadence=None if rng.random() < 0.5 else UNDECLARED)
+        SlidingWindow(
+            harness.state_machine.manifest, cadence=None if rng.random() < 0.5 else UNDECLARED
+        )
         for _ in AGENTS[:2]
     ]
-    minds = [
-        AgentPlanner(agent, signer_of(agent), harness.council, window, Memory())
+    planners = [
+        AgentPlanner(agent, signer_of(agent), harness.state_machine, window, Memory())
         for agent, window in zip(AGENTS, windows, strict=False)
     ]
-    projection = Projection(harness.council, windows[0])
+    projection = Projection(harness.state_machine, windows[0])
     stream = SimulatedShop(seed=seed)
     stream.live(8, *windows)
-    victim = rng.choice([it.name for it in harness.council.manifest.service])
+    victim = rng.choice([it.name for it in harness.state_machine.manifest.service])
     stream.configure(victim, ServiceImpairment(error_share=0.9))
     for _ in range(4):
-        for subject in rng.sample([it.name for it in harness.council.manifest.service], 2):
-            claim = IncidentOpened(harness.council.next_key(subject), (ANOMALY,))
-            harness.all_say(AGENTS[3:], claim)
-        wanted = another(harness.council.manifest, rng)
-        harness.say(OPERATOR, FleetReplaced(harness.command(), encode(wanted)))
-        if harness.council.changes.boundary is not None:
+        for subject in rng.sample([it.name for it in harness.state_machine.manifest.service], 2):
+            claim = IncidentOpened(harness.state_machine.next_key(subject), (ANOMALY,))
+            harness.submit_from_all(AGENTS[3:], claim)
+        wanted = another(harness.state_machine.manifest, rng)
+        harness.submit(OPERATOR, FleetReplaced(harness.command(), encode(wanted)))
+        if harness.state_machine.changes.boundary is not None:
             harness.begin_epoch()
         for second in range(6):
             stream.live(1, *windows)
             now_ms = stream.now_ms
-            for agent, mind in zip(AGENTS, minds, strict=False):
-                for operation in mind.step(Now(now_ms, now_ms)):
-                    harness.say(agent, operation)
+            for agent, planner in zip(AGENTS, planners, strict=False):
+                for operation in planner.step(Now(now_ms, now_ms)):
+                    harness.submit(agent, operation)
             projection.state(now_ms)
             if (
                 second == 2
             ):  # The telemetry window gets the change slightly later than the state machine.
                 for window in windows:
-                    window.follow(harness.council.manifest)
+                    window.follow(harness.state_machine.manifest)

@@ -74,7 +74,7 @@ def test_one_changed_byte_never_changes_what_is_agreed(frame: bytes, at: int, by
     node.step(Receive(cluster.members.ids[0], bytes(changed)))
 
     # The checker in ``step`` would raise on a violation. Also check that no replica signed twice.
-    assert not cluster.checker.convicted
+    assert not cluster.checker.quarantined
     assert node.head[0] == 0
 
 

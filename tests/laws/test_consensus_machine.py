@@ -39,10 +39,10 @@ from lab.simulator.trace import Tracer
 from tests.unit.consensus.speaking import Speaker
 
 N, F = 4, 1
-PLACES = st.integers(0, N - 1)
-GROUPS = st.sets(PLACES, min_size=1, max_size=N - 1)
+REPLICA_INDEXES = st.integers(0, N - 1)
+GROUPS = st.sets(REPLICA_INDEXES, min_size=1, max_size=N - 1)
 COUNTERS = st.integers(1, 6)
-MOST_ON_THE_WIRE = 600
+MAX_IN_FLIGHT = 600
 CALM_TICKS = 400
 TICK_MS = 50
 LAST = 99
@@ -74,7 +74,7 @@ class Wire:
     def carry(self, sender: AgentId, receiver: AgentId, frame: bytes) -> None:
         if (sender in self.apart) == (receiver in self.apart):
             self.flying.append((sender, receiver, frame))
-            del self.flying[:-MOST_ON_THE_WIRE]
+            del self.flying[:-MAX_IN_FLIGHT]
 
     def mark(self, what: str) -> None:
         self.marks.add(what)
@@ -83,30 +83,30 @@ class Wire:
 class FourReplicas(RuleBasedStateMachine):
     """A state machine whose rules are actions of the network, hosts, authors and a Byzantine agent."""
 
-    @initialize(traitor=PLACES)
-    def begin(self, traitor: int) -> None:
+    @initialize(traitor=REPLICA_INDEXES)
+    def begin(self, byzantine_replica: int) -> None:
         self.wire = Wire()
         self.speaker = Speaker(N, F)
         self.ids = self.wire.members.ids
-        self.traitor = traitor
-        self.wire.checker.byzantine.add(self.ids[traitor])
-        honest = [agent for agent in self.ids if agent != self.ids[traitor]]
+        self.byzantine_replica = byzantine_replica
+        self.wire.checker.byzantine.add(self.ids[byzantine_replica])
+        honest = [agent for agent in self.ids if agent != self.ids[byzantine_replica]]
         self.nodes = {agent: Node(self.wire, agent) for agent in honest}
 
     # --- authors and time ----------------------------------------------------------------------
 
-    @rule(counter=COUNTERS, places=st.sets(PLACES, min_size=1))
-    def submit(self, counter: int, places: set[int]) -> None:
+    @rule(counter=COUNTERS, places=st.sets(REPLICA_INDEXES, min_size=1))
+    def submit(self, counter: int, replica_indexes: set[int]) -> None:
         frame = self._submission(counter)
-        for place in sorted(places):
-            if (node := self.nodes.get(self.ids[place])) is not None:
+        for replica_index in sorted(replica_indexes):
+            if (node := self.nodes.get(self.ids[replica_index])) is not None:
                 node.step(Submit(frame))
 
-    @rule(ms=st.sampled_from([1, TICK_MS, 250]), times=st.integers(1, 8), place=PLACES)
-    def tick(self, ms: int, times: int, place: int) -> None:
+    @rule(ms=st.sampled_from([1, TICK_MS, 250]), times=st.integers(1, 8), place=REPLICA_INDEXES)
+    def tick(self, ms: int, times: int, replica_index: int) -> None:
         for _ in range(times):
             self.wire.now_ms += ms
-            if (node := self.nodes.get(self.ids[place])) is not None:
+            if (node := self.nodes.get(self.ids[replica_index])) is not None:
                 node.step(Tick(self.wire.now_ms))
 
     # --- the wire ------------------------------------------------------------------------------
@@ -135,7 +135,7 @@ class FourReplicas(RuleBasedStateMachine):
 
     @rule(group=GROUPS)
     def cut(self, group: set[int]) -> None:
-        self.wire.apart = {self.ids[place] for place in group}
+        self.wire.apart = {self.ids[index] for index in group}
 
     @rule()
     def heal(self) -> None:
@@ -143,17 +143,19 @@ class FourReplicas(RuleBasedStateMachine):
 
     # --- machines ------------------------------------------------------------------------------
 
-    @rule(place=PLACES, effects=st.integers(0, 4), tear=st.floats(0, 0.99), counter=COUNTERS)
-    def crash(self, place: int, effects: int, tear: float, counter: int) -> None:
+    @rule(
+        place=REPLICA_INDEXES, effects=st.integers(0, 4), tear=st.floats(0, 0.99), counter=COUNTERS
+    )
+    def crash(self, replica_index: int, effects: int, tear: float, counter: int) -> None:
         """Crash a replica between two effects of a step, or during a write."""
-        node = self.nodes.get(self.ids[place])
+        node = self.nodes.get(self.ids[replica_index])
         if node is not None:
             event = Submit(self._submission(counter))
             node.die_in(event, effects, tear)
 
-    @rule(place=PLACES)
-    def restart(self, place: int) -> None:
-        if (node := self.nodes.get(self.ids[place])) is not None:
+    @rule(place=REPLICA_INDEXES)
+    def restart(self, replica_index: int) -> None:
+        if (node := self.nodes.get(self.ids[replica_index])) is not None:
             node.restart()
 
     # --- the Byzantine agent ----------------------------------------------------------------------
@@ -168,16 +170,18 @@ class FourReplicas(RuleBasedStateMachine):
     ) -> None:  # fmt: skip
         """Have the Byzantine agent vote for an arbitrary value, or propose it if it is the leader."""
         it, batch = self.speaker, (self._submission(counter),)
-        frame = it.sign(kind(*it.head, self.traitor, view, number, it.digest(batch)))
+        frame = it.sign(kind(*it.head, self.byzantine_replica, view, number, it.digest(batch)))
         packet: Packet = ProposalPacket(frame, batch) if kind is PrePrepare else Vote(frame)
-        self._say(packet, whom)
+        self._send(packet, whom)
 
     @rule(view=st.integers(1, 3), whom=GROUPS)
     def ask_for_a_view(self, view: int, whom: set[int]) -> None:
-        self._say(Vote(self.speaker.sign(self.speaker.view_change(self.traitor, view))), whom)
+        self._send(
+            Vote(self.speaker.sign(self.speaker.view_change(self.byzantine_replica, view))), whom
+        )
 
     @precondition(lambda self: self.wire.flying)
-    @rule(data=st.data(), whose=PLACES, whom=GROUPS)
+    @rule(data=st.data(), whose=REPLICA_INDEXES, whom=GROUPS)
     def forge(self, data: st.DataObject, whose: int, whom: set[int]) -> None:
         """Resend a vote under another name with the Byzantine key, or under its own name unsigned."""
         packet = decode_packet(self.wire.flying[self._drawn(data)][2])
@@ -185,9 +189,11 @@ class FourReplicas(RuleBasedStateMachine):
             return
         vote = self.speaker.committee.read(packet.frame)
         payload = encode(msgspec.structs.replace(vote, replica=whose))
-        own = self.speaker.members.signers[self.ids[self.traitor]].sign(Domain.CONSENSUS, payload)
-        signature = bytes(64) if whose == self.traitor else own
-        self._say(Vote(encode(Signed(payload, signature))), whom)
+        own = self.speaker.members.signers[self.ids[self.byzantine_replica]].sign(
+            Domain.CONSENSUS, payload
+        )
+        signature = bytes(64) if whose == self.byzantine_replica else own
+        self._send(Vote(encode(Signed(payload, signature))), whom)
 
     # --- invariants -------------------------------------------------------------------------------
 
@@ -195,8 +201,8 @@ class FourReplicas(RuleBasedStateMachine):
     def members_and_quorum_stay_as_they_are(self) -> None:
         for node in self.nodes.values():
             if node.replica is not None:
-                constitution = node.replica.constitution
-                assert (constitution.n, constitution.f, constitution.quorum) == (N, F, 3)
+                epoch_config = node.replica.epoch_config
+                assert (epoch_config.n, epoch_config.f, epoch_config.quorum) == (N, F, 3)
 
     @invariant()
     def ledgers_are_beginnings_of_one_history(self) -> None:
@@ -222,7 +228,7 @@ class FourReplicas(RuleBasedStateMachine):
         raise AssertionError(f"not decided in {CALM_TICKS} ticks of calm")
 
     def _is_decided(self) -> bool:
-        known = self.wire.checker.law.clients.knows((OPERATOR, LAST))
+        known = self.wire.checker.reference.clients.knows((OPERATOR, LAST))
         return known and len({node.head for node in self.nodes.values()}) == 1
 
     # --- helpers -------------------------------------------------------------------------------
@@ -240,9 +246,11 @@ class FourReplicas(RuleBasedStateMachine):
         if (node := self.nodes.get(receiver)) is not None:
             node.step(Receive(sender, frame))
 
-    def _say(self, packet: Packet, whom: set[int]) -> None:
-        for place in sorted(whom - {self.traitor}):
-            self.wire.carry(self.ids[self.traitor], self.ids[place], encode_packet(packet))
+    def _send(self, packet: Packet, whom: set[int]) -> None:
+        for replica_index in sorted(whom - {self.byzantine_replica}):
+            self.wire.carry(
+                self.ids[self.byzantine_replica], self.ids[replica_index], encode_packet(packet)
+            )
 
 
 SEARCH = settings(max_examples=25, stateful_step_count=40, deadline=None)

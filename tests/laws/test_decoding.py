@@ -56,16 +56,16 @@ def damaged(data: bytes, seed: int) -> bytes:
     """Return ``data`` with a few bytes changed, removed, duplicated or truncated."""
     rng, bad = Random(seed), bytearray(data)
     for _ in range(rng.randint(1, 4)):
-        place = rng.randrange(len(bad) + 1)
+        position = rng.randrange(len(bad) + 1)
         match rng.randrange(4):
             case 0:
-                bad[place : place + 1] = bytes([rng.randrange(256)])
+                bad[position : position + 1] = bytes([rng.randrange(256)])
             case 1:
-                del bad[place : place + rng.randint(1, 8)]
+                del bad[position : position + rng.randint(1, 8)]
             case 2:
-                bad[place:place] = bad[place : place + rng.randint(1, 40)]
+                bad[position:position] = bad[position : position + rng.randint(1, 40)]
             case _:
-                bad = bad[: max(1, place)]
+                bad = bad[: max(1, position)]
     return bytes(bad)
 
 

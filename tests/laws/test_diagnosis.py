@@ -28,7 +28,7 @@ from tests.little_system import (
 
 ROOT = Path(__file__).parents[2]
 
-troubles = st.builds(
+service_failures = st.builds(
     ServiceFailure,
     st.sampled_from([name for name in SERVICES if name != "front"]),
     st.sampled_from(["slow", "way", "failing", "hot"]),
@@ -45,11 +45,11 @@ def ranking(found: RootCauseResult, names: dict[str, str] | None = None) -> list
 
 
 def found_in(seen: History, shift_s: float = 0.0) -> RootCauseResult:
-    return find_root_cause(seen, ONSET_S + shift_s, END_S + shift_s, None, told=True)
+    return find_root_cause(seen, ONSET_S + shift_s, END_S + shift_s, None, is_onset_known=True)
 
 
 @settings(max_examples=4, deadline=None)
-@given(troubles, seeds, st.permutations([f"svc-{letter}" for letter in "kqxzv"]))
+@given(service_failures, seeds, st.permutations([f"svc-{letter}" for letter in "kqxzv"]))
 def test_renaming_services_renames_the_ranking_and_nothing_else(
     trouble: ServiceFailure, seed: int, others: list[str]
 ) -> None:
@@ -65,7 +65,7 @@ def test_renaming_services_renames_the_ranking_and_nothing_else(
 
 
 @settings(max_examples=4, deadline=None)
-@given(troubles, seeds, st.integers(-5_000, 5_000))
+@given(service_failures, seeds, st.integers(-5_000, 5_000))
 def test_the_time_of_day_does_not_matter(trouble: ServiceFailure, seed: int, bins: int) -> None:
     shift_s = bins * 15.0
 
@@ -79,7 +79,7 @@ def test_the_time_of_day_does_not_matter(trouble: ServiceFailure, seed: int, bin
 
 
 @settings(max_examples=4, deadline=None)
-@given(troubles, seeds, st.sampled_from([1e-3, 0.25, 60.0, 1e6]))
+@given(service_failures, seeds, st.sampled_from([1e-3, 0.25, 60.0, 1e6]))
 def test_the_unit_of_a_metric_does_not_matter(
     trouble: ServiceFailure, seed: int, unit: float
 ) -> None:
@@ -94,7 +94,7 @@ def test_the_unit_of_a_metric_does_not_matter(
 
 
 @settings(max_examples=4, deadline=None)
-@given(troubles, seeds, st.sampled_from([0.0, 7.0, 1e6]), st.integers(20, 55))
+@given(service_failures, seeds, st.sampled_from([0.0, 7.0, 1e6]), st.integers(20, 55))
 def test_the_start_value_and_resets_of_an_undeclared_counter_do_not_matter(
     trouble: ServiceFailure, seed: int, first: float, restarted: int
 ) -> None:
@@ -119,7 +119,7 @@ def test_the_start_value_and_resets_of_an_undeclared_counter_do_not_matter(
 
 
 @settings(max_examples=4, deadline=None)
-@given(troubles, seeds, st.randoms(use_true_random=False))
+@given(service_failures, seeds, st.randoms(use_true_random=False))
 def test_the_order_of_rows_of_one_moment_and_of_services_does_not_matter(
     trouble: ServiceFailure, seed: int, rng: random.Random
 ) -> None:
@@ -148,13 +148,13 @@ def hostile(text: str) -> Callable[[Record], Record]:
 
 
 @settings(max_examples=4, deadline=None)
-@given(troubles, st.text(max_size=60))
+@given(service_failures, st.text(max_size=60))
 def test_words_in_harmless_lines_do_not_choose_the_culprit(
     trouble: ServiceFailure, text: str
 ) -> None:
-    plain, loud = history(trouble, 3), history(trouble, 3, hostile(text))
+    plain, injected = history(trouble, 3), history(trouble, 3, hostile(text))
 
-    assert ranking(found_in(plain))[0][0] == ranking(found_in(loud))[0][0]
+    assert ranking(found_in(plain))[0][0] == ranking(found_in(injected))[0][0]
 
 
 def test_every_process_comes_to_the_same_diagnosis_to_the_last_digit() -> None:
@@ -164,7 +164,7 @@ def test_every_process_comes_to_the_same_diagnosis_to_the_last_digit() -> None:
         "for kind in ('slow', 'way', 'failing', 'mute'):\n"
         "    print(found_in(history(ServiceFailure('pay', kind), 7)).ranking)"
     )
-    said = {
+    outputs = {
         subprocess.run(
             [sys.executable, "-c", code], cwd=ROOT, env={**os.environ, "PYTHONHASHSEED": seed},
             capture_output=True, text=True, check=True,
@@ -172,8 +172,8 @@ def test_every_process_comes_to_the_same_diagnosis_to_the_last_digit() -> None:
         for seed in ("1", "2", "3")
     }  # fmt: skip
 
-    assert len(said) == 1
-    assert "pay" in said.pop()
+    assert len(outputs) == 1
+    assert "pay" in outputs.pop()
 
 
 finite = st.floats(-1e12, 1e12)
@@ -188,7 +188,7 @@ anything = st.one_of(
 )
 
 
-FAILING_STRANGER = [
+FAILING_UNKNOWN_SERVICE = [
     TraceSpan(1197.0, "stranger", "work", "t", "1", "", 0.0, error=True),
     TraceSpan(1210.0, "front", "work", "u", "2", "", 0.0, error=False),
 ]
@@ -196,7 +196,7 @@ FAILING_STRANGER = [
 
 @settings(max_examples=25, deadline=None)
 @given(st.lists(anything, max_size=60))
-@example(FAILING_STRANGER)
+@example(FAILING_UNKNOWN_SERVICE)
 def test_only_existing_services_are_suspected_for_any_telemetry(told: list[Record]) -> None:
     seen = history(ServiceFailure("pay", "slow"), 2, spans=False, logs=False)
     for record in told:

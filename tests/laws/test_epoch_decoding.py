@@ -26,15 +26,18 @@ from tests.cluster_harness import (
 )
 
 HARNESS = ClusterHarness()
-HARNESS.say(OPERATOR, HARNESS.replaced(COMMUNICATION))
-HARNESS.say(OPERATOR, HARNESS.configured(Rules()))
-BEGAN = encode(EpochStartProof(HARNESS.council.changes.charter(bytes(32)), (b"a", b"b")))
+HARNESS.submit(OPERATOR, HARNESS.replaced(COMMUNICATION))
+HARNESS.submit(OPERATOR, HARNESS.configured(Rules()))
+BEGAN = encode(
+    EpochStartProof(HARNESS.state_machine.changes.build_next_config(bytes(32)), (b"a", b"b"))
+)
 KEPT = encode(
     SavedEpochState(
-        (HARNESS.council.changes.charter(bytes(32)),), tuple(HARNESS.council.changes.ordered)
+        (HARNESS.state_machine.changes.build_next_config(bytes(32)),),
+        tuple(HARNESS.state_machine.changes.ordered),
     )
 )
-WISH = sign_operator_request(
+SIGNED_REQUEST = sign_operator_request(
     StartSuccessorRequest(HARNESS.genesis.cluster, OPERATOR, 5, COMMUNICATION), signer_of(OPERATOR)
 )
 
@@ -48,9 +51,9 @@ def damaged(draw: st.DrawFn, whole: bytes) -> bytes:
         case 1:
             return whole[: draw(st.integers(0, len(whole)))]
         case _:
-            place = draw(st.integers(0, len(whole) - 1))
-            changed = whole[place] ^ draw(st.integers(1, 255))
-            return whole[:place] + bytes([changed]) + whole[place + 1 :]
+            position = draw(st.integers(0, len(whole) - 1))
+            changed = whole[position] ^ draw(st.integers(1, 255))
+            return whole[:position] + bytes([changed]) + whole[position + 1 :]
 
 
 @given(damaged(BEGAN) | damaged(KEPT))
@@ -71,14 +74,14 @@ def test_an_applied_policy_is_read_canonically_or_rejected(data: bytes) -> None:
     assert rules.encoded == data
 
 
-@given(damaged(WISH), st.integers(0, 10))
+@given(damaged(SIGNED_REQUEST), st.integers(0, 10))
 def test_a_modified_successor_request_is_not_authenticated(data: bytes, now_ms: int) -> None:
     try:
-        wish = read_operator_request(data, HARNESS.genesis, VERIFIER, now_ms)
+        request = read_operator_request(data, HARNESS.genesis, VERIFIER, now_ms)
     except Malformed:
         return
-    assert data == WISH
-    assert isinstance(wish, StartSuccessorRequest)
+    assert data == SIGNED_REQUEST
+    assert isinstance(request, StartSuccessorRequest)
 
 
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
@@ -88,22 +91,22 @@ def test_a_file_with_invalid_content_is_named_in_the_error(tmp_path: Path, data:
     path.write_bytes(data)
 
     for read in (read_unverified_epoch_proofs, read_claim):
-        said = ""
+        message = ""
         try:
             assert read(path) == ()
         except Malformed as error:
-            said = str(error)
-        assert not said or (str(path) in said and "Remove the file" in said)
+            message = str(error)
+        assert not message or (str(path) in message and "Remove the file" in message)
 
 
 def test_the_unmodified_fuzz_inputs_decode() -> None:
-    assert decode(BEGAN, EpochStartProof).charter.epoch == 1
+    assert decode(BEGAN, EpochStartProof).epoch_config.epoch == 1
     assert (
-        decode(BEGAN, EpochStartProof).charter.rules
-        == decode(KEPT, SavedEpochState).charters[0].rules
+        decode(BEGAN, EpochStartProof).epoch_config.rules
+        == decode(KEPT, SavedEpochState).epoch_configs[0].rules
         == Rules()
     )
     assert len(decode(KEPT, SavedEpochState).pending) == 2
     assert decode_rules(Rules().encoded) == Rules()
-    assert read_operator_request(WISH, HARNESS.genesis, VERIFIER, 5).operator == OPERATOR
+    assert read_operator_request(SIGNED_REQUEST, HARNESS.genesis, VERIFIER, 5).operator == OPERATOR
     assert len(AGENTS) == 5

@@ -34,8 +34,8 @@ def requests(draw: st.DrawFn) -> bytes:
             return head + chunked(body, draw(st.integers(1, 7)))
 
 
-def cut(data: bytes, places: list[int]) -> list[bytes]:
-    edges = [0, *sorted(place % (len(data) + 1) for place in places), len(data)]
+def cut(data: bytes, positions: list[int]) -> list[bytes]:
+    edges = [0, *sorted(position % (len(data) + 1) for position in positions), len(data)]
     return [data[start:end] for start, end in itertools.pairwise(edges)]
 
 
@@ -57,9 +57,9 @@ def test_any_bytes_are_parsed_or_marked_garbled(
 ) -> None:
     exchange = HttpExchangeTracker()
     try:
-        for asked, data in pieces:
-            if asked:
-                exchange.asked(data, 0)
+        for is_request, data in pieces:
+            if is_request:
+                exchange.on_request_data(data, 0)
             else:
                 exchange.answered(data, 0)
     except InvalidHttp:
@@ -79,8 +79,8 @@ def test_damaged_messages_are_parsed_or_marked_garbled(
     changes: list[tuple[int, int]],
 ) -> None:
     data = bytearray(MUTATED)
-    for place, byte in changes:
-        data[place] = byte
+    for position, byte in changes:
+        data[position] = byte
     reader = HttpFramingParser()
 
     try:

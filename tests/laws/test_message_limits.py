@@ -27,7 +27,7 @@ from tests.parser_limits import assert_held_at_its_limit
 
 
 @pytest.mark.parametrize(
-    ("data", "most_values", "why"),
+    ("data", "max_values", "why"),
     [
         (b"[" + b"[]," * 50 + b"[]]", 64, "102 values exceed the limit of 64"),
         (b"[" * 65 + b"]" * 65, 1_000, "nested more than 64 levels deep"),
@@ -35,9 +35,9 @@ from tests.parser_limits import assert_held_at_its_limit
     ],
     ids=["many", "deep", "without end"],
 )
-def test_too_much_json_is_refused_with_the_limit(data: bytes, most_values: int, why: str) -> None:
+def test_too_much_json_is_refused_with_the_limit(data: bytes, max_values: int, why: str) -> None:
     with pytest.raises(JsonLimitExceeded, match=why):
-        bounded_json.check(data, most_values)
+        bounded_json.check(data, max_values)
 
 
 @pytest.mark.parametrize(
@@ -68,7 +68,7 @@ def slack_answer(share: float) -> bytes:
     return b'{"ok":true,"a":[' + b"{}," * int(share * slack.MAX_VALUES / 2.1) + b"{}]}"
 
 
-def wish(share: float) -> bytes:
+def subscription_message(share: float) -> bytes:
     lanes = b'"ledger",' * int(share * (MAX_UPSTREAM_BYTES - 99) / 9)
     return b'{"op":"start","lanes":[' + lanes + b'"trace"]}'
 
@@ -85,7 +85,7 @@ def later_columns(share: float) -> bytes:
     body = {
         Section.AT_MS: 1,
         Section.TIMELINE: (0, rows),
-        12: [(Section.TIMELINE, place, "later", "") for place in range(count)],
+        12: [(Section.TIMELINE, index, "later", "") for index in range(count)],
     }
     return msgspec.msgpack.encode(body)
 
@@ -115,7 +115,7 @@ PARSERS = {
         mcp_answer,
     ),
     "Slack's answer": (lambda it: slack._checked(ChannelHttpResponse(200, it, 0)), slack_answer),
-    "what a screen wants": (decode_from_client, wish),
+    "what a screen wants": (decode_from_client, subscription_message),
     "events in JSON": (decode_from_server, events),
     "columns that came later": (_quiet(lambda it: decode_changes(EMPTY, it)), later_columns),
     "a model's draft": (read_draft, draft),
@@ -131,8 +131,8 @@ def test_a_parser_stays_within_its_time_and_memory_limits(parse, build) -> None:
 def test_a_header_sent_byte_by_byte_stays_within_the_limits() -> None:
     def follow(head: bytes) -> None:
         reader = HttpFramingParser()
-        for place in range(len(head)):
-            reader.feed(head[place : place + 1])
+        for position in range(len(head)):
+            reader.feed(head[position : position + 1])
 
     def build(share: float) -> bytes:
         return b"GET / HTTP/1.1\r\n" + b"a" * int(share * (MAX_HEAD_BYTES - 20))

@@ -10,7 +10,7 @@ from engine.observe.host.readings import Instant
 from engine.observe.host.recording import HostRecording, StoredAnswer
 from engine.observe.host.values import to_json
 from tests.unit.changes.test_masked_diffs import NAMED, NAMED_VARIABLES
-from tests.unit.changes.test_secret_definition import BY_PLACE, IN_MESSAGES, PASSWORDS, UNNAMED
+from tests.unit.changes.test_secret_definition import BY_POSITION, IN_MESSAGES, PASSWORDS, UNNAMED
 from tests.unit.telemetry.test_log_redaction import PRIVATE
 
 
@@ -28,7 +28,9 @@ def forms_of(template: str, password: str) -> list[tuple[str, object]]:
     return [("file.bytes", f"{text}\n"), ("file.bytes", f"{text}\0"), ("docker.get", container)]
 
 
-@pytest.mark.parametrize("template", [*NAMED, *NAMED_VARIABLES, *BY_PLACE, *IN_MESSAGES, *UNNAMED])
+@pytest.mark.parametrize(
+    "template", [*NAMED, *NAMED_VARIABLES, *BY_POSITION, *IN_MESSAGES, *UNNAMED]
+)
 def test_a_password_in_a_setting(template: str) -> None:
     is_named = template in (*NAMED, *NAMED_VARIABLES)
     for password in (*PASSWORDS, *["correcthorse"] * is_named):

@@ -203,8 +203,8 @@ def test_commands(planter, monkeypatch, capsys):
 async def test_notifications(planter, tmp_path):
     sent = []
 
-    async def send(letter):
-        sent.append(letter)
+    async def send(notification):
+        sent.append(notification)
         return {}
 
     message = NotificationMessage(
@@ -323,7 +323,7 @@ def test_what_an_operator_signs(planter):
         lambda it: MuteStarted(it, "shop", 1, text()),
         lambda it: ChangeDeclared(it, "shop", ChangeKind.CONFIG, text(), 1),
     ):
-        planter.search(signed_operations(operator.order(make, 1).payload))
+        planter.search(signed_operations(operator.sign_command(make, 1).payload))
 
 
 async def test_what_an_agent_or_the_actuator_signs(planter):

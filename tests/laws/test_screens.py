@@ -26,9 +26,9 @@ from engine.stream.connection import Connected, ReconnectPending, ReplyReceived,
 from engine.stream.state import Health, ScreenState, TimelineEntry
 from engine.stream.wire import CommandReply, StateSnapshot
 from tests.console.briefed_states import COMMAND, waiting
-from tests.incident_states import START_MS, calm, story
+from tests.incident_states import START_MS, all_states, calm
 
-frames = st.sampled_from([*story(), waiting()])
+frames = st.sampled_from([*all_states(), waiting()])
 rows = st.integers(0, 40)
 
 # --- panel layout ---------------------------------------------------------------------------------
@@ -74,7 +74,7 @@ def _all_lines(state: ScreenState, width: int) -> list[StyledLine]:
     store.take(StateReceived(StateSnapshot(1, 1, state), 0))
     fleet_head, fleet = overview.service_lines(state, width)
     shown = [DisplayedIncident.of(it, state) for it in incidents_of(state).values()]
-    council_head, council = agent_lines(state, width)
+    agent_header, agent_rows = agent_lines(state, width)
     ledger_head, ledger = ledger_lines(state.ledger, width, UTC)
     return [
         top_line(store, 0, width, UTC),
@@ -90,8 +90,8 @@ def _all_lines(state: ScreenState, width: int) -> list[StyledLine]:
         *overview.change_lines(state, width, UTC),
         fleet_head,
         *fleet,
-        council_head,
-        *council,
+        agent_header,
+        *agent_rows,
         ledger_head,
         *ledger,
     ]
@@ -105,11 +105,15 @@ def test_no_line_is_wider_than_its_panel_or_contains_control_characters(
     entry = TimelineEntry(START_MS, 1, "noted", "anna", evil + "\x1b[2J")
     services = dict(state.services)
     services["cart"] = replace(services["cart"], note=evil + "\x9b", health=Health.BROKEN)
-    told = replace(state, timeline=(*state.timeline, entry), services=services, notices=(evil,))
-    if told.incident is not None:
-        told = replace(told, incident=replace(told.incident, title=evil, plan=evil + "\r"))
+    hostile_state = replace(
+        state, timeline=(*state.timeline, entry), services=services, notices=(evil,)
+    )
+    if hostile_state.incident is not None:
+        hostile_state = replace(
+            hostile_state, incident=replace(hostile_state.incident, title=evil, plan=evil + "\r")
+        )
 
-    for line in _all_lines(told, width):
+    for line in _all_lines(hostile_state, width):
         assert cell_len(line.text) <= width, line.text
         assert line.text.isprintable(), line.text
 
@@ -135,11 +139,11 @@ def _with(state: ScreenState, **changes: object) -> object:
 
 
 @pytest.mark.parametrize("change", CHANGES)
-@pytest.mark.parametrize("place", range(5, 15))
+@pytest.mark.parametrize("state_index", range(5, 15))
 def test_a_command_is_void_once_anything_that_it_names_has_changed(
-    place: int, change: Callable[[ScreenState], ScreenState]
+    state_index: int, change: Callable[[ScreenState], ScreenState]
 ) -> None:
-    state = story()[place]
+    state = all_states()[state_index]
     assert state.incident is not None
     shown = DisplayedPlan.of(state.incident)
 
@@ -148,7 +152,7 @@ def test_a_command_is_void_once_anything_that_it_names_has_changed(
 
 
 def test_an_approval_stays_valid_when_more_votes_arrive() -> None:
-    state = replace(story()[8], incident=_with(story()[8], status="proposed"))
+    state = replace(all_states()[8], incident=_with(all_states()[8], status="proposed"))
     assert state.incident is not None
     shown = DisplayedPlan.of(state.incident)
     voted = replace(state, incident=_with(state, version=99, status="awaiting approval"))
@@ -236,7 +240,7 @@ class StoreMachine(RuleBasedStateMachine):
         assert self.store.live == (self.arrived[-1] if self.arrived else ScreenState())
 
     @invariant()
-    def how_far_behind_is_told_exactly(self) -> None:
+    def lag_is_reported_exactly(self) -> None:
         assert self.store.shown.at_ms == self.store.live.at_ms - self.store.behind
         assert self.store.behind >= 0
         assert self.store.behind_ns >= 0

@@ -47,7 +47,7 @@ def ranked(hypotheses: tuple[Hypothesis, ...], names: dict[str, str]) -> Ranked:
     )
 
 
-def told(stream: SimulatedShop, harm: str, target: str) -> SlidingWindow:
+def window_after_fault(stream: SimulatedShop, harm: str, target: str) -> SlidingWindow:
     window = SlidingWindow(stream.manifest)
     stream.live(30, window)
     harmed(stream, harm, target)
@@ -66,8 +66,8 @@ def test_renaming_services_renames_the_ranking_and_nothing_else(
         SimulatedShop(seed=seed, manifest=rename_services(SHOP, names)),
     )
 
-    before = rank(told(first, harm, target), first.manifest, first.now_ms)
-    after = rank(told(second, harm, names[target]), second.manifest, second.now_ms)
+    before = rank(window_after_fault(first, harm, target), first.manifest, first.now_ms)
+    after = rank(window_after_fault(second, harm, names[target]), second.manifest, second.now_ms)
 
     assert ranked(before.hypotheses, names) == ranked(after.hypotheses, {})
 
@@ -78,7 +78,10 @@ def test_the_time_of_day_does_not_matter(harm: str, target: str, shift: int, see
     first, second = SimulatedShop(seed=seed), SimulatedShop(seed=seed)
     second.now_ms += shift
 
-    before, after = told(first, harm, target), told(second, harm, target)
+    before, after = (
+        window_after_fault(first, harm, target),
+        window_after_fault(second, harm, target),
+    )
 
     assert anomalies(before, SHOP, first.now_ms) == anomalies(after, SHOP, second.now_ms)
     assert rank(before, SHOP, first.now_ms) == rank(after, SHOP, second.now_ms)
@@ -140,7 +143,7 @@ def test_no_telemetry_names_a_target_that_the_manifest_does_not_know(
     alarm = incident_subject(anomalies(window, SHOP, stream.now_ms), SHOP)
 
     assert {h.service for h in (*found.hypotheses, *found.ruled_out)} <= set(NAMES)
-    assert alarm in (None, SHOP.objective.subject, *NAMES)
+    assert alarm in (None, SHOP.slo.subject, *NAMES)
     assert proposed is None or {a.service for a in proposed.actions} <= set(NAMES)
 
 

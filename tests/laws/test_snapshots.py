@@ -23,47 +23,47 @@ class Restarted:
 
     def __init__(self, harness: ClusterHarness) -> None:
         self.harness = harness
-        self.replay, self.story = self.begin()
+        self.replay, self.timelines = self.begin()
 
     def begin(self) -> tuple[Replay, IncidentTimelines]:
-        council = self.harness.new_council()
-        return Replay(council), IncidentTimelines(council)
+        state_machine = self.harness.new_state_machine()
+        return Replay(state_machine), IncidentTimelines(state_machine)
 
     def restart(self) -> None:
-        kept, told = self.replay.state(), self.story.state()
-        self.replay, self.story = self.begin()
+        kept, timeline_state = self.replay.state(), self.timelines.state()
+        self.replay, self.timelines = self.begin()
         self.replay.resume(kept)
-        self.story.resume(told)
+        self.timelines.resume(timeline_state)
 
 
 def check(harness: ClusterHarness, entries: list[LedgerEntry]) -> Restarted:
     whole, parted = Restarted(harness), Restarted(harness)
     for entry in entries:
-        happenings = whole.replay.apply(entry)
-        assert parted.replay.apply(entry) == happenings
+        events = whole.replay.apply(entry)
+        assert parted.replay.apply(entry) == events
         for it in (whole, parted):
-            it.story.ordered(entry, happenings, entry.sequence_number)
+            it.timelines.ordered(entry, events, entry.sequence_number)
         assert parted.replay.state() == whole.replay.state()
-        assert parted.story.state() == whole.story.state()
+        assert parted.timelines.state() == whole.timelines.state()
         parted.restart()
-    council = whole.replay.council
-    assert parted.replay.council.digest() == council.digest()
-    assert parted.replay.council.constitutions == council.constitutions
-    assert parted.replay.council.law == council.law
+    state_machine = whole.replay.state_machine
+    assert parted.replay.state_machine.digest() == state_machine.digest()
+    assert parted.replay.state_machine.epoch_configs == state_machine.epoch_configs
+    assert parted.replay.state_machine.effective_policy == state_machine.effective_policy
     assert parted.replay.epochs.head == whole.replay.epochs.head
     return parted
 
 
 def entries_of(harness: ClusterHarness) -> list[LedgerEntry]:
-    with TemporaryDirectory() as folder:
-        return Notary(harness, Path(folder) / "n").entries
+    with TemporaryDirectory() as directory:
+        return Notary(harness, Path(directory) / "n").entries
 
 
 @settings(max_examples=25, deadline=None)
 @given(st.integers(0, 1 << 32), st.integers(0, 80))
 def test_a_restart_at_any_point_changes_nothing(seed: int, lines: int) -> None:
     harness = play(seed, lines)
-    harness.genesis = harness.council.constitutions[0]
+    harness.genesis = harness.state_machine.epoch_configs[0]
 
     check(harness, entries_of(harness))
 
@@ -74,7 +74,7 @@ def test_any_state_can_be_saved_in_a_snapshot(script: list) -> None:
     harness = ClusterHarness(probe=True)
     harness.open()
     for author, operation in script:
-        harness.say(author, operation)
+        harness.submit(author, operation)
 
     check(harness, entries_of(harness))
 
@@ -84,7 +84,7 @@ def test_a_restart_around_a_new_epoch_changes_nothing(tmp_path: Path) -> None:
 
     parted = check(chronicle.harness, chronicle.entries)
 
-    assert parted.replay.council.genesis.epoch == 1
+    assert parted.replay.state_machine.genesis.epoch == 1
 
 
 SUM_IN_A_PROCESS = """

@@ -68,7 +68,7 @@ from tests.cluster_harness import (
     COMMUNICATION,
     OPERATOR,
     PAYMENTS,
-    STRANGER,
+    UNKNOWN_AUTHOR,
     VERIFIER,
     ClusterHarness,
     plan_of,
@@ -78,13 +78,13 @@ from tests.cluster_harness import (
 )
 from tests.guarded_examples import REVERT
 
-AUTHORS = (*AGENTS, OPERATOR, ACTUATOR, PROBE, STRANGER)
+AUTHORS = (*AGENTS, OPERATOR, ACTUATOR, PROBE, UNKNOWN_AUTHOR)
 PLANS = (restart(), restart(pid=4712), roll_back(), restart("postgres"))
 MIXED = Rules(
     automation=Automation(low=Policy.AUTO, medium=Policy.ASK, high=Policy.AUTO),
     limits=Limits(attempts=3),
 )
-LAW = settings(max_examples=40, deadline=None)
+PROPERTY_SETTINGS = settings(max_examples=40, deadline=None)
 
 
 # --- arbitrary operations: of any type, with any contents -----------------------------------------
@@ -117,7 +117,7 @@ def of_type(hint: Any) -> st.SearchStrategy[Any]:
 arbitrary = st.one_of(*(of_type(kind) for kind in AUTHOR_KIND_OF))
 
 
-@LAW
+@PROPERTY_SETTINGS
 @given(st.lists(st.tuples(st.sampled_from(AUTHORS), st.lists(arbitrary, max_size=3)), max_size=12))
 def test_no_log_entry_can_make_the_state_machine_raise(
     script: list[tuple[AuthorId, list[Operation]]],
@@ -126,10 +126,10 @@ def test_no_log_entry_can_make_the_state_machine_raise(
     harness.open()
 
     for author, operations in script:
-        happenings = harness.say(author, *operations)
-        assert len(happenings) >= len(operations)
+        events = harness.submit(author, *operations)
+        assert len(events) >= len(operations)
 
-    harness.council.digest()
+    harness.state_machine.digest()
 
 
 # --- scenarios: operations that fit the current state, from honest and dishonest authors ----------
@@ -137,12 +137,12 @@ def test_no_log_entry_can_make_the_state_machine_raise(
 
 def plausible(rng: Random, harness: ClusterHarness, author: AuthorId) -> Operation:
     """Return an operation that fits the current state, either valid or slightly wrong."""
-    incidents = harness.council.open_incidents
+    incidents = harness.state_machine.open_incidents
     if rng.random() < 0.02:
-        incidents = list(harness.council.incidents.values())
+        incidents = list(harness.state_machine.incidents.values())
     if not incidents or rng.random() < 0.01:
         subject = rng.choice(["checkout", "payments", "redis"])
-        return IncidentOpened(harness.council.next_key(subject), (ANOMALY,))
+        return IncidentOpened(harness.state_machine.next_key(subject), (ANOMALY,))
     incident = rng.choice(incidents)
     if author in AGENTS:
         return agents_line(rng, incident, author)
@@ -222,7 +222,7 @@ def play(seed: int, lines: int) -> ClusterHarness:
     harness.open()
     for _ in range(lines):
         author = rng.choice(WEIGHTED)
-        harness.say(author, plausible(rng, harness, author))
+        harness.submit(author, plausible(rng, harness, author))
     return harness
 
 
@@ -231,43 +231,43 @@ plays = st.builds(play, st.integers(0, 1 << 32), st.integers(0, 200))
 
 def test_random_scenarios_reach_every_final_state() -> None:
     """The certificate properties would be vacuous if no scenario reached a certificate."""
-    told = Counter(
-        happening.kind
+    event_counts = Counter(
+        event.kind
         for seed in range(40)
-        for happenings in replay(play(seed, 200))[1]
-        for happening in happenings
+        for events in replay(play(seed, 200))[1]
+        for event in events
     )
 
     ends = ("certificate", "acted on", "undoing", "closed", "handed over", "convicted", "attempt")
-    assert all(told[end] > 0 for end in ends), told
+    assert all(event_counts[end] > 0 for end in ends), event_counts
 
 
 def replay(harness: ClusterHarness) -> tuple[IncidentStateMachine, list[list[StateEvent]]]:
-    council = harness.new_council()
-    return council, [council.apply(*line) for line in harness.log]
+    state_machine = harness.new_state_machine()
+    return state_machine, [state_machine.apply(*line) for line in harness.log]
 
 
-@LAW
+@PROPERTY_SETTINGS
 @given(plays)
 def test_same_log_gives_the_same_state(harness: ClusterHarness) -> None:
-    council, _ = replay(harness)
+    state_machine, _ = replay(harness)
 
-    assert council.digest() == harness.council.digest()
+    assert state_machine.digest() == harness.state_machine.digest()
 
 
-@LAW
+@PROPERTY_SETTINGS
 @given(plays)
 def test_at_most_one_certificate_an_attempt_and_only_with_its_votes(
     harness: ClusterHarness,
 ) -> None:
-    council, happenings = replay(harness)
+    state_machine, events = replay(harness)
 
-    for incident in council.incidents.values():
+    for incident in state_machine.incidents.values():
         complete = [
-            happening
-            for told in happenings
-            for happening in told
-            if happening.kind == "certificate" and happening.incident == incident.key
+            event
+            for batch in events
+            for event in batch
+            if event.kind == "certificate" and event.incident == incident.key
         ]
         certified = [attempt for attempt in incident.attempts if attempt.certificate]
         assert len(complete) == len(certified)
@@ -282,12 +282,12 @@ def test_at_most_one_certificate_an_attempt_and_only_with_its_votes(
             assert certificate.plan.risk != "medium" or approval is not None
 
 
-@LAW
+@PROPERTY_SETTINGS
 @given(plays)
 def test_repeats_of_an_action_on_one_process_instance_stay_within_the_policy_limit(
     harness: ClusterHarness,
 ) -> None:
-    for incident in harness.council.incidents.values():
+    for incident in harness.state_machine.incidents.values():
         certified = [
             action_digest(action)
             for attempt in incident.attempts
@@ -298,51 +298,51 @@ def test_repeats_of_an_action_on_one_process_instance_stay_within_the_policy_lim
         assert len(incident.attempts) <= MIXED.limits.attempts
 
 
-@LAW
+@PROPERTY_SETTINGS
 @given(plays)
 def test_one_change_at_a_time(harness: ClusterHarness) -> None:
-    council = harness.new_council()
-    under_way = {IncidentStatus.CERTIFIED, IncidentStatus.UNDOING}
+    state_machine = harness.new_state_machine()
+    in_progress = {IncidentStatus.CERTIFIED, IncidentStatus.UNDOING}
     for line in harness.log:
-        for happening in council.apply(*line):
-            if happening.kind != "certificate":
+        for event in state_machine.apply(*line):
+            if event.kind != "certificate":
                 continue
-            incident = council.incidents[happening.incident or CHECKOUT]
+            incident = state_machine.incidents[event.incident or CHECKOUT]
             earlier = incident.attempts[:-1]
             assert all(
                 attempt.certificate is not incident.attempt.certificate for attempt in earlier
             )
-        for incident in council.open_incidents:
+        for incident in state_machine.open_incidents:
             # Only the newest attempt can be in progress. All earlier ones have ended.
-            if incident.status in under_way:
+            if incident.status in in_progress:
                 assert incident.attempt.certificate is not None
             assert incident.attempt.number >= len(incident.attempts) - 1
 
 
-@LAW
+@PROPERTY_SETTINGS
 @given(st.data())
 def test_a_byzantine_agent_alone_gets_no_plan_certified(data: st.DataObject) -> None:
     """Whatever f agents submit, a plan that no honest agent accepts is never certified."""
     harness = ClusterHarness(probe=False)
     harness.open()
-    liar, honest = COMMUNICATION, AGENTS[:4]
+    byzantine_agent, honest = COMMUNICATION, AGENTS[:4]
     harness.elapse(IncidentStep.PROPOSE)
-    evil = harness.propose(restart(pid=666), liar)
+    evil = harness.propose(restart(pid=666), byzantine_agent)
 
     rng = Random(data.draw(st.integers(0, 1 << 32)))
     for _ in range(data.draw(st.integers(0, 60))):
         if rng.random() < 0.5:
-            harness.say(liar, plausible(rng, harness, liar))
+            harness.submit(byzantine_agent, plausible(rng, harness, byzantine_agent))
         elif harness.status() is IncidentStatus.PROPOSED:
             agent = rng.choice(honest)
-            harness.say(agent, PlanAssessed(CHECKOUT, evil.digest, AssessmentVerdict.REJECT, 0))
+            harness.submit(agent, PlanAssessed(CHECKOUT, evil.digest, AssessmentVerdict.REJECT, 0))
 
     assert all(attempt.body is None for attempt in harness.incident.attempts)
 
 
 # --- hash seeds -----------------------------------------------------------------------------------
 
-FOLD_IN_A_PROCESS = """
+APPLY_IN_A_PROCESS = """
 import sys
 from pathlib import Path
 from engine.core.codec import decode
@@ -366,13 +366,13 @@ def test_digest_is_the_same_under_every_hash_seed(tmp_path: Path) -> None:
         digest = harness.propose(plan, agent).digest
         harness.assess(agent, proposal=digest)
     harness.recover(*AGENTS[:2])
-    harness.probe_says(green=True, held_ms=1)
+    harness.submit_probe_result(green=True, held_ms=1)
     log = tmp_path / "log"
     log.write_text("\n".join(signed.hex() for _, _, signed in harness.log))
 
     digests = {
         subprocess.run(
-            [sys.executable, "-c", FOLD_IN_A_PROCESS, str(log)],
+            [sys.executable, "-c", APPLY_IN_A_PROCESS, str(log)],
             env={**os.environ, "PYTHONHASHSEED": seed, "PYTHONPATH": "."},
             capture_output=True,
             text=True,
@@ -381,4 +381,4 @@ def test_digest_is_the_same_under_every_hash_seed(tmp_path: Path) -> None:
         for seed in ("0", "1", "4711")
     }
 
-    assert digests == {harness.council.digest().hex()}
+    assert digests == {harness.state_machine.digest().hex()}

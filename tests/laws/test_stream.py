@@ -77,7 +77,7 @@ from engine.stream.wire import (
     decode_from_server,
     encode_message,
 )
-from tests.incident_states import story
+from tests.incident_states import all_states
 
 names = st.sampled_from(["gateway", "orders", "payments", "redis"])
 figures = st.floats(0, 1e6, allow_nan=False)
@@ -196,7 +196,7 @@ states = st.builds(
     beside=_tables(
         st.builds(
             msgspec.structs.replace,
-            st.sampled_from([it.incident for it in story() if it.incident is not None]),
+            st.sampled_from([it.incident for it in all_states() if it.incident is not None]),
             finding=st.none()
             | st.builds(ShownFinding, names, names, st.builds(FindingObject, names, names), names),
         )
@@ -291,9 +291,9 @@ FIRST_WIDTHS = {
 
 
 def test_rows_keep_the_columns_that_the_first_ui_clients_know() -> None:
-    agent = next(iter(story()[-1].agents.values()))
-    entry = replace(story()[-1].timeline[0], about=("payments",))
-    state = ScreenState(1, agents={"a": replace(agent, convicted=True)}, timeline=(entry,))
+    agent = next(iter(all_states()[-1].agents.values()))
+    entry = replace(all_states()[-1].timeline[0], about=("payments",))
+    state = ScreenState(1, agents={"a": replace(agent, quarantined=True)}, timeline=(entry,))
 
     body = msgspec.msgpack.decode(encode_changes(ScreenState(), state))
 
@@ -307,7 +307,7 @@ def test_rows_keep_the_columns_that_the_first_ui_clients_know() -> None:
 
 
 def test_columns_and_sections_of_a_later_engine_are_ignored() -> None:
-    agent = next(iter(story()[-1].agents.values()))
+    agent = next(iter(all_states()[-1].agents.values()))
     body = msgspec.msgpack.decode(
         encode_changes(ScreenState(), ScreenState(1, agents={"a": agent}))
     )
@@ -323,7 +323,7 @@ def test_columns_and_sections_of_a_later_engine_are_ignored() -> None:
 )
 def test_a_binary_delta_on_another_state_is_refused(known: StateSnapshot) -> None:
     frame = delta_frame(
-        BINARY, StateSnapshot(7, 3, ScreenState()), StateSnapshot(7, 5, story()[1]), 5
+        BINARY, StateSnapshot(7, 3, ScreenState()), StateSnapshot(7, 5, all_states()[1]), 5
     )
 
     with pytest.raises(OutOfOrder):
@@ -333,8 +333,8 @@ def test_a_binary_delta_on_another_state_is_refused(known: StateSnapshot) -> Non
 
 @pytest.mark.parametrize("form", [BINARY, JSON])
 def test_events_status_and_replies_survive_either_form(form: str) -> None:
-    entry = replace(story()[-1].timeline[0], about=("payments",))
-    batch = story()[-1].ledger[0]
+    entry = replace(all_states()[-1].timeline[0], about=("payments",))
+    batch = all_states()[-1].ledger[0]
     traced = TraceEvent(
         AgentId(AuthorId("a")), AgentId(AuthorId("b")), "PREPARE", 1, 2, b"12345678", 3, 4
     )
@@ -354,8 +354,8 @@ def test_events_status_and_replies_survive_either_form(form: str) -> None:
     assert read_message(
         unframed(status_frame(form, 7, RateStatus(5, "slow"), 5)), None
     ) == RateStatus(5, "slow")
-    said = reply_message(form, 7, reply, 5)
-    assert read_message(said if form == BINARY else said.decode(), None) == reply
+    message = reply_message(form, 7, reply, 5)
+    assert read_message(message if form == BINARY else message.decode(), None) == reply
 
 
 @pytest.mark.parametrize("size", [0, 125, 126, 65_535, 65_536])
@@ -370,7 +370,7 @@ def test_a_frame_is_what_the_library_makes(size: int) -> None:
 @settings(max_examples=100, deadline=None)
 @given(st.data())
 def test_a_damaged_binary_frame_is_a_message_or_malformed(data: st.DataObject) -> None:
-    old, new = story()[3], story()[-1]
+    old, new = all_states()[3], all_states()[-1]
     whole = unframed(delta_frame(BINARY, StateSnapshot(1, 2, old), StateSnapshot(1, 3, new), 5))
     assert isinstance(whole, bytes)
     frame = bytearray(whole)
@@ -389,7 +389,8 @@ def test_a_damaged_binary_frame_is_a_message_or_malformed(data: st.DataObject) -
 def test_any_bytes_behind_a_header_are_a_message_or_malformed(kind: int, body: bytes) -> None:
     try:
         read_message(
-            pack_header(BinaryFrameKind(kind), 1, 3, 2, 5) + body, StateSnapshot(1, 2, story()[-1])
+            pack_header(BinaryFrameKind(kind), 1, 3, 2, 5) + body,
+            StateSnapshot(1, 2, all_states()[-1]),
         )
     except Malformed, OutOfOrder:
         return
@@ -451,7 +452,7 @@ def test_a_delta_on_another_state_is_refused(epoch: int, base: int) -> None:
 
 
 def test_the_deltas_of_a_whole_incident_lead_to_its_last_frame() -> None:
-    frames = story()
+    frames = all_states()
     shown = StateSnapshot(1, 0, frames[0])
 
     for seq, (old, new) in enumerate(pairwise(frames)):
@@ -472,7 +473,7 @@ def test_bytes_from_anywhere_are_a_message_or_malformed(data: bytes | str) -> No
 @settings(max_examples=60, deadline=None)
 @given(st.data())
 def test_a_damaged_message_is_a_message_or_malformed(data: st.DataObject) -> None:
-    whole = bytearray(encode_message(StateSnapshot(1, 2, story()[-1])))
+    whole = bytearray(encode_message(StateSnapshot(1, 2, all_states()[-1])))
     for _ in range(data.draw(st.integers(1, 4))):
         whole[data.draw(st.integers(0, len(whole) - 1))] = data.draw(st.integers(0, 255))
 

@@ -9,10 +9,10 @@ from tests.reported_clusters.objects import (
     claim,
     container,
     evicted,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     unplaced,
     waits,
@@ -22,7 +22,7 @@ from tests.reported_clusters.parts.changes import filled
 from tests.reported_clusters.parts.nodes import LOST, without_network
 from tests.reported_clusters.parts.pods import crashes, left_behind
 from tests.reported_clusters.parts.storage import bound, keeps
-from tests.reported_clusters.parts.workloads import healthy, placed, told
+from tests.reported_clusters.parts.workloads import healthy, placed, with_container_fields
 
 NODES = [it for letter in "abc" for it in node(f"node-{letter}")]
 THROWN_OUT = evicted("The node was low on resource: memory. ")
@@ -35,7 +35,9 @@ IN_CLUSTER = "images.shop.svc:5000/web:2"
 FULL_POOL = 'all available instance types exceed limits for nodepool: "default"'
 NO_REQUEST = "failed to get cpu utilization: missing request for cpu in container app of Pod web-1"
 NO_ADDRESS = 'Failed to allocate IP for "shop/web": no available IPs'
-HELD = said("FailedAttachVolume", 'Multi-Attach error for volume "pv-data" Volume is already used')
+HELD = make_event(
+    "FailedAttachVolume", 'Multi-Attach error for volume "pv-data" Volume is already used'
+)
 
 
 def unpulled(why: str) -> list[Thing]:
@@ -44,16 +46,18 @@ def unpulled(why: str) -> list[Thing]:
         "Unable to retrieve some image pull secrets (old); attempting to pull may not succeed."
     )
     events = (
-        said("Failed", f'Failed to pull image "web:2": {why}'),
-        said("FailedToRetrieveImagePullSecret", no_login, 9),
+        make_event("Failed", f'Failed to pull image "web:2": {why}'),
+        make_event("FailedToRetrieveImagePullSecret", no_login, 9),
     )
     return workload("web", pod(container("ImagePullBackOff"), events=events))
 
 
 def pulled_from(*images: Thing) -> list[Thing]:
     """Return a workload whose image comes from a registry in the same cluster."""
-    why = said("Failed", f'Failed to pull image "{IN_CLUSTER}": connect: connection refused')
-    web = told(workload("web", pod(container("ImagePullBackOff"), events=(why,))), image=IN_CLUSTER)
+    why = make_event("Failed", f'Failed to pull image "{IN_CLUSTER}": connect: connection refused')
+    web = with_container_fields(
+        workload("web", pod(container("ImagePullBackOff"), events=(why,))), image=IN_CLUSTER
+    )
     return [*web, *workload("images", *images), *service("images", {"app": "images"})]
 
 
@@ -72,14 +76,22 @@ def scaled(**status: object) -> list[Thing]:
 
 def by_hand(phase: str, claimed: str) -> list[Thing]:
     """Return a claim whose class has no provisioner, and a manually created volume for it."""
-    asked = {"storageClassName": "manual"}
+    storage_spec = {"storageClassName": "manual"}
     text = 'storageclass.storage.k8s.io "manual" not found'
     owner = {"kind": "PersistentVolumeClaim", "name": claimed, "namespace": "shop"}
     return [
         *workload("web", unplaced(UNBOUND, volumes=(claim("data"),))),
-        *other("PersistentVolumeClaim", "data", said("ProvisioningFailed", text), spec=asked),
         *other(
-            "PersistentVolume", "disk", spec=asked | {"claimRef": owner}, status={"phase": phase}
+            "PersistentVolumeClaim",
+            "data",
+            make_event("ProvisioningFailed", text),
+            spec=storage_spec,
+        ),
+        *other(
+            "PersistentVolume",
+            "disk",
+            spec=storage_spec | {"claimRef": owner},
+            status={"phase": phase},
         ),
     ]
 
@@ -147,8 +159,10 @@ BYSTANDERS = {
             pod(
                 node="",
                 events=(
-                    said("FailedScheduling", "0/2 nodes are available: 2 Insufficient cpu.", 9),
-                    said("FailedScheduling", f"Failed to schedule pod, {FULL_POOL}", 9),
+                    make_event(
+                        "FailedScheduling", "0/2 nodes are available: 2 Insufficient cpu.", 9
+                    ),
+                    make_event("FailedScheduling", f"Failed to schedule pod, {FULL_POOL}", 9),
                 ),
             ),
         ),
@@ -178,7 +192,7 @@ BYSTANDERS = {
             other(
                 "Service",
                 "web",
-                said("AllocationFailed", NO_ADDRESS),
+                make_event("AllocationFailed", NO_ADDRESS),
                 spec={"type": "LoadBalancer"},
             ),
             "spec",
@@ -212,7 +226,9 @@ BYSTANDERS = {
             pod(
                 container("PodInitializing"),
                 first=container("CrashLoopBackOff", restarts=9, last=(1, "Error")),
-                events=(said("FailedCreatePodSandBox", 'plugin type="mesh" failed (add)', 1),),
+                events=(
+                    make_event("FailedCreatePodSandBox", 'plugin type="mesh" failed (add)', 1),
+                ),
             ),
         ),
     ),
@@ -262,7 +278,7 @@ def with_noise(it: Report) -> Report:
             "firstTimestamp": MADE,
             "lastTimestamp": LATER,
         }
-        | said(reason, message)
+        | make_event(reason, message)
         | {"type": "Warning"}
         for thing in it.things
         for reason, message in OF_OTHERS.get(thing["kind"], ())

@@ -7,21 +7,21 @@ from tests.made_up_clusters.silent_helpers import OPERATOR, WATCHES, acts_as
 from tests.reported_clusters.objects import (
     Thing,
     container,
+    make_event,
     other,
     pod,
     report,
-    said,
     service,
     waits,
     workload,
 )
-from tests.reported_clusters.parts.admission import may, webhook
-from tests.reported_clusters.parts.changes import DAY_BEFORE, aged, calmly, standing
+from tests.reported_clusters.parts.admission import rbac_role, webhook
+from tests.reported_clusters.parts.changes import DAY_BEFORE, aged, calmly, long_running
 from tests.reported_clusters.parts.pods import crashes
 from tests.reported_clusters.parts.storage import bound, keeps
-from tests.reported_clusters.parts.workloads import stopped, told
+from tests.reported_clusters.parts.workloads import stopped, with_container_fields
 
-KEEPER = may("ClusterRole", "keeper", "", ["pods"], *WATCHES)
+KEEPER = rbac_role("ClusterRole", "keeper", "", ["pods"], *WATCHES)
 
 
 def binds(**subject: str) -> list[Thing]:
@@ -30,7 +30,7 @@ def binds(**subject: str) -> list[Thing]:
     return other("ClusterRoleBinding", "keeper", roleRef=to, subjects=[subject])
 
 
-RIGHTS = (
+PERMISSION_CASES = (
     report(
         "a binding for the whole cluster names an account of no namespace",
         "ClusterRoleBinding keeper",
@@ -42,13 +42,13 @@ RIGHTS = (
         *(OPERATOR, KEEPER, binds(kind="Group", name="system:serviceaccounts:shop")),
     ),
 )
-UNANSWERED = said(
+UNANSWERED = make_event(
     "FailedCreate",
     'Internal error occurred: failed calling webhook "gate.example.com": failed to call webhook: Post '
     '"https://gate.shop.svc:443/review?timeout=10s": no endpoints available for service "gate"',
     9,
 )
-NO_ACCOUNT = said(
+NO_ACCOUNT = make_event(
     "FailedCreate",
     'pods "gate-2-" is forbidden: error looking up service account shop/gate: serviceaccount "gate" not found',
     9,
@@ -83,13 +83,13 @@ WEBHOOKS = (
 def asks_rows() -> list[Thing]:
     """Return a crashing workload that refers to its database by name."""
     variables = [{"name": "STORE", "value": "rows:5432"}]
-    made = told(workload("orders", crashes(9)), env=variables)
+    made = with_container_fields(workload("orders", crashes(9)), env=variables)
     return [*made, *service("rows", {"app": "rows"}, 1)]
 
 
 def stores(*, lasts: bool, image: str = "postgres:16") -> list[Thing]:
     """Return a day-old database with a new pod."""
-    made = standing(told(workload("rows", pod(container())), image=image))
+    made = long_running(with_container_fields(workload("rows", pod(container())), image=image))
     return [*keeps(made, "data"), *aged(bound("data"))] if lasts else made
 
 
@@ -97,7 +97,7 @@ def installed_over(settings: list[Thing]) -> tuple[list[Thing], ...]:
     """Return a workload and its database, reinstalled over the previous day's data."""
     made = keeps(workload("rows", pod(container()), kind="StatefulSet"), "data")
     word = {"name": "WORD", "valueFrom": {"secretKeyRef": {"name": "rows", "key": "word"}}}
-    return asks_rows(), told(made, env=[word]), aged(bound("data")), settings
+    return asks_rows(), with_container_fields(made, env=[word]), aged(bound("data")), settings
 
 
 STORES = (
@@ -114,17 +114,17 @@ STORES = (
     report(
         "a database has lost its data with its last pod",
         "Deployment rows",
-        *(standing(asks_rows()), stores(lasts=False)),
+        *(long_running(asks_rows()), stores(lasts=False)),
     ),
     report(
         "a database has a new pod, and its old data",
         "Deployment orders",
-        *(standing(asks_rows()), stores(lasts=True)),
+        *(long_running(asks_rows()), stores(lasts=True)),
     ),
     report(
         "a cache has a new pod",
         "Deployment orders",
-        *(standing(asks_rows()), stores(lasts=False, image="redis:7")),
+        *(long_running(asks_rows()), stores(lasts=False, image="redis:7")),
     ),
 )
 
@@ -194,11 +194,11 @@ JOBS = (
 
 def topics(status: str) -> list[Thing]:
     """Return a custom resource."""
-    told_by = {"type": "NotReady", "status": status, "reason": "UnsupportedVersion"}
-    return other("Kafka", "topics", status={"conditions": [told_by]})
+    condition = {"type": "NotReady", "status": status, "reason": "UnsupportedVersion"}
+    return other("Kafka", "topics", status={"conditions": [condition]})
 
 
-READS_TOPICS = told(
+READS_TOPICS = with_container_fields(
     workload("orders", crashes(9)), env=[{"name": "TOPICS", "value": "topics-kafka:9092"}]
 )
 CUSTOMS = (
@@ -216,11 +216,11 @@ CUSTOMS = (
 NO_METRICS = other(
     "HorizontalPodAutoscaler",
     "keeper",
-    said("FailedGetResourceMetric", "no metrics returned from resource metrics API", 60),
+    make_event("FailedGetResourceMetric", "no metrics returned from resource metrics API", 60),
     spec={"scaleTargetRef": {"kind": "Deployment", "name": "keeper"}},
     status={"conditions": [{"type": "ScalingActive", "status": "False"}]},
 )
-NO_SECRET = said(
+NO_SECRET = make_event(
     "FailedMount", 'MountVolume.SetUp failed for volume "x" : secret "keeper" not found', 9
 )
 BESIDE = (
@@ -243,11 +243,11 @@ BESIDE = (
         other("Ingress", "orders", spec={"rules": [{"backend": {"serviceName": "entry"}}]}),
     ),
 )
-CALLERS = RIGHTS + WEBHOOKS + STORES + MAKERS + JOBS + CUSTOMS + BESIDE
+CALLERS = PERMISSION_CASES + WEBHOOKS + STORES + MAKERS + JOBS + CUSTOMS + BESIDE
 CALM = report(
     "",
     "",
     workload("orders", pod(container())),
-    calmly(other("Ingress", "orders", said("Sync", "Scheduled for sync", 5)), "Sync"),
+    calmly(other("Ingress", "orders", make_event("Sync", "Scheduled for sync", 5)), "Sync"),
 )
 """The object that routes to the pods repeatedly reports normal events."""

@@ -7,9 +7,9 @@ from tests.reported_clusters.objects import (
     Thing,
     claim,
     container,
+    make_event,
     other,
     pod,
-    said,
     service,
     workload,
 )
@@ -21,10 +21,14 @@ from tests.reported_clusters.parts.workloads import placed
 HOUR_BEFORE = "2026-12-20T06:00:00Z"
 WORKS = pod(container())
 WAITS = starting(container(ready=False) | {"name": "wait"})
-NOT_READY = pod(container(ready=False), events=(said("Unhealthy", "Readiness probe failed", 9),))
+NOT_READY = pod(
+    container(ready=False), events=(make_event("Unhealthy", "Readiness probe failed", 9),)
+)
 KILLED = pod(
     container("CrashLoopBackOff", "back-off", restarts=9, last=(137, "Error")),
-    events=(said("Unhealthy", "Startup probe failed: HTTP probe failed with statuscode: 503", 9),),
+    events=(
+        make_event("Unhealthy", "Startup probe failed: HTTP probe failed with statuscode: 503", 9),
+    ),
 )
 DENIED = 'admission webhook "gate.example.com" denied the request: no gate is set up for shop'
 UNTRUSTED = (
@@ -95,7 +99,9 @@ FAILURES = {
     "a Job has failed, and its pods are gone": (
         "Job tables",
         workload("orders", WAITS, old=(WORKS,)),
-        workload("tables", kind="Job", events=(said("DeadlineExceeded", "Job was active longer"),)),
+        workload(
+            "tables", kind="Job", events=(make_event("DeadlineExceeded", "Job was active longer"),)
+        ),
     ),
     "a Job has failed the day before": (
         "Ingress site",
@@ -125,8 +131,8 @@ FAILURES = {
         "LimitRange small",
         refused("orders", "maximum memory usage per Container is 4Gi, but limit is 8Gi", 9),
         *(
-            other("LimitRange", name, spec={"limits": [{"max": {"memory": most}}]})
-            for name, most in LIMITS
+            other("LimitRange", name, spec={"limits": [{"max": {"memory": max_memory}}]})
+            for name, max_memory in LIMITS
         ),
     ),
     "a Service that never found a pod is beside what ends": (

@@ -11,10 +11,10 @@ from tests.reported_clusters.objects import (
     Thing,
     claim,
     container,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     unplaced,
     waits,
@@ -138,7 +138,7 @@ FAILURES = {
         workload(
             "gate",
             waits(
-                said(
+                make_event(
                     "FailedMount", 'MountVolume.SetUp failed : secret "gate-certificate" not found'
                 )
             ),
@@ -150,7 +150,7 @@ FAILURES = {
         workload(
             "api",
             events=(
-                said(
+                make_event(
                     "FailedCreate",
                     'pods "api-2-" is forbidden: minimum cpu usage per Pod is 1, but request is 100m',
                 ),
@@ -163,7 +163,7 @@ FAILURES = {
         workload(
             "api",
             events=(
-                said(
+                make_event(
                     "FailedCreate",
                     'pods is forbidden: User "system:serviceaccount:shop:maker" cannot create resource "pods"',
                 ),
@@ -175,7 +175,7 @@ FAILURES = {
         workload(
             "api",
             events=(
-                said(
+                make_event(
                     "FailedCreate",
                     'failed calling webhook "x.io": Post "https://tracing.shop.svc:443/": service "tracing" not found',
                 ),
@@ -227,7 +227,7 @@ FAILURES = {
         other(
             "PersistentVolumeClaim",
             "rows",
-            said(
+            make_event(
                 "ExternalProvisioning",
                 'waiting for a volume to be created, either by external provisioner "shelf.csi.io" or',
             ),

@@ -6,10 +6,10 @@ from tests.reported_clusters.objects import (
     LATER,
     Thing,
     container,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     workload,
 )
@@ -74,7 +74,9 @@ def called(released: str) -> list[Thing]:
 
 def crowded(**limits: str) -> list[Thing]:
     """Return a node out of memory, where one workload is killed and another requests most of it."""
-    found = node("node-a", said("SystemOOM", "System OOM encountered, victim process: site", 9))
+    found = node(
+        "node-a", make_event("SystemOOM", "System OOM encountered, victim process: site", 9)
+    )
     killed_one = pod(container(restarts=12, last=(137, "OOMKilled")))
     for name, made, memory in (("site", killed_one, "64Mi"), ("search", WORKS, "8Gi")):
         resources = {"requests": {"memory": memory}, "limits": limits}

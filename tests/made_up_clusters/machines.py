@@ -10,10 +10,10 @@ from tests.reported_clusters.objects import (
     claim,
     container,
     evicted,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     unplaced,
     waits,
@@ -35,7 +35,7 @@ def refused(why: str) -> list[Thing]:
     text = f'failed to provision volume with StorageClass "fast": rpc error: code = {why}'
     spec = {"storageClassName": "fast"}
     return [
-        *other("PersistentVolumeClaim", "data", said("ProvisioningFailed", text), spec=spec),
+        *other("PersistentVolumeClaim", "data", make_event("ProvisioningFailed", text), spec=spec),
         *other("StorageClass", "fast", provisioner="blocks.csi.example.com"),
     ]
 
@@ -57,17 +57,17 @@ def on_ports(port: int, made: list[Thing]) -> list[Thing]:
     return made
 
 
-def in_place(place: str) -> list[Thing]:
+def volume_in_zone(zone: str) -> list[Thing]:
     """Return a volume that is restricted to some nodes."""
-    asked = {"key": "blocks.example.com/place", "operator": "In", "values": [place]}
-    terms = {"nodeSelectorTerms": [{"matchExpressions": [asked]}]}
+    requirement = {"key": "blocks.example.com/place", "operator": "In", "values": [zone]}
+    terms = {"nodeSelectorTerms": [{"matchExpressions": [requirement]}]}
     return other("PersistentVolume", "pv-data", spec={"nodeAffinity": {"required": terms}})
 
 
-def placed(name: str, place: str) -> list[Thing]:
+def placed(name: str, zone: str) -> list[Thing]:
     """Return a node with a topology label."""
     made = node(name)
-    made[0]["metadata"]["labels"] = {"blocks.example.com/place": place}
+    made[0]["metadata"]["labels"] = {"blocks.example.com/place": zone}
     return made
 
 
@@ -76,13 +76,13 @@ def mounts(server: str, why: str) -> Thing:
         'MountVolume.SetUp failed for volume "pv-data" : mount failed: exit status 32\nMounting command: mount\n'
         f"Mounting arguments: -t nfs {server}:/exports /var/lib/kubelet/pods/1f/data\nOutput: mount.nfs: {why}"
     )
-    return waits(said("FailedMount", text, 9), volumes=DATA)
+    return waits(make_event("FailedMount", text, 9), volumes=DATA)
 
 
-def thrown_out(resource: str, used: str, asked: str) -> Thing:
+def thrown_out(resource: str, used: str, requested: str) -> Thing:
     return evicted(
         f"The node was low on resource: {resource}. Threshold quantity: 100Mi, available: 61492Ki. "
-        f"Container app was using {used}, request is {asked}, has larger consumption of {resource}. "
+        f"Container app was using {used}, request is {requested}, has larger consumption of {resource}. "
     )
 
 
@@ -141,14 +141,14 @@ FAILURES = {
     "a driver is kept from the node that its volume's program wants": (
         "DaemonSet blocks",
         workload("rows", unplaced(ELSEWHERE, 9, DATA), kind="StatefulSet"),
-        *(bound("data"), in_place("north")),
+        *(bound("data"), volume_in_zone("north")),
         workload("blocks", WORKS, pod(container(), node="node-b"), kind="DaemonSet"),
         *(placed("node-a", "north"), placed("node-b", "north"), node("node-c")),
     ),
     "a volume is in another place than its program may run": (
         "PersistentVolumeClaim data",
         workload("rows", unplaced(ELSEWHERE, 9, DATA), kind="StatefulSet"),
-        *(bound("data"), in_place("north")),
+        *(bound("data"), volume_in_zone("north")),
         workload("blocks", WORKS, pod(container(), node="node-b"), kind="DaemonSet"),
         *(placed("node-a", "south"), placed("node-b", "south")),
     ),
@@ -171,12 +171,12 @@ FAILURES = {
     "a node came back, and a store has to be unsealed since": (
         "StatefulSet vault",
         workload("vault", pod(container(ready=False)), kind="StatefulSet"),
-        other("Node", "node-a", said("Rebooted", "Node node-a has been rebooted")),
+        other("Node", "node-a", make_event("Rebooted", "Node node-a has been rebooted")),
         node("node-b"),
     ),
     "a driver of secrets has no image": (
         "DaemonSet secrets-store-azure",
-        workload("api", waits(said("FailedMount", NO_PROVIDER), volumes=(IN_VAULT,))),
+        workload("api", waits(make_event("FailedMount", NO_PROVIDER), volumes=(IN_VAULT,))),
         workload("secrets-store-azure", pod(container("ImagePullBackOff")), kind="DaemonSet"),
         NODES,
     ),

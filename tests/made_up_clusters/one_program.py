@@ -9,10 +9,10 @@ from tests.reported_clusters.objects import (
     claim,
     container,
     evicted,
+    make_event,
     node,
     pod,
     report,
-    said,
     workload,
 )
 from tests.reported_clusters.parts.storage import bound
@@ -95,24 +95,24 @@ Deployment orders | FailedCreate | Error creating: admission webhook "validation
 def one_program(row: str) -> Report:
     """Return a Deployment with this failure, three healthy nodes and a bound claim."""
     at_fault, reason, message = row.split(" | ")
-    told = said(reason, message, 9)
+    event = make_event(reason, message, 9)
     if reason == "FailedCreate":
-        orders = workload("orders", events=(told,))
+        orders = workload("orders", events=(event,))
     else:
-        orders = workload("orders", in_trouble(reason, told))
+        orders = workload("orders", failing_pod(reason, event))
     nodes = [it for letter in "abc" for it in node(f"node-{letter}")]
     return report(row, at_fault, orders, nodes, bound("data"))
 
 
-def in_trouble(reason: str, told: Thing) -> Thing:
+def failing_pod(reason: str, event: Thing) -> Thing:
     if reason == "Evicted":
-        return evicted(told["message"])
+        return evicted(event["message"])
     if reason == "FailedScheduling":
-        return pod(node="", volumes=VOLUMES, events=(told,))
+        return pod(node="", volumes=VOLUMES, events=(event,))
     if reason.startswith("Failed"):
-        return pod(container("ContainerCreating"), volumes=VOLUMES, events=(told,))
+        return pod(container("ContainerCreating"), volumes=VOLUMES, events=(event,))
     return pod(
-        container(reason, told["message"]),
+        container(reason, event["message"]),
         volumes=VOLUMES,
-        events=(told | {"reason": "Failed"},),
+        events=(event | {"reason": "Failed"},),
     )

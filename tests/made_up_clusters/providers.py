@@ -4,11 +4,11 @@ from tests.reported_clusters.objects import (
     Thing,
     claim,
     container,
+    make_event,
     node,
     other,
     pod,
     report,
-    said,
     unplaced,
     waits,
     workload,
@@ -20,18 +20,18 @@ from tests.reported_clusters.parts.storage import bound
 from tests.reported_clusters.parts.workloads import detailed, from_object, placed
 
 WORKERS = [*node("node-a"), *node("node-b"), *node("node-c")]
-NO_ADDRESS = said(
+NO_ADDRESS = make_event(
     "FailedCreatePodSandBox",
     'Failed to create pod sandbox: plugin type="meadow-cni" failed (add): connection refused',
     9,
 )
-TOO_LATE = said(
+TOO_LATE = make_event(
     "FailedMount",
     "Unable to attach or mount volumes: unmounted volumes=[data-volume], unattached volumes=[data-volume]: timed out "
     "waiting for the condition",
     9,
 )
-NOT_READY = said(
+NOT_READY = make_event(
     "FailedAttachVolume",
     'AttachVolume.Attach failed for volume "pv-data" : rpc error: code = Aborted desc = volume pv-data is not ready for '
     "workloads",
@@ -64,16 +64,16 @@ def made_by(driver: str) -> list[Thing]:
 
 def choosy(key: str, *, accepted: bool) -> list[Thing]:
     """Return a workload blocked by a taint on every node, and another that runs there."""
-    told = f"0/2 nodes are available: 2 node(s) had untolerated taint {{{key}: true}}."
+    message = f"0/2 nodes are available: 2 node(s) had untolerated taint {{{key}: true}}."
     runs = workload("rows", pod(container()))
     return [
-        *workload("orders", unplaced(told)),
+        *workload("orders", unplaced(message)),
         *(placed(runs, tolerations=[{"key": key, "operator": "Exists"}]) if accepted else runs),
         *(tainted_node("node-a", key) + tainted_node("node-b", key)),
     ]
 
 
-def told_of(variable: str, value: str) -> list[Thing]:
+def crashing_with_env(variable: str, value: str) -> list[Thing]:
     return detailed(workload("gate", crashes(4)), env=[{"name": variable, "value": value}])
 
 
@@ -201,17 +201,17 @@ VARIABLES = (
     report(
         "a variable names settings that there are not",
         "ConfigMap gate-logging",
-        told_of("CONFIG_LOGGING_NAME", "gate-logging"),
+        crashing_with_env("CONFIG_LOGGING_NAME", "gate-logging"),
     ),
     report(
         "a variable names settings that there are",
         "Deployment gate",
-        *(told_of("GATE_CONFIGMAP", "gate-words"), other("ConfigMap", "gate-words")),
+        *(crashing_with_env("GATE_CONFIGMAP", "gate-words"), other("ConfigMap", "gate-words")),
     ),
     report(
         "a variable names one of several ways to run, which is no object",
         "Deployment gate",
-        told_of("CONFIG_PROFILE_NAME", "production"),
+        crashing_with_env("CONFIG_PROFILE_NAME", "production"),
     ),
 )
 PROVIDERS = DATA + TAINTS + ROOM + NETWORKS + VARIABLES

@@ -8,11 +8,11 @@ from tests.reported_clusters.objects import (
     Thing,
     claim,
     container,
+    make_event,
     node,
     other,
     pod,
     report,
-    said,
     service,
     workload,
 )
@@ -100,12 +100,12 @@ BESIDE = (
 def refused(row: str) -> Report:
     """Return pods with this failure, a healthy workload and a healthy webhook."""
     at_fault, reason, message = row.split(" | ", 2)
-    told = said(reason, message, 9)
+    event = make_event(reason, message, 9)
     if reason in ("FailedCreate", "ReplicaSetCreateError"):
-        orders = workload("orders", events=(told,))
+        orders = workload("orders", events=(event,))
     else:
         waiting = ("ContainerCreating", "") if reason == "FailedMount" else (reason, message)
-        why = told if reason == "FailedMount" else told | {"reason": "Failed"}
+        why = event if reason == "FailedMount" else event | {"reason": "Failed"}
         orders = workload("orders", pod(container(*waiting), events=(why,)))
     named: Thing = {"containers": [{"name": "app", "image": "orders:2"}], "volumes": VOLUMES}
     there = (other(*it) for it in BESIDE if f'"{it[1]}" not found' not in message)

@@ -2,10 +2,10 @@
 
 from tests.made_up_clusters.silent_helpers import OPERATOR, WATCHES
 from tests.reported_clusters.objects import Thing, other
-from tests.reported_clusters.parts.admission import constraint, grants, may
+from tests.reported_clusters.parts.admission import constraint, grants, rbac_role
 
 KEEPER = grants("RoleBinding", "keeper", "keeper", "keeper")
-POD = may("Role", "keeper", "", ["pods"], *WATCHES)
+POD = rbac_role("Role", "keeper", "", ["pods"], *WATCHES)
 
 
 def acts_with(token: bool | None) -> list[Thing]:
@@ -34,7 +34,7 @@ def _naming(role: list[Thing], *verbs: str) -> list[Thing]:
 CASES: dict[str, tuple[str, list[Thing]]] = {
     "a role names Deployments where they are": (
         "Deployment keeper",
-        [*OPERATOR, *KEEPER, *may("Role", "keeper", "apps", ["deployments"], *WATCHES)],
+        [*OPERATOR, *KEEPER, *rbac_role("Role", "keeper", "apps", ["deployments"], *WATCHES)],
     ),
     "a role lets things of some names be changed": (
         "Deployment keeper",
@@ -42,7 +42,7 @@ CASES: dict[str, tuple[str, list[Thing]]] = {
     ),
     "a role names metrics of pods": (
         "Deployment keeper",
-        [*OPERATOR, *KEEPER, *may("Role", "keeper", "metrics.k8s.io", ["pods"], *WATCHES)],
+        [*OPERATOR, *KEEPER, *rbac_role("Role", "keeper", "metrics.k8s.io", ["pods"], *WATCHES)],
     ),
     "nobody has bound the role to the account": ("ServiceAccount keeper", [*OPERATOR, *POD]),
     "an account gives its pods a token": (

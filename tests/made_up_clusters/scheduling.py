@@ -10,10 +10,10 @@ from tests.made_up_clusters.machines import NODES, WORKS, on_ports
 from tests.reported_clusters.objects import (
     Thing,
     container,
+    make_event,
     node,
     other,
     pod,
-    said,
     unplaced,
     workload,
 )
@@ -76,13 +76,13 @@ def kind_of(name: str, system: str) -> list[Thing]:
 
 def preempted(pod: str, words: str) -> list[Thing]:
     """Return the event of a preempted pod."""
-    return other("Pod", pod, said("Preempted", f"Preempted by {words} on node node-a"))[1:]
+    return other("Pod", pod, make_event("Preempted", f"Preempted by {words} on node node-a"))[1:]
 
 
 NO_IMAGE = pod(
     container("ImagePullBackOff"),
     node="node-c",
-    events=(said("Failed", "no match for platform in manifest: not found"),),
+    events=(make_event("Failed", "no match for platform in manifest: not found"),),
 )
 REFUSED = {"phase": "Failed", "reason": "NodePorts", "message": "Pod Predicate NodePorts failed"}
 BRIDGE = workload("bridge", crashes(9), crashes(9, on="node-b"), ON_C, kind="DaemonSet")

@@ -7,11 +7,11 @@ from tests.reported_clusters.objects import (
     claim,
     container,
     evicted,
+    make_event,
     node,
     other,
     pod,
     report,
-    said,
     service,
     unplaced,
     workload,
@@ -39,12 +39,12 @@ def asks(memory: str) -> Thing:
 
 def held_by(holder: str) -> Thing:
     why = f'Multi-Attach error for volume "pv-data" Volume is already used by pod(s) {holder}'
-    return unplugged(said("FailedAttachVolume", why, 3), volume=claim("data"))
+    return unplugged(make_event("FailedAttachVolume", why, 3), volume=claim("data"))
 
 
 def no_answer(name: str) -> tuple[Thing, ...]:
     why = f'failed calling webhook "{name}.example.com": Post "https://{name}.shop.svc:443/review": no endpoints'
-    return (said("FailedCreate", f"Error creating: Internal error occurred: {why}", 9),)
+    return (make_event("FailedCreate", f"Error creating: Internal error occurred: {why}", 9),)
 
 
 def grown(*parts: Thing) -> list[Thing]:
@@ -98,7 +98,7 @@ SETTINGS_CASES = (
         other("ConfigMap", "kube-root-ca.crt"),
     ),
 )
-PLACES = (
+SCHEDULING_CASES = (
     report(
         "only a new release wants more than there is",
         "Deployment orders",
@@ -154,7 +154,7 @@ VOLUMES = (
         workload(
             "rows",
             unplugged(
-                said(
+                make_event(
                     "FailedAttachVolume",
                     'AttachVolume.Attach failed for volume "pv-data" : timed out waiting for external-attacher of '
                     "blocks.csi.example.com CSI driver to attach volume vol-1",
@@ -269,5 +269,5 @@ INNOCENT = (
     ),
 )
 ORDINARY_CLUSTERS = (
-    SETTINGS_CASES + PLACES + VOLUMES + DISKS + CHAINS + INNOCENT + PROVIDERS + HELPERS
+    SETTINGS_CASES + SCHEDULING_CASES + VOLUMES + DISKS + CHAINS + INNOCENT + PROVIDERS + HELPERS
 )

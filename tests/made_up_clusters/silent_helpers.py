@@ -5,19 +5,19 @@ from tests.reported_clusters.objects import (
     MADE,
     Thing,
     container,
+    make_event,
     other,
     pod,
     report,
-    said,
     service,
     workload,
 )
-from tests.reported_clusters.parts.admission import grants, lets_in, may, no_policy
+from tests.reported_clusters.parts.admission import grants, lets_in, no_policy, rbac_role
 from tests.reported_clusters.parts.pods import crashes
 from tests.reported_clusters.parts.workloads import placed
 
 POLICY = other("PodSecurityPolicy", "small")
-FAILS = said("Unhealthy", "Readiness probe failed: context deadline exceeded", 14)
+FAILS = make_event("Unhealthy", "Readiness probe failed: context deadline exceeded", 14)
 
 
 def acts_as(account: str, things: list[Thing]) -> list[Thing]:
@@ -33,7 +33,7 @@ def ready_since(moment: str) -> list[Thing]:
 
 OPERATOR = acts_as("keeper", workload("keeper", crashes(5)))
 WATCHES = ("list", "watch")
-RIGHTS = (
+PERMISSION_CASES = (
     report(
         "an account may use no policy, though there is one",
         "ServiceAccount orders",
@@ -52,7 +52,7 @@ RIGHTS = (
             workload(
                 "orders",
                 events=(
-                    said(
+                    make_event(
                         "FailedCreate",
                         'Error creating: pods "orders-2-" is forbidden: unable to validate against any pod security '
                         "policy: [spec.containers[0].securityContext.privileged: Invalid value: true]",
@@ -67,14 +67,14 @@ RIGHTS = (
         "a binding names a role of the wrong kind",
         "RoleBinding keeper",
         OPERATOR,
-        may("Role", "keeper", "", ["pods"], *WATCHES),
+        rbac_role("Role", "keeper", "", ["pods"], *WATCHES),
         grants("RoleBinding", "keeper", "keeper", "keeper", to="ClusterRole"),
     ),
     report(
         "two bindings name roles of one name, of which the cluster's may not be read",
         "Deployment keeper",
         OPERATOR,
-        may("Role", "keeper", "", ["pods"], *WATCHES),
+        rbac_role("Role", "keeper", "", ["pods"], *WATCHES),
         grants("RoleBinding", "keeper", "keeper", "keeper"),
         grants("RoleBinding", "keeper-nodes", "keeper", "keeper", to="ClusterRole"),
     ),
@@ -124,11 +124,11 @@ SWITCHED_OFF = (
 
 def never_answers(name: str, since: str = MADE) -> list[Thing]:
     """Return a running workload whose probes time out."""
-    told = 'Readiness probe failed: Get "http://10.0.0.9/ready": context deadline exceeded'
+    message = 'Readiness probe failed: Get "http://10.0.0.9/ready": context deadline exceeded'
     unready = {"type": "Ready", "status": "False", "lastTransitionTime": since}
     runs = pod(
         container(ready=False),
-        events=(said("Unhealthy", told, 9),),
+        events=(make_event("Unhealthy", message, 9),),
         status={"conditions": [unready]},
     )
     return workload(name, runs)
@@ -154,6 +154,6 @@ SILENT = (
         lets_in("machines", {}, {"ipBlock": {"cidr": "10.0.0.0/8"}}),
     ),
 )
-HELPERS = RIGHTS + PLAIN_WORDS + SWITCHED_OFF + SILENT
+HELPERS = PERMISSION_CASES + PLAIN_WORDS + SWITCHED_OFF + SILENT
 SLOW_START = report("", "", ready_since(LATER))
 """A workload whose probe failed only until it was ready."""

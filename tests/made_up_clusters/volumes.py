@@ -19,10 +19,10 @@ from tests.reported_clusters.objects import (
     Thing,
     claim,
     container,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     unplaced,
     waits,
@@ -53,7 +53,7 @@ def for_nodes(mode: str) -> list[Thing]:
 
 def moved() -> list[Thing]:
     """Return a new release on a different node than the old one."""
-    new = waits(said("FailedMount", LATE, 9), node="node-b", volumes=DATA)
+    new = waits(make_event("FailedMount", LATE, 9), node="node-b", volumes=DATA)
     return workload("api", new, old=(pod(container(), volumes=DATA),))
 
 
@@ -63,7 +63,7 @@ def pulls(image: str) -> list[Thing]:
 
 
 def unconnected(text: str) -> list[Thing]:
-    return workload("api", waits(said("FailedCreatePodSandBox", text, 9)))
+    return workload("api", waits(make_event("FailedCreatePodSandBox", text, 9)))
 
 
 def balanced(**status: object) -> list[Thing]:
@@ -90,12 +90,12 @@ FAILURES = {
     ),
     "a driver has pods on all nodes but the one that wants its volume": (
         "DaemonSet blocks",
-        workload("api", waits(said("FailedMount", NO_DRIVER), node="node-c", volumes=DATA)),
+        workload("api", waits(make_event("FailedMount", NO_DRIVER), node="node-c", volumes=DATA)),
         *(bound("data"), workload("blocks", WORKS, ON_B, kind="DaemonSet"), NODES),
     ),
     "a driver runs on a node, which does not know it": (
         "Node node-c",
-        workload("api", waits(said("FailedMount", NO_DRIVER), node="node-c", volumes=DATA)),
+        workload("api", waits(make_event("FailedMount", NO_DRIVER), node="node-c", volumes=DATA)),
         *(bound("data"), workload("blocks", WORKS, ON_B, ON_C, kind="DaemonSet"), NODES),
     ),
     "a cloud gives no more volumes": (
@@ -116,7 +116,9 @@ FAILURES = {
     ),
     "a node does not know the driver of a card": (
         "Node node-a",
-        workload("api", waits(said("FailedPrepareDynamicResources", f"{NO_CARD} not registered"))),
+        workload(
+            "api", waits(make_event("FailedPrepareDynamicResources", f"{NO_CARD} not registered"))
+        ),
         NODES,
     ),
     "no node has the driver of a volume, and that ends": (

@@ -35,15 +35,15 @@ async def ask_what_is_typed(office: Office) -> None:
 
 async def main() -> None:
     """Serve until interrupted."""
-    with tempfile.TemporaryDirectory() as folder:
-        async with open_office(Path(folder), lambda line: print(line, flush=True)) as office:
-            ways = (
+    with tempfile.TemporaryDirectory() as directory:
+        async with open_office(Path(directory), lambda line: print(line, flush=True)) as office:
+            channels = (
                 'slack = "#incidents"',
                 'page = ["pagerduty", "mail"]',
                 'mail = "ana@example.com"',
                 'public_url = "http://127.0.0.1:4330"',
             )
-            SETTINGS.write_text(office.settings(*ways))
+            SETTINGS.write_text(office.settings(*channels))
             print(f"{SETTINGS} is written; in another terminal:")
             print(f"  .venv/bin/python main.py notify test --config {SETTINGS}")
             print(f"  .venv/bin/python main.py demo --drill demo --notify {SETTINGS}")

@@ -28,7 +28,7 @@ class Discord:
         self.connections_left = 1_000
         self.takes_connections = True
         self.not_taken = 0
-        self.may_look = True
+        self.may_read = True
         self.mention = ""
         """The only mention that a message may begin with."""
         self.may_mention = True
@@ -38,10 +38,10 @@ class Discord:
         self._on_change = on_change
 
     def add_routes(self, app: web.Application) -> None:
-        place = "/discord/channels/{channel}/messages"
-        app.router.add_post(place, self._post)
-        app.router.add_get(place, self._list)
-        app.router.add_patch(place + "/{id}", self._change)
+        route = "/discord/channels/{channel}/messages"
+        app.router.add_post(route, self._post)
+        app.router.add_get(route, self._list)
+        app.router.add_patch(route + "/{id}", self._change)
         app.router.add_get("/discord/gateway/bot", self._gateway)
         app.router.add_post("/discord/interactions/{id}/{token}/callback", self._callback)
         app.router.add_get("/discord-link/", self._link)
@@ -63,8 +63,12 @@ class Discord:
             return _error(404, 10_003)
         refused = self.faults.refused() if request.method != "GET" else None
         if refused is not None and refused.status == 429:
-            said = {"message": "You are being rate limited.", "retry_after": 1.337, "global": False}
-            return web.json_response(said, status=429, headers={"Retry-After": "2"})
+            error_body = {
+                "message": "You are being rate limited.",
+                "retry_after": 1.337,
+                "global": False,
+            }
+            return web.json_response(error_body, status=429, headers={"Retry-After": "2"})
         return refused
 
     async def _post(self, request: web.Request) -> web.Response:
@@ -102,7 +106,7 @@ class Discord:
             return refused
         assert 1 <= int(request.query.get("limit", 50)) <= 100
         newest = list(self.messages.values())[::-1][: int(request.query.get("limit", 50))]
-        return web.json_response(newest if self.may_look else [])
+        return web.json_response(newest if self.may_read else [])
 
     async def _change(self, request: web.Request) -> web.Response:
         if refused := self._refused(request):
@@ -131,12 +135,12 @@ class Discord:
         await socket.send_json({"op": 10, "d": {"heartbeat_interval": self.beats_every_ms}})
         async for message in socket:
             assert message.type is WSMsgType.TEXT
-            said = message.json()
-            if said["op"] == 1:
+            payload = message.json()
+            if payload["op"] == 1:
                 self.beats += 1
                 await socket.send_json({"op": 11})
-            elif said["op"] == 2:
-                if said["d"]["token"] != TOKEN:
+            elif payload["op"] == 2:
+                if payload["d"]["token"] != TOKEN:
                     await socket.close(code=4004, message=b"Authentication failed.")
                     break
                 if not self.takes_connections:
@@ -167,8 +171,8 @@ class Discord:
             "member": {"user": {"id": "7", "username": "ana"}},
             "data": {"custom_id": custom, **filled},
         }
-        said = {"op": 0, "s": 2, "t": "INTERACTION_CREATE", "d": happened}
-        await self.sockets[-1].send_json(said)
+        payload = {"op": 0, "s": 2, "t": "INTERACTION_CREATE", "d": happened}
+        await self.sockets[-1].send_json(payload)
 
 
 def _error(status: int, code: int) -> web.Response:

@@ -23,9 +23,9 @@ class MailServer(socketserver.ThreadingTCPServer):
     allow_reuse_address = True
     daemon_threads = True
 
-    def __init__(self, folder: Path, on_change: Callable[[str], None], port: int = 0) -> None:
+    def __init__(self, directory: Path, on_change: Callable[[str], None], port: int = 0) -> None:
         super().__init__(("127.0.0.1", port), Conversation)
-        self.certificate, key = make_certificate(folder)
+        self.certificate, key = make_certificate(directory)
         self.trust = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         self.trust.load_cert_chain(self.certificate, key)
         self.mails: list[EmailMessage] = []
@@ -54,16 +54,16 @@ class Conversation(socketserver.StreamRequestHandler):
         if server.is_down:
             return
         secure, to, me = False, list[str](), ""
-        self._say("220 test")
+        self._send_line("220 test")
         while line := self.rfile.readline().decode().strip():
             verb = line.split()[0].upper()
             if verb == "EHLO":
                 me = line.partition(" ")[2]
                 server.greeted_by.append(me)
-                self._say("250-test")
-                self._say("250 8BITMIME" if secure else "250 STARTTLS")
+                self._send_line("250-test")
+                self._send_line("250 8BITMIME" if secure else "250 STARTTLS")
             elif verb == "STARTTLS":
-                self._say("220 go ahead")
+                self._send_line("220 go ahead")
                 try:
                     self.connection = server.trust.wrap_socket(self.connection, server_side=True)
                 except ssl.SSLError, OSError:
@@ -71,28 +71,28 @@ class Conversation(socketserver.StreamRequestHandler):
                 self.rfile = self.connection.makefile("rb")
                 secure = True
             elif not secure and verb != "QUIT":
-                self._say("530 Must issue a STARTTLS command first")
+                self._send_line("530 Must issue a STARTTLS command first")
             elif verb == "RCPT" and not is_full(me):
                 # Like Postfix with reject_non_fqdn_helo_hostname, which reports this at the first
                 # recipient.
-                complaint = "Helo command rejected: need fully-qualified hostname"
-                self._say(f"504 5.5.2 <{me}>: {complaint}")
+                reason = "Helo command rejected: need fully-qualified hostname"
+                self._send_line(f"504 5.5.2 <{me}>: {reason}")
             elif verb == "RCPT":
                 known = "gone" not in line
                 to += [line.partition("<")[2].partition(">")[0]] if known else []
-                self._say("250 ok" if known else "550 no such user")
+                self._send_line("250 ok" if known else "550 no such user")
             elif verb == "DATA":
-                self._say("354 go on")
+                self._send_line("354 go on")
                 self._take(server)
                 if server.loses_answers:
                     server.loses_answers -= 1
                     return
-                self._say("250 taken")
+                self._send_line("250 taken")
             elif verb == "QUIT":
-                self._say("221 bye")
+                self._send_line("221 bye")
                 return
             else:
-                self._say("250 ok")
+                self._send_line("250 ok")
 
     def _take(self, server: MailServer) -> None:
         lines = []
@@ -102,7 +102,7 @@ class Conversation(socketserver.StreamRequestHandler):
         server.mails.append(cast(EmailMessage, mail))
         server.on_change(f"mail     {mail['Subject']}: {mail.get_content().splitlines()[0]}")
 
-    def _say(self, line: str) -> None:
+    def _send_line(self, line: str) -> None:
         self.connection.sendall(f"{line}\r\n".encode())
 
 
@@ -122,10 +122,10 @@ def is_full(name: str) -> bool:
 
 @contextmanager
 def mail_server(
-    folder: Path, on_change: Callable[[str], None] = lambda _: None, port: int = 0
+    directory: Path, on_change: Callable[[str], None] = lambda _: None, port: int = 0
 ) -> Generator[MailServer]:
     """Run a mail server during the context."""
-    server = MailServer(folder, on_change, port)
+    server = MailServer(directory, on_change, port)
     thread = threading.Thread(target=server.serve_forever, args=(0.01,), name=LISTENS)
     thread.start()
     try:

@@ -13,7 +13,7 @@ from tests.receivers.mail import MailServer, mail_server
 class Office:
     """Slack, PagerDuty, Telegram, Discord, Teams, ntfy, a webhook and a mail server on loopback."""
 
-    def __init__(self, folder: Path, mail: MailServer, on_change: Callable[[str], None]) -> None:
+    def __init__(self, directory: Path, mail: MailServer, on_change: Callable[[str], None]) -> None:
         self.slack = slack.Slack(on_change)
         self.pagerduty = pagerduty.PagerDuty(on_change)
         self.webhook = webhook.Webhook(on_change)
@@ -22,7 +22,7 @@ class Office:
         self.teams = teams.Teams(on_change)
         self.ntfy = ntfy.Ntfy(on_change)
         self.mail = mail
-        self.secrets = folder / "secrets"
+        self.secrets = directory / "secrets"
         self.url = ""
 
     def write_secrets(self) -> None:
@@ -69,11 +69,11 @@ class Office:
 
 @asynccontextmanager
 async def open_office(
-    folder: Path, on_change: Callable[[str], None] = lambda _: None, port: int = 0
+    directory: Path, on_change: Callable[[str], None] = lambda _: None, port: int = 0
 ) -> AsyncGenerator[Office]:
     """Run all receivers during the context."""
-    with mail_server(folder, on_change) as mail:
-        office, app = Office(folder, mail, on_change), web.Application()
+    with mail_server(directory, on_change) as mail:
+        office, app = Office(directory, mail, on_change), web.Application()
         receivers = (office.slack, office.pagerduty, office.webhook, office.ntfy)
         for receiver in (*receivers, office.telegram, office.discord, office.teams):
             receiver.add_routes(app)

@@ -76,8 +76,8 @@ class PagerDuty:
 
     def _acknowledge(self, alert: dict[str, Any], who: dict[str, str]) -> None:
         alert["status"] = "acknowledged"
-        said = {"at": f"{next(self._numbers)}", "acknowledger": who}
-        alert["acknowledgements"].append(said)
+        acknowledgement = {"at": f"{next(self._numbers)}", "acknowledger": who}
+        alert["acknowledgements"].append(acknowledgement)
 
     def note(self, key: str, person: str, text: str) -> None:
         """Add a note to an alert as ``person``."""

@@ -88,8 +88,8 @@ class Slack:
 
     def _chat_postMessage(self, given: dict[str, Any], _: web.Request) -> web.Response:  # noqa: N802 -- as Slack calls it
         name = given["channel"].lstrip("#")
-        place = self.channels.get(name, name)
-        if place not in self.channels.values():
+        channel_id = self.channels.get(name, name)
+        if channel_id not in self.channels.values():
             return _error("channel_not_found")
         now_s = time.monotonic()
         self._newest = [it for it in self._newest if now_s - it < 1.0]
@@ -101,9 +101,9 @@ class Slack:
         if given.get("thread_ts") and given["thread_ts"] not in self.messages:
             return _error("thread_not_found")
         stamp = f"1700000000.{next(self._numbers):06d}"
-        self.messages[stamp] = {**given, "ts": stamp, "channel": place}
+        self.messages[stamp] = {**given, "ts": stamp, "channel": channel_id}
         self._on_change(f"posted   {_as_seen(given)}")
-        return web.json_response({"ok": True, "channel": place, "ts": stamp})
+        return web.json_response({"ok": True, "channel": channel_id, "ts": stamp})
 
     def _chat_update(self, given: dict[str, Any], _: web.Request) -> web.Response:
         if given["channel"] not in self.channels.values():

@@ -39,10 +39,10 @@ class Teams:
         if self.connector_error:
             why = f"Microsoft Teams endpoint returned HTTP error {self.connector_error}"
             return web.Response(text=f"Webhook message delivery failed with error: {why}")
-        said = await request.json()
-        (attachment,) = said["attachments"]
+        payload = await request.json()
+        (attachment,) = payload["attachments"]
         card = attachment["content"]
-        good = said["type"] == "message" and card["type"] == "AdaptiveCard"
+        good = payload["type"] == "message" and card["type"] == "AdaptiveCard"
         good = good and attachment["contentType"] == "application/vnd.microsoft.card.adaptive"
         if not (good and self.posts) or card["version"] not in ("1.0", "1.2", "1.4", "1.5"):
             return web.Response(status=202)  # The workflow fails later and silently.

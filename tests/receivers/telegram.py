@@ -60,8 +60,8 @@ class Telegram:
         number = CHAT if str(self.chat).startswith("@") else self.chat
         if "chat_id" in given and given["chat_id"] not in (self.chat, str(self.chat), number):
             if self.chat == GROWN and str(given["chat_id"]) == str(CHAT):
-                said = "Bad Request: group chat was upgraded to a supergroup chat"
-                return _error(400, said, migrate_to_chat_id=GROWN)
+                description = "Bad Request: group chat was upgraded to a supergroup chat"
+                return _error(400, description, migrate_to_chat_id=GROWN)
             return _error(400, "Bad Request: chat not found")
         answer = await getattr(self, f"_{method}")(given)
         if posts:
@@ -84,8 +84,8 @@ class Telegram:
             return _error(400, f"Bad Request: {objection}")
         same = all(before.get(it) == given.get(it) for it in ("text", "entities", "reply_markup"))
         if same:
-            said = "message is not modified: specified new message content is the same"
-            return _error(400, f"Bad Request: {said}")
+            description = "message is not modified: specified new message content is the same"
+            return _error(400, f"Bad Request: {description}")
         before |= given
         self._on_change(f"telegram changed: {given['text']}")
         return _good({"message_id": given["message_id"]})
@@ -140,21 +140,29 @@ class Telegram:
         (row,) = self.messages[number]["reply_markup"]["inline_keyboard"]
         (data,) = [it["callback_data"] for it in row if it["callback_data"].startswith(action)]
         update = next(self._numbers)
-        place = {"message_id": number, "chat": {"id": self.chat, "type": "supergroup", **chat}}
-        query = {"id": id_ or f"q{update}", "from": _person(person), "message": place, "data": data}
+        source_message = {
+            "message_id": number,
+            "chat": {"id": self.chat, "type": "supergroup", **chat},
+        }
+        query = {
+            "id": id_ or f"q{update}",
+            "from": _person(person),
+            "message": source_message,
+            "data": data,
+        }
         self.updates.append({"update_id": update, "callback_query": query})
 
     def reply(self, number: int, text: str, person: int = 7) -> None:
         """Reply to a message as ``person``."""
         update = next(self._numbers)
-        said = {
+        message = {
             "message_id": update,
             "from": _person(person),
             "chat": {"id": self.chat, "type": "supergroup"},
             "text": text,
             "reply_to_message": {"message_id": number},
         }
-        self.updates.append({"update_id": update, "message": said})
+        self.updates.append({"update_id": update, "message": message})
 
     def post_in_channel(self, number: int, text: str, signature: str) -> None:
         """Reply in a channel as an administrator. Such a post has no user."""
@@ -172,8 +180,13 @@ def _good(result: object) -> web.Response:
     return web.json_response({"ok": True, "result": result})
 
 
-def _error(status: int, said: str, **parameters: int) -> web.Response:
-    answer = {"ok": False, "error_code": status, "description": said, "parameters": parameters}
+def _error(status: int, description: str, **parameters: int) -> web.Response:
+    answer = {
+        "ok": False,
+        "error_code": status,
+        "description": description,
+        "parameters": parameters,
+    }
     return web.json_response(answer, status=status)
 
 

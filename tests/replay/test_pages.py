@@ -11,7 +11,7 @@ from lab.replay.suite import RECORDINGS_DIR, replay_file
 
 LIMITS = {
     NotificationStage.PEOPLE: (7, 85),
-    NotificationStage.MENDING: (8, 85),
+    NotificationStage.FIXING: (8, 85),
     NotificationStage.ASKS: (14, 100),
 }
 """The lines and the words of a message. An approval also needs the plan, its risks and its diff."""

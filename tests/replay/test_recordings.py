@@ -92,8 +92,8 @@ def test_each_kind_of_regression_is_reported(changes):
 
 @pytest.mark.parametrize("is_confirmed", [True, False])
 def test_a_confirmed_external_dependency_is_the_service_at_fault(is_confirmed):
-    scene = FaultScene("api-hangs", "", ("api.test*",), ("unreachable",), has_check=True)
+    scenario = FaultScene("api-hangs", "", ("api.test*",), ("unreachable",), has_check=True)
     incident = IncidentRecord(
         "a#1", 0.0, service="shop", is_confirmed=is_confirmed, object="external:api.test:443"
     )
-    assert score_replay(scene, Outcome(incidents=(incident,))).right_service is is_confirmed
+    assert score_replay(scenario, Outcome(incidents=(incident,))).right_service is is_confirmed

@@ -4,10 +4,10 @@ from tests.reported_clusters.objects import (
     Thing,
     claim,
     container,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     unplaced,
     workload,
@@ -26,14 +26,14 @@ from tests.reported_clusters.parts.workloads import (
     placed,
     reads,
     run_by,
-    told,
+    with_container_fields,
     with_limit,
 )
 
 ARM = {"karpenter.sh/nodepool": "general-arm", "kubernetes.io/arch": "arm64"}
 ARM_ONLY = {"key": "kubernetes.io/arch", "operator": "In", "values": ["arm64"]}
 UNLIKE = "node(s) didn't match Pod's node affinity/selector"
-NO_PROCESSOR = (
+NO_CPU_PREDICATES = (
     "No nodes are available that match all of the following predicates:: Insufficient cpu (3)."
 )
 LARGE = {"cloud.google.com/gke-nodepool": "large"}
@@ -56,10 +56,10 @@ def too_large(name: str) -> list[Thing]:
     """Return a StatefulSet that requests more CPU than any node has left."""
     seven = {"cpu": "7", "memory": "26Gi"}
     waiting = unplaced("0/3 nodes are available: 3 Insufficient cpu.", 8)
-    made = told(
+    made = with_container_fields(
         workload(name, waiting, kind="StatefulSet"), resources={"requests": seven, "limits": seven}
     )
-    event = said("WaitForPodScheduled", f"waiting for pod {name}-0 to be scheduled", 20)
+    event = make_event("WaitForPodScheduled", f"waiting for pod {name}-0 to be scheduled", 20)
     claimed = other("PersistentVolumeClaim", f"data-{name}-0", event, status={"phase": "Pending"})
     return stores(mounts(made, f"ConfigMap {name}")) + no_warning(claimed)
 
@@ -71,13 +71,17 @@ def sized(name: str, cpu: str, free: str) -> list[Thing]:
 
 def by_limit_range(things: list[Thing], cpu: str) -> list[Thing]:
     """Give the workload's pods the CPU request that a LimitRange added at creation."""
-    told([it for it in things if it["kind"] == "Pod"], resources={"requests": {"cpu": cpu}})
+    with_container_fields(
+        [it for it in things if it["kind"] == "Pod"], resources={"requests": {"cpu": cpu}}
+    )
     return things
 
 
 def on_gpu(name: str, made: Thing) -> list[Thing]:
     """Return a workload that serves a model on a GPU."""
-    found = told(workload(name, made), resources={"limits": {GPU: "1"}, "requests": {GPU: "1"}})
+    found = with_container_fields(
+        workload(name, made), resources={"limits": {GPU: "1"}, "requests": {GPU: "1"}}
+    )
     return found + service(name, {"app": name}, int("containerStatuses" in made["status"]))
 
 
@@ -95,7 +99,9 @@ def on_services(name: str, cpu: str, memory: str, *new: Thing) -> list[Thing]:
     """Return a workload on the only services node, optionally with a new release."""
     runs = pod(container(), node="services")
     made = workload(name, *(new or (runs,)), old=(runs,) if new else ())
-    return placed(told(made, resources=requests(cpu, memory)), nodeSelector=SERVICES)
+    return placed(
+        with_container_fields(made, resources=requests(cpu, memory)), nodeSelector=SERVICES
+    )
 
 
 REPORTS = (
@@ -203,7 +209,7 @@ REPORTS = (
                     "message": f"Pod was rejected: {OUT_OF_CPU}",
                     "conditions": [],
                 },
-                events=(said("OutOfcpu", OUT_OF_CPU),),
+                events=(make_event("OutOfcpu", OUT_OF_CPU),),
             ),
         ),
         node("node-a"),
@@ -288,7 +294,7 @@ REPORTS = (
         ("Nodes", "Node crc"),
         *(
             mounts(
-                told(
+                with_container_fields(
                     workload(name, unplaced("0/1 nodes are available: 1 Insufficient cpu.", 58)),
                     resources=requests("1", "2560Mi"),
                 ),
@@ -332,20 +338,20 @@ REPORTS = (
         "Nodes",
         calmly(
             placed(
-                told(
+                with_container_fields(
                     workload(
                         "models",
                         *(pod(container(), node=f"large-{number}") for number in range(3)),
                         pod(
                             node="",
                             events=(
-                                said(
+                                make_event(
                                     "FailedScheduling",
                                     "0/15 nodes are available: 12 node(s) didn't match Pod's node affinity/selector, "
                                     "3 Insufficient cpu.",
                                     3,
                                 ),
-                                said(
+                                make_event(
                                     "NotTriggerScaleUp",
                                     "pod didn't trigger scale-up: 12 node(s) didn't match Pod's node "
                                     "affinity/selector, 3 max node group size reached.",
@@ -373,14 +379,14 @@ REPORTS = (
                     pod(
                         node="",
                         events=(
-                            said(
+                            make_event(
                                 "FailedScheduling",
                                 f"0/9 nodes are available: 3 Insufficient cpu, 6 {UNLIKE}. preemption: 0/9 nodes are "
                                 "available: 3 No preemption victims found for incoming pod, 6 Preemption is not "
                                 "helpful for scheduling.",
                                 2,
                             ),
-                            said(
+                            make_event(
                                 "Nominated", "Pod should schedule on: nodeclaim/general-arm-x7k2p"
                             ),
                         ),
@@ -396,7 +402,7 @@ REPORTS = (
     Collection.EQUINOX.report(
         "kubernetes/kubernetes/issues/86332",
         ("Deployment sums", "Nodes"),
-        told(
+        with_container_fields(
             workload("sums", unplaced("0/3 nodes are available: 3 Insufficient cpu.", 6)),
             resources={"limits": {"cpu": "4"}, "requests": {"cpu": "4"}},
         ),
@@ -420,7 +426,7 @@ REPORTS = (
     Collection.FRIDAY.report(
         "istio/istio/issues/216",
         ("Nodes", "Deployment reviews"),
-        by_limit_range(by_default(workload("reviews", unplaced(NO_PROCESSOR, 36))), "100m"),
+        by_limit_range(by_default(workload("reviews", unplaced(NO_CPU_PREDICATES, 36))), "100m"),
         *(
             by_limit_range(healthy(name), "100m")
             for name in ("mesh", "mixer", "entry", "charts", "products", "details", "ratings")
@@ -435,7 +441,7 @@ REPORTS = (
     Collection.FRIDAY.report(
         "pulumi/pulumi-kubernetes/pull/496",
         ("Nodes", "Deployment telemetry"),
-        told(
+        with_container_fields(
             acts_as(
                 workload(
                     "telemetry",

@@ -7,10 +7,10 @@ from tests.reported_clusters.objects import (
     Thing,
     claim,
     container,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     unplaced,
     workload,
@@ -33,8 +33,8 @@ from tests.reported_clusters.parts.workloads import (
     healthy,
     placed,
     reads,
-    told,
     variable,
+    with_container_fields,
 )
 
 ZONE = "topology.kubernetes.io/zone"
@@ -59,8 +59,8 @@ def in_zone(things: list[Thing], zone: str) -> list[Thing]:
 
 def unbound(name: str, count: int, **spec: Any) -> list[Thing]:
     """Return a claim that has neither a volume nor a storage class."""
-    told = said("FailedBinding", NO_CLASS, count)
-    return other("PersistentVolumeClaim", name, told, spec=spec or {}, status={"phase": "Pending"})
+    event = make_event("FailedBinding", NO_CLASS, count)
+    return other("PersistentVolumeClaim", name, event, spec=spec or {}, status={"phase": "Pending"})
 
 
 def unclaimed(name: str, count: int) -> list[Thing]:
@@ -90,7 +90,7 @@ REPORTS = (
         other(
             "PersistentVolumeClaim",
             "hub-data",
-            said(
+            make_event(
                 "FailedBinding",
                 "no persistent volumes available for this claim and no storage class is set",
                 40,
@@ -117,7 +117,7 @@ REPORTS = (
         other(
             "PersistentVolumeClaim",
             "elephant",
-            said("ProvisioningFailed", 'storageclass.storage.k8s.io "fast" not found', 17),
+            make_event("ProvisioningFailed", 'storageclass.storage.k8s.io "fast" not found', 17),
             status={"phase": "Pending"},
         ),
     ),
@@ -255,13 +255,13 @@ REPORTS = (
                 node="",
                 volumes=(claim("measures"), claim("measures-copy")),
                 events=(
-                    said(
+                    make_event(
                         "FailedScheduling",
                         "0/4 nodes are available: 1 node(s) had volume node affinity conflict, 3 node(s) had "
                         "untolerated taint {example.com/type: true}. preemption: 0/4 nodes are available: 4 "
                         f"{NO_VICTIMS}.",
                     ),
-                    said(
+                    make_event(
                         "FailedScheduling",
                         '0/4 nodes are available: persistentvolumeclaim "measures-copy" is being deleted. '
                         f"preemption: 0/4 nodes are available: 4 {NO_VICTIMS}.",
@@ -374,7 +374,7 @@ REPORTS = (
                         pod(
                             container(ready=False),
                             node=on,
-                            events=(said("Unhealthy", "Readiness probe failed: ", 20),),
+                            events=(make_event("Unhealthy", "Readiness probe failed: ", 20),),
                         )
                         for on in ("node-a", "node-b")
                     ),
@@ -389,7 +389,7 @@ REPORTS = (
                 other(
                     "PersistentVolumeClaim",
                     f"data-catalog-{number}",
-                    said(
+                    make_event(
                         "WaitForFirstConsumer",
                         "waiting for first consumer to be created before binding",
                         15,
@@ -429,7 +429,7 @@ REPORTS = (
             other(
                 "PersistentVolumeClaim",
                 "data-conductor-0",
-                said("FailedBinding", NO_CLASS, 803),
+                make_event("FailedBinding", NO_CLASS, 803),
                 status={"phase": "Pending"},
             )
         ),
@@ -437,7 +437,7 @@ REPORTS = (
     Collection.WEEKENDS.report(
         "hetznercloud/csi-driver/issues/119",
         "DaemonSet blocks",
-        told(
+        with_container_fields(
             workload(
                 "blocks",
                 *(pod(container(), container(), node=f"node-{letter}") for letter in "abc"),
@@ -589,11 +589,11 @@ REPORTS = (
                 pod(
                     node="",
                     events=(
-                        said(
+                        make_event(
                             "FailedScheduling",
                             'persistentvolumeclaim "logs-site-1" is being deleted',
                         ),
-                        said(
+                        make_event(
                             "FailedScheduling", 'persistentvolumeclaim "logs-site-1" not found', 26
                         ),
                     ),
@@ -617,13 +617,13 @@ REPORTS = (
                 pod(
                     node="",
                     events=(
-                        said(
+                        make_event(
                             "FailedScheduling",
                             "0/3 nodes are available: 1 node(s) were unschedulable, 2 node(s) had volume node "
                             "affinity conflict.",
                             3,
                         ),
-                        said(
+                        make_event(
                             "FailedScheduling", 'persistentvolumeclaim "data-rows-1" not found', 9
                         ),
                     ),
@@ -666,7 +666,9 @@ REPORTS = (
         other(
             "PersistentVolumeClaim",
             "data-blobs-0",
-            said("ProvisioningFailed", 'storageclass.storage.k8s.io "standard" not found', 26),
+            make_event(
+                "ProvisioningFailed", 'storageclass.storage.k8s.io "standard" not found', 26
+            ),
             spec={"storageClassName": "standard", "accessModes": ["ReadWriteOnce"]},
             status={"phase": "Pending"},
         ),
@@ -683,11 +685,11 @@ REPORTS = (
             *(f"PersistentVolumeClaim logs-keepers-{number}" for number in range(3)),
         ),
         stores_all(
-            told(
+            with_container_fields(
                 workload(
                     "keepers",
                     *(
-                        pod(node="", events=(said("FailedScheduling", UNBOUND, 12),))
+                        pod(node="", events=(make_event("FailedScheduling", UNBOUND, 12),))
                         for _ in range(3)
                     ),
                     kind="StatefulSet",
@@ -708,7 +710,7 @@ REPORTS = (
     Collection.FRIDAY.report(
         "helm/charts/issues/21573",
         ("PersistentVolume disk", "PersistentVolumeClaim rows"),
-        told(
+        with_container_fields(
             keeps(by_default(workload("rows", unplaced(UNBOUND, 13))), "rows"),
             env=[
                 variable("MONGODB_ROOT_PASSWORD", "secretKeyRef", "rows", "mongodb-root-password")

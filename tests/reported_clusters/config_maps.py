@@ -4,23 +4,23 @@ from tests.reported_clusters.objects import (
     Thing,
     claim,
     container,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     waits,
     workload,
 )
 from tests.reported_clusters.origins import Collection
-from tests.reported_clusters.parts.admission import grants, may
+from tests.reported_clusters.parts.admission import grants, rbac_role
 from tests.reported_clusters.parts.changes import (
     DAY_BEFORE,
     aged,
     changed,
+    long_running,
     marked,
     renewed,
-    standing,
     upgraded,
 )
 from tests.reported_clusters.parts.pods import (
@@ -47,8 +47,8 @@ from tests.reported_clusters.parts.workloads import (
     probed,
     reading,
     reads,
-    told,
     variable,
+    with_container_fields,
 )
 
 DASHBOARDS = {"name": "config-volume", "configMap": {"name": "import-dashboards"}}
@@ -67,11 +67,11 @@ def source(name: str) -> str:
 
 def no_key(volume: str, key: str, count: int) -> Thing:
     """Return the event for a volume that needs a key that its ConfigMap lacks."""
-    told_of = (
+    message = (
         f'MountVolume.SetUp failed for volume "{volume}" : configmap references non-existent config '
         f"key: {key}"
     )
-    return said("FailedMount", told_of, count)
+    return make_event("FailedMount", message, count)
 
 
 def files(name: str, kind: str, of: str, *keys: str) -> Thing:
@@ -88,7 +88,7 @@ def lacks(kind: str, name: str, message: str, count: int = 1) -> Thing:
     return pod(
         container("ContainerCreating"),
         volumes=(volume,),
-        events=(said("FailedMount", message, count),),
+        events=(make_event("FailedMount", message, count),),
     )
 
 
@@ -99,7 +99,7 @@ REPORTS = (
         workload(
             "forms",
             waits(
-                said(
+                make_event(
                     "FailedMount",
                     'MountVolume.SetUp failed for volume "kubernetes.io/configmap/b690-config" '
                     '(spec.Name: "config") pod "b690" (UID: "b690") with: references non-existent config key',
@@ -126,12 +126,12 @@ REPORTS = (
         workload(
             "first-node",
             waits(
-                said(
+                make_event(
                     "FailedMount",
                     'MountVolume.SetUp failed for volume "peers" : configmap "peers" not found',
                     9,
                 ),
-                said(
+                make_event(
                     "FailedMount",
                     'MountVolume.SetUp failed for volume "genesis" : configmap "genesis" not found',
                     9,
@@ -147,14 +147,14 @@ REPORTS = (
         workload(
             "collector",
             waits(
-                said(
+                make_event(
                     "FailedMount",
                     'Unable to mount volumes for pod "collector-2-0_shop(9565)": timeout expired waiting for '
                     'volumes to attach/mount for pod "collector-2-0"/"shop". list of unattached/unmounted '
                     "volumes=[warehouse]",
                     2,
                 ),
-                said(
+                make_event(
                     "FailedSync",
                     "Error syncing pod, skipping: timeout expired waiting for volumes to attach/mount for pod "
                     '"collector-2-0"/"shop". list of unattached/unmounted volumes=[warehouse]',
@@ -343,7 +343,7 @@ REPORTS = (
                                         last=(1, "Error"),
                                     ),
                                     beside("reload"),
-                                    events=(said("BackOff", BACK_OFF, 5),),
+                                    events=(make_event("BackOff", BACK_OFF, 5),),
                                 ),
                             ),
                             {"name": "reload", "image": "reload:1"},
@@ -399,7 +399,7 @@ REPORTS = (
         "ConfigMap pipelines",
         configured(
             mounts(
-                told(
+                with_container_fields(
                     workload(
                         "pipelines",
                         unready(
@@ -426,7 +426,7 @@ REPORTS = (
     Collection.WEEKDAYS.report(
         "jenkinsci/helm-charts/issues/389",
         "ConfigMap builds",
-        standing(
+        long_running(
             configured(
                 acts_as(
                     mounts(
@@ -466,7 +466,7 @@ REPORTS = (
             workload(
                 "import-dashboards",
                 waits(
-                    said(
+                    make_event(
                         "FailedMount",
                         'MountVolume.SetUp failed for volume "config-volume" : configmap "import-dashboards" not '
                         "found",
@@ -484,13 +484,15 @@ REPORTS = (
     Collection.AUTUMN.report(
         "haproxytech/kubernetes-ingress/issues/289",
         ("DaemonSet gate", "ConfigMap gate-settings"),
-        told(
+        with_container_fields(
             acts_as(workload("gate", crashes(5), kind="DaemonSet"), "gate"),
             args=["--configmap=shop/gate-settings", "--default-backend-service=shop/not-found"],
             livenessProbe=probed("/healthz", 1042),
             resources={"requests": {"cpu": "500m", "memory": "50Mi"}},
         ),
-        may("ClusterRole", "gate", "", ["configmaps", "services", "pods"], "get", "list", "watch"),
+        rbac_role(
+            "ClusterRole", "gate", "", ["configmaps", "services", "pods"], "get", "list", "watch"
+        ),
         grants("ClusterRoleBinding", "gate", "gate", "gate"),
         other("ConfigMap", "gate"),
         healthy("not-found"),
@@ -503,7 +505,7 @@ REPORTS = (
         aged(
             mounts(
                 stores(
-                    told(
+                    with_container_fields(
                         placed(
                             workload(
                                 "search",

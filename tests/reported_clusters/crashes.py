@@ -6,10 +6,10 @@ from tests.reported_clusters.objects import (
     Thing,
     claim,
     container,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     waits,
     workload,
@@ -45,7 +45,7 @@ from tests.reported_clusters.parts.workloads import (
     probed,
     reads,
     run_by,
-    told,
+    with_container_fields,
     with_limit,
 )
 
@@ -73,15 +73,17 @@ def never_starts(why: str, exit_code: int, restarts: int) -> Thing:
         "CrashLoopBackOff", "back-off", restarts=restarts, last=(exit_code, "ContainerCannotRun")
     )
     state["lastState"]["terminated"]["message"] = why
-    failed = said("Failed", f"Error: failed to start container: {why}", restarts)
-    return pod(state, events=(failed, said("BackOff", BACK_OFF, restarts + 3)))
+    failed = make_event("Failed", f"Error: failed to start container: {why}", restarts)
+    return pod(state, events=(failed, make_event("BackOff", BACK_OFF, restarts + 3)))
 
 
 def before(things: list[Thing], **container_fields: Any) -> list[Thing]:
     """Set the container fields that differed in the Deployment's previous release."""
     name = things[0]["metadata"]["name"]
     last = [it for it in things if it["metadata"]["name"].startswith(f"{name}-1")]
-    told([it for it in last if it["kind"] in {"ReplicaSet", "Pod"}], **container_fields)
+    with_container_fields(
+        [it for it in last if it["kind"] in {"ReplicaSet", "Pod"}], **container_fields
+    )
     return things
 
 
@@ -119,7 +121,9 @@ REPORTS = (
             "store",
             pod(
                 container("CrashLoopBackOff", restarts=4, last=(128, "ContainerCannotRun")),
-                events=(said("FailedSync", "Error syncing pod, skipping: RunContainerError", 9),),
+                events=(
+                    make_event("FailedSync", "Error syncing pod, skipping: RunContainerError", 9),
+                ),
             ),
         ),
     ),
@@ -279,7 +283,9 @@ REPORTS = (
                             container(
                                 "CrashLoopBackOff", "back-off", restarts=5, last=(2, "Error")
                             ),
-                            events=(said("BackOff", "Back-off restarting failed container", 5),),
+                            events=(
+                                make_event("BackOff", "Back-off restarting failed container", 5),
+                            ),
                         )
                         for _ in range(2)
                     ),
@@ -298,25 +304,25 @@ REPORTS = (
             workload(
                 "drives-operator",
                 waits(
-                    said(
+                    make_event(
                         "Failed",
                         'Error: container create failed: level=error msg="container_linux.go:366: starting '
                         "container process caused: process_linux.go:382: sending config to init process caused: "
                         'write init-p: broken pipe"',
                     ),
-                    said(
+                    make_event(
                         "FailedCreatePodSandBox",
                         "Failed to create pod sandbox: rpc error: code = Unknown desc = container create failed: "
                         'level=error msg="container_linux.go:366: starting container process caused: '
                         'process_linux.go:472: container init caused: "',
                     ),
-                    said(
+                    make_event(
                         "FailedCreatePodSandBox",
                         "Failed to create pod sandbox: rpc error: code = Unknown desc = `/usr/bin/runc --root "
                         '/run/runc start 42b3383d` failed: level=error msg="cannot start a container that has '
                         'stopped"\n (exit status 1)',
                     ),
-                    said(
+                    make_event(
                         "SandboxChanged",
                         "Pod sandbox changed, it will be killed and re-created.",
                         5,
@@ -330,7 +336,7 @@ REPORTS = (
     Collection.EVENINGS.report(
         "kubernetes/minikube/issues/13754",
         "Deployment example",
-        told(
+        with_container_fields(
             workload("example", *(crashes(5, (0, "Completed"), on="minikube") for _ in range(4))),
             image="alpine",
         ),
@@ -340,7 +346,7 @@ REPORTS = (
         "openfaas/ingress-operator/issues/25",
         "Deployment gates",
         acts_as(
-            told(
+            with_container_fields(
                 workload("gates", crashes(5, (2, "Error"))),
                 command=["./gates", "-logtostderr", "-v=2"],
             ),
@@ -351,7 +357,9 @@ REPORTS = (
         "argoproj-labs/argocd-operator/issues/834",
         "Deployment identity",
         acts_as(
-            told(workload("identity", crashes(7)), image="registry.example.com/community/identity"),
+            with_container_fields(
+                workload("identity", crashes(7)), image="registry.example.com/community/identity"
+            ),
             "identity",
         ),
         healthy("operator", "deliveries", "sources", "cache"),
@@ -362,7 +370,7 @@ REPORTS = (
         "Deployment dashboard",
         acts_as(
             mounts(
-                told(
+                with_container_fields(
                     workload("dashboard", crashes(5)),
                     image="dashboard-amd64:v1.10.1",
                     args=["--auto-generate-certificates"],
@@ -385,14 +393,17 @@ REPORTS = (
         "Pelado-Nerdworks/peladonerd/pull/216",
         "Deployment measures",
         acts_as(
-            told(
+            with_container_fields(
                 workload(
                     "measures",
                     pod(
                         container(
                             "CrashLoopBackOff", "back-off", restarts=4, last=(128, "StartError")
                         ),
-                        events=(said("Failed", NO_COMMAND, 5), said("BackOff", BACK_OFF, 9)),
+                        events=(
+                            make_event("Failed", NO_COMMAND, 5),
+                            make_event("BackOff", BACK_OFF, 9),
+                        ),
                     ),
                 ),
                 command=["/metrics", "--metric-resolution=30s", "--kubelet-insecure-tls"],
@@ -412,7 +423,7 @@ REPORTS = (
                     pod(
                         container("CrashLoopBackOff", "back-off", restarts=4, last=(2, "Error")),
                         container() | {"name": "sidecar"},
-                        events=(said("BackOff", BACK_OFF, 9),),
+                        events=(make_event("BackOff", BACK_OFF, 9),),
                     ),
                     kind="StatefulSet",
                     replicas=3,
@@ -436,7 +447,7 @@ REPORTS = (
     Collection.AUTUMN.report(
         "vllm-project/aibrix/issues/668",
         "Deployment manager",
-        told(
+        with_container_fields(
             acts_as(workload("manager", crashes(6, (2, "Error"))), "manager"),
             args=[
                 "--leader-elect",
@@ -452,14 +463,14 @@ REPORTS = (
     Collection.MIDNIGHT.report(
         "tensorchord/envd-server/issues/250",
         "Deployment rows",
-        told(
+        with_container_fields(
             keeps(
                 reads(
                     workload(
                         "rows",
                         pod(
                             container(restarts=1, last=(1, "Error"), ended=(1, "Error")),
-                            events=(said("BackOff", BACK_OFF),),
+                            events=(make_event("BackOff", BACK_OFF),),
                             status={"phase": "Running"},
                         ),
                     ),
@@ -476,7 +487,7 @@ REPORTS = (
     Collection.MIDNIGHT.report(
         "CloudPirates-io/helm-charts/issues/164",
         "StatefulSet rows",
-        told(
+        with_container_fields(
             stores(
                 reads(
                     workload(
@@ -488,7 +499,10 @@ REPORTS = (
                                 restarts=4,
                                 last=(128, "StartError"),
                             ),
-                            events=(said("Failed", NO_DIRECTORY, 5), said("BackOff", BACK_OFF, 9)),
+                            events=(
+                                make_event("Failed", NO_DIRECTORY, 5),
+                                make_event("BackOff", BACK_OFF, 9),
+                            ),
                         ),
                         kind="StatefulSet",
                     ),
@@ -504,7 +518,7 @@ REPORTS = (
     Collection.MIDNIGHT.report(
         "wikibook/docker-kubernetes/pull/1",
         "DaemonSet collector",
-        told(
+        with_container_fields(
             collector(crashes(5)),
             env=[
                 {"name": "FLUENT_ELASTICSEARCH_HOST", "value": "search"},
@@ -541,7 +555,7 @@ REPORTS = (
         "Deployment sources",
         mounts(
             before(
-                told(
+                with_container_fields(
                     by_default(
                         workload(
                             "sources", never_starts(NO_ENTRYPOINT, 127, 6), old=(pod(container()),)
@@ -562,7 +576,7 @@ REPORTS = (
     Collection.FRIDAY.report(
         "kubernetes/website/issues/14160",
         "Deployment store-copy",
-        told(
+        with_container_fields(
             by_default(
                 workload("store-copy", *(crashes(restarts, (139, "Error")) for restarts in (5, 5)))
             ),

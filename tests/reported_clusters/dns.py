@@ -3,10 +3,10 @@
 from tests.reported_clusters.objects import (
     Thing,
     container,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     workload,
 )
@@ -20,7 +20,7 @@ from tests.reported_clusters.parts.workloads import (
     from_object,
     healthy,
     placed,
-    told,
+    with_container_fields,
 )
 
 OLD_COREFILE = """.:53 {
@@ -43,8 +43,8 @@ OLD_COREFILE = """.:53 {
 def name_server(count: int, image: str) -> list[Thing]:
     """Return a DNS server whose pods run but are not ready."""
     refused = "Get http://10.0.0.7:8181/ready: dial tcp 10.0.0.7:8181: connect: connection refused"
-    told = said("Unhealthy", f"Readiness probe failed: {refused}", count)
-    made = (pod(container(ready=False), node=on, events=(told,)) for on in ("node-a", "node-b"))
+    event = make_event("Unhealthy", f"Readiness probe failed: {refused}", count)
+    made = (pod(container(ready=False), node=on, events=(event,)) for on in ("node-a", "node-b"))
     ready = {"httpGet": {"path": "/ready", "port": 8181}}
     alive = {"httpGet": {"path": "/health", "port": 8080}}
     found = placed(
@@ -77,10 +77,10 @@ def corefile(forward: str, hosts: str = "") -> str:
 }}"""
 
 
-def name_servers(count: int, restarts: int, told_them: str) -> list[Thing]:
+def name_servers(count: int, restarts: int, corefile: str) -> list[Thing]:
     pods = (crashes(restarts) for _ in range(count))
     made = mounts(acts_as(workload("names", *pods), "names"), "ConfigMap names")
-    return configured(made, "names", Corefile=told_them) + service("names", {"app": "names"})
+    return configured(made, "names", Corefile=corefile) + service("names", {"app": "names"})
 
 
 REPORTS = (
@@ -168,7 +168,7 @@ REPORTS = (
     Collection.WINTER.report(
         "kubernetes/kubernetes/issues/125226",
         ("Deployment names", "Node node-a"),
-        told(
+        with_container_fields(
             name_servers(2, 1, corefile("/etc/resolv.conf {\n  max_concurrent 1000\n}")),
             securityContext={
                 "allowPrivilegeEscalation": False,

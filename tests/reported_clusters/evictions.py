@@ -4,10 +4,10 @@ from tests.reported_clusters.objects import (
     Thing,
     container,
     evicted,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     unplaced,
     workload,
@@ -22,13 +22,13 @@ from tests.reported_clusters.parts.workloads import (
     placed,
     run_by,
     scheduled,
-    told,
+    with_container_fields,
 )
 
 NO_SPACE = "The node was low on resource: ephemeral-storage. "
 TOO_MUCH = 'Container app exceeded its local ephemeral storage limit "20Mi". '
 PRESSED = "The node had condition: [DiskPressure]. "
-RECLAIMING = said("EvictionThresholdMet", "Attempting to reclaim ephemeral-storage", 4)
+RECLAIMING = make_event("EvictionThresholdMet", "Attempting to reclaim ephemeral-storage", 4)
 DISK_FULL = (
     "The node was low on resource: ephemeral-storage. Threshold quantity: 30Gi, available: 24094024Ki. "
     "Container app was using 2456Ki, request is 0, has larger consumption of ephemeral-storage. "
@@ -56,7 +56,9 @@ def disk(size: str, free: str, things: list[Thing]) -> list[Thing]:
 
 def pulls(name: str, *pods: Thing) -> list[Thing]:
     """Return a Deployment that pulls its large image again for each pod."""
-    made = told(workload(name, *pods, replicas=1), image="swarm:latest", imagePullPolicy="Always")
+    made = with_container_fields(
+        workload(name, *pods, replicas=1), image="swarm:latest", imagePullPolicy="Always"
+    )
     return keeps(made, name) + bound(name)
 
 
@@ -77,7 +79,7 @@ REPORTS = (
         workload("chart", evicted(LOW)),
         node(
             "node-a",
-            said("EvictionThresholdMet", "Attempting to reclaim ephemeral-storage"),
+            make_event("EvictionThresholdMet", "Attempting to reclaim ephemeral-storage"),
             DiskPressure="True",
         ),
     ),
@@ -214,7 +216,7 @@ REPORTS = (
                 pod(
                     container(ended=(137, "ContainerStatusUnknown")),
                     status={"phase": "Failed", "reason": "Evicted", "message": TOO_MUCH},
-                    events=(said("Evicted", TOO_MUCH),),
+                    events=(make_event("Evicted", TOO_MUCH),),
                 ),
                 pod(container()),
                 replicas=1,
@@ -239,7 +241,9 @@ REPORTS = (
             "portfolio",
             "portfolio-29167200",
             evicted(PRESSED),
-            events=(said("BackoffLimitExceeded", "Job has reached the specified backoff limit"),),
+            events=(
+                make_event("BackoffLimitExceeded", "Job has reached the specified backoff limit"),
+            ),
         ),
         full("node-a"),
         node("node-b"),
@@ -292,7 +296,7 @@ REPORTS = (
     Collection.WINTER.report(
         "Dynatrace/dynatrace-operator/issues/1151",
         ("Deployment hooks", "Deployment operator"),
-        told(
+        with_container_fields(
             acts_as(
                 workload(
                     "hooks",
@@ -308,7 +312,7 @@ REPORTS = (
             ),
             resources=uses_storage("10Mi"),
         ),
-        told(
+        with_container_fields(
             acts_as(workload("operator", pod(container())), "operator"),
             resources=uses_storage("10Mi"),
         ),
@@ -328,7 +332,7 @@ REPORTS = (
         "openshift/release/pull/76967",
         "Deployment builds-manager",
         mounts(
-            told(
+            with_container_fields(
                 acts_as(
                     workload(
                         "builds-manager",
@@ -348,7 +352,7 @@ REPORTS = (
         "kortix-ai/suna/pull/3449",
         "Deployment agents-api",
         mounts(
-            told(
+            with_container_fields(
                 workload(
                     "agents-api",
                     *(pod(container(), node=f"node-{it}") for it in "abc"),

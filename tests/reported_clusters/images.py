@@ -3,10 +3,10 @@
 from tests.reported_clusters.objects import (
     Thing,
     container,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     waits,
     workload,
@@ -28,8 +28,8 @@ from tests.reported_clusters.parts.workloads import (
     reads,
     registry_login,
     scheduled,
-    told,
     variable,
+    with_container_fields,
 )
 
 LOST_IMAGE = "registry.example.com/core/base-debug:12"
@@ -72,24 +72,28 @@ PULL_REFUSED = (
 
 def unfetched(image: str, why: str, count: int, code: str = "Unknown") -> Thing:
     """Return a pod whose image pull has just failed again."""
-    told = f'Failed to pull image "{image}": rpc error: code = {code} desc = {why}'
+    message = f'Failed to pull image "{image}": rpc error: code = {code} desc = {why}'
     return pod(
         container("ErrImagePull", f"rpc error: code = {code} desc = {why}"),
-        events=(said("Failed", told, count), said("Failed", "Error: ErrImagePull", count)),
+        events=(
+            make_event("Failed", message, count),
+            make_event("Failed", "Error: ErrImagePull", count),
+        ),
     )
 
 
 def pull_backs_off(image: str, *events: Thing) -> Thing:
-    told = f'Back-off pulling image "{image}"'
+    message = f'Back-off pulling image "{image}"'
     return pod(
-        container("ImagePullBackOff", told), events=(*events, said("Failed", "Error: ErrImagePull"))
+        container("ImagePullBackOff", message),
+        events=(*events, make_event("Failed", "Error: ErrImagePull")),
     )
 
 
 def missing_image(image: str) -> Thing:
     return pull_backs_off(
         image,
-        said(
+        make_event(
             "Failed",
             f'Failed to pull image "{image}": rpc error: code = Unknown desc = Error response from daemon: manifest '
             f"for {image} not found",
@@ -103,13 +107,13 @@ def unpulled(image: str, why: str, count: int = 4) -> Thing:
     return pod(
         container("ImagePullBackOff", f'Back-off pulling image "{image}"'),
         events=(
-            said(
+            make_event(
                 "Failed",
                 f'Failed to pull image "{image}": rpc error: code = Unknown desc = {why}',
                 count,
             ),
-            said("Failed", "Error: ErrImagePull", count),
-            said("Failed", "Error: ImagePullBackOff", count + 2),
+            make_event("Failed", "Error: ErrImagePull", count),
+            make_event("Failed", "Error: ImagePullBackOff", count + 2),
         ),
     )
 
@@ -118,7 +122,9 @@ def moved_away(name: str, image: str, claim_name: str) -> list[Thing]:
     """Return a Deployment whose image has moved."""
     at = f"docker.io/{image}"
     why = f'failed to pull and unpack image "{at}": failed to resolve reference "{at}": {at}: not found'
-    return keeps(told(workload(name, unpulled(image, why)), image=image), claim_name)
+    return keeps(
+        with_container_fields(workload(name, unpulled(image, why)), image=image), claim_name
+    )
 
 
 def unauthorized(name: str) -> Thing:
@@ -127,9 +133,9 @@ def unauthorized(name: str) -> Thing:
     return pod(
         container("ImagePullBackOff", f'Back-off pulling image "{image}"'),
         events=(
-            said("Failed", NO_LOGIN.format(name), 4),
-            said("Failed", "Error: ErrImagePull", 4),
-            said("Failed", "Error: ImagePullBackOff", 6),
+            make_event("Failed", NO_LOGIN.format(name), 4),
+            make_event("Failed", "Error: ErrImagePull", 4),
+            make_event("Failed", "Error: ImagePullBackOff", 6),
         ),
     )
 
@@ -149,20 +155,20 @@ def unpublished(image: str, count: int) -> Thing:
     return pod(
         container("ImagePullBackOff", f'Back-off pulling image "{image}"'),
         events=(
-            said("Failed", missing, count),
-            said("Failed", "Error: ErrImagePull", count),
-            said("Failed", "Error: ImagePullBackOff", count + 2),
+            make_event("Failed", missing, count),
+            make_event("Failed", "Error: ErrImagePull", count),
+            make_event("Failed", "Error: ImagePullBackOff", count + 2),
         ),
     )
 
 
 def missing(image: str) -> Thing:
     """Return the event for an image that is not in the registry."""
-    told = (
+    message = (
         f'Failed to pull image "{image}": rpc error: code = NotFound desc = failed to pull and unpack image '
         f'"{image}": failed to resolve reference "{image}": {image}: not found'
     )
-    return said("Failed", told, 4)
+    return make_event("Failed", message, 4)
 
 
 REPORTS = (
@@ -182,7 +188,7 @@ REPORTS = (
             "leader",
             pod(
                 container("ImagePullBackOff", 'Back-off pulling image "leader:v1-rc9"'),
-                events=(said("Failed", "Error: ErrImagePull", 4),),
+                events=(make_event("Failed", "Error: ErrImagePull", 4),),
             ),
         ),
     ),
@@ -194,7 +200,9 @@ REPORTS = (
                 name,
                 pod(
                     container("ImagePullBackOff"),
-                    events=(said("Failed", f"Failed to pull image {name}: pull access denied", 4),),
+                    events=(
+                        make_event("Failed", f"Failed to pull image {name}: pull access denied", 4),
+                    ),
                 ),
             )
             for name in ("api", "server", "worker")
@@ -209,7 +217,7 @@ REPORTS = (
                 container("ImagePullBackOff"),
                 container("ErrImagePull", "manifest unknown"),
                 container("ImagePullBackOff"),
-                events=(said("Failed", "Failed to pull image: manifest unknown", 3),),
+                events=(make_event("Failed", "Failed to pull image: manifest unknown", 3),),
             ),
         ),
     ),
@@ -221,12 +229,12 @@ REPORTS = (
             pod(
                 container("ImagePullBackOff"),
                 events=(
-                    said(
+                    make_event(
                         "SandboxChanged",
                         "Pod sandbox changed, it will be killed and re-created.",
                         4,
                     ),
-                    said("Failed", "Error: ErrImagePull", 3),
+                    make_event("Failed", "Error: ErrImagePull", 3),
                 ),
             ),
             kind="Job",
@@ -245,17 +253,17 @@ REPORTS = (
             pod(
                 container("ErrImagePull", "Tag v1.8.7-rancher1 not found in repository kubectl"),
                 events=(
-                    said(
+                    make_event(
                         "Failed",
                         'Failed to pull image "kubectl:v1.8.7-rancher1": rpc error: code = Unknown '
                         "desc = Tag v1.8.7-rancher1 not found in repository kubectl",
                     ),
-                    said(
+                    make_event(
                         "SandboxChanged",
                         "Pod sandbox changed, it will be killed and re-created.",
                         18,
                     ),
-                    said("FailedSync", "Error syncing pod", 43),
+                    make_event("FailedSync", "Error syncing pod", 43),
                 ),
             ),
             kind="Job",
@@ -269,14 +277,14 @@ REPORTS = (
             pod(
                 container("ImagePullBackOff", 'Back-off pulling image "alerts:v0.83"'),
                 events=(
-                    said(
+                    make_event(
                         "Failed",
                         'Failed to pull image "alerts:v0.83": rpc error: code = Unknown desc = manifest unknown',
                         4,
                     ),
-                    said("Failed", "Error: ErrImagePull", 4),
-                    said("BackOff", 'Back-off pulling image "alerts:v0.83"', 130),
-                    said("Failed", "Error: ImagePullBackOff", 151),
+                    make_event("Failed", "Error: ErrImagePull", 4),
+                    make_event("BackOff", 'Back-off pulling image "alerts:v0.83"', 130),
+                    make_event("Failed", "Error: ImagePullBackOff", 151),
                 ),
             ),
         ),
@@ -290,15 +298,15 @@ REPORTS = (
                 container(),
                 container("ImagePullBackOff", 'Back-off pulling image "playbooks:0.16.1-3"'),
                 events=(
-                    said(
+                    make_event(
                         "Failed",
                         'Failed to pull image "playbooks:0.16.1-3": rpc error: code = Unknown desc = Error '
                         "response from daemon: manifest for playbooks:0.16.1-3 not found: manifest unknown",
                         2,
                     ),
-                    said("Failed", "Error: ErrImagePull", 2),
-                    said("BackOff", 'Back-off pulling image "playbooks:0.16.1-3"', 2),
-                    said("Failed", "Error: ImagePullBackOff", 2),
+                    make_event("Failed", "Error: ErrImagePull", 2),
+                    make_event("BackOff", 'Back-off pulling image "playbooks:0.16.1-3"', 2),
+                    make_event("Failed", "Error: ImagePullBackOff", 2),
                 ),
             ),
         ),
@@ -311,15 +319,15 @@ REPORTS = (
             pod(
                 container("ImagePullBackOff", 'Back-off pulling image "topics:latest"'),
                 events=(
-                    said(
+                    make_event(
                         "Failed",
                         'Failed to pull image "topics:latest": rpc error: code = Unknown desc = Error reading '
                         "manifest latest in docker.io/topics: toomanyrequests: You have reached your pull rate "
                         "limit.",
                         2,
                     ),
-                    said("Failed", "Error: ErrImagePull", 2),
-                    said("BackOff", 'Back-off pulling image "topics:latest"', 2),
+                    make_event("Failed", "Error: ErrImagePull", 2),
+                    make_event("BackOff", 'Back-off pulling image "topics:latest"', 2),
                 ),
             ),
             kind="ReplicationController",
@@ -356,16 +364,16 @@ REPORTS = (
             pod(
                 container("ImagePullBackOff", 'Back-off pulling image "papers:0.23.2"'),
                 events=(
-                    said(
+                    make_event(
                         "Failed",
                         'Failed to pull image "papers:0.23.2": rpc error: code = NotFound desc = failed to pull '
                         'and unpack image "docker.io/papers:0.23.2": failed to resolve reference '
                         '"docker.io/papers:0.23.2": docker.io/papers:0.23.2: not found',
                         4,
                     ),
-                    said("Failed", "Error: ErrImagePull", 4),
-                    said("Failed", "Error: ImagePullBackOff", 6),
-                    said("BackOff", 'Back-off pulling image "papers:0.23.2"', 7),
+                    make_event("Failed", "Error: ErrImagePull", 4),
+                    make_event("Failed", "Error: ImagePullBackOff", 6),
+                    make_event("BackOff", 'Back-off pulling image "papers:0.23.2"', 7),
                 ),
             ),
         ),
@@ -391,7 +399,8 @@ REPORTS = (
             workload(
                 name,
                 pull_backs_off(
-                    f"{name}:2", said("Failed", f'Failed to pull image "{name}:2": {PULL_REFUSED}')
+                    f"{name}:2",
+                    make_event("Failed", f'Failed to pull image "{name}:2": {PULL_REFUSED}'),
                 ),
             )
             for name in ("settings", "names")
@@ -432,8 +441,8 @@ REPORTS = (
             pod(
                 container("ImagePullBackOff", f'Back-off pulling image "{REPORTS_IMAGE}"'),
                 events=(
-                    said("Failed", "Error: ImagePullBackOff", 439),
-                    said("BackOff", f'Back-off pulling image "{REPORTS_IMAGE}"', 484),
+                    make_event("Failed", "Error: ImagePullBackOff", 439),
+                    make_event("BackOff", f'Back-off pulling image "{REPORTS_IMAGE}"', 484),
                 ),
             ),
             image=REPORTS_IMAGE,
@@ -451,7 +460,7 @@ REPORTS = (
             workload(
                 "review",
                 waits(
-                    said(
+                    make_event(
                         "FailedMount",
                         'MountVolume.SetUp failed for volume "certs" : secret "review-tls" not found',
                         9,
@@ -465,7 +474,7 @@ REPORTS = (
     Collection.EVENINGS.report(
         "distr-sh/distr/issues/1868",
         "CronJob sweep",
-        told(
+        with_container_fields(
             reads(
                 [
                     *scheduled(
@@ -473,7 +482,7 @@ REPORTS = (
                         "sweep-29524320",
                         pull_backs_off(
                             RELEASE,
-                            said(
+                            make_event(
                                 "Failed",
                                 f'Failed to pull image "{RELEASE}": pull access denied, repository does not exist or '
                                 "may require authorization: authorization failed: no basic auth credentials",
@@ -497,7 +506,7 @@ REPORTS = (
     Collection.WEEKDAYS.report(
         "NileshGule/AKS-learning-series/issues/6",
         "Deployment lessons",
-        told(
+        with_container_fields(
             workload(
                 "lessons",
                 unpulled(
@@ -513,7 +522,7 @@ REPORTS = (
     Collection.WEEKDAYS.report(
         "digitalocean/terraform-provider-digitalocean/issues/894",
         "Deployment notes",
-        told(
+        with_container_fields(
             workload(
                 "notes",
                 unpulled(
@@ -530,12 +539,12 @@ REPORTS = (
     Collection.HOLIDAYS.report(
         "kubernetes/kubernetes/issues/66756",
         "Job install",
-        told(
+        with_container_fields(
             workload(
                 "install",
                 pull_backs_off(
                     "install:1.0",
-                    said(
+                    make_event(
                         "Failed",
                         'Failed to pull image "install:1.0": rpc error: code = Unknown desc = Error response from '
                         "daemon: pull access denied for install, repository does not exist or may require 'docker login'",
@@ -550,7 +559,7 @@ REPORTS = (
     Collection.AUTUMN.report(
         "TIBCOSoftware/tp-helm-charts/issues/58",
         "Job recipes",
-        told(
+        with_container_fields(
             workload(
                 "recipes",
                 unfetched(
@@ -568,7 +577,7 @@ REPORTS = (
     Collection.AUTUMN.report(
         "kubernetes/kubernetes/issues/57801",
         "Deployment site",
-        told(
+        with_container_fields(
             workload(
                 "site",
                 *(
@@ -591,7 +600,7 @@ REPORTS = (
         calmly(
             mounts(
                 acts_as(
-                    told(
+                    with_container_fields(
                         workload(
                             "logs",
                             pod(
@@ -599,7 +608,9 @@ REPORTS = (
                                     "ImagePullBackOff", f'Back-off pulling image "{LOGS_IMAGE}"'
                                 ),
                                 events=(
-                                    said("BackOff", f'Back-off pulling image "{LOGS_IMAGE}"', 617),
+                                    make_event(
+                                        "BackOff", f'Back-off pulling image "{LOGS_IMAGE}"', 617
+                                    ),
                                 ),
                             ),
                             kind="DaemonSet",
@@ -618,7 +629,9 @@ REPORTS = (
         "temporalio/helm-charts/issues/208",
         "Deployment flows-web",
         mounts(
-            told(workload("flows-web", unpulled(WEB_IMAGE, NO_TAG)), image=WEB_IMAGE),
+            with_container_fields(
+                workload("flows-web", unpulled(WEB_IMAGE, NO_TAG)), image=WEB_IMAGE
+            ),
             "ConfigMap flows-web",
         ),
         workload(
@@ -637,7 +650,7 @@ REPORTS = (
         "hjacobs/kube-job-cleaner/pull/17",
         "CronJob cleaner",
         by_default(
-            told(
+            with_container_fields(
                 scheduled(
                     "cleaner",
                     "cleaner-1543313820",
@@ -669,14 +682,17 @@ REPORTS = (
         ("Deployment builds-web", "StatefulSet builds-worker"),
         mounts(
             acts_as(
-                told(workload("builds-web", unpulled(BUILDS, UNKNOWN)), image=BUILDS), "builds-web"
+                with_container_fields(
+                    workload("builds-web", unpulled(BUILDS, UNKNOWN)), image=BUILDS
+                ),
+                "builds-web",
             ),
             "Secret builds-web",
         ),
         mounts(
             acts_as(
                 stores(
-                    told(
+                    with_container_fields(
                         workload(
                             "builds-worker",
                             unpulled(BUILDS, UNKNOWN),
@@ -701,7 +717,7 @@ REPORTS = (
         "Azure/AKS-Edge/pull/246",
         "Deployment votes-front",
         placed(
-            told(
+            with_container_fields(
                 workload("votes-front", unpublished(VOTES, 4)),
                 image=VOTES,
                 env=[{"name": "REDIS", "value": "votes-back"}],
@@ -736,7 +752,7 @@ REPORTS = (
     Collection.FRIDAY.report(
         "chatwoot/chatwoot/issues/12735",
         "StatefulSet store",
-        told(
+        with_container_fields(
             stores(
                 mounts(
                     acts_as(
@@ -762,7 +778,7 @@ REPORTS = (
     Collection.FRIDAY.report(
         "att-comdev/openstack-helm/issues/306",
         "Deployment messages",
-        told(
+        with_container_fields(
             mounts(
                 by_default(
                     workload(
@@ -771,7 +787,7 @@ REPORTS = (
                             container(
                                 "ImagePullBackOff", f'Back-off pulling image "{MESSAGES_IMAGE}"'
                             ),
-                            events=(said("FailedSync", NO_MESSAGES_IMAGE, 2),),
+                            events=(make_event("FailedSync", NO_MESSAGES_IMAGE, 2),),
                         ),
                     )
                 ),

@@ -4,10 +4,10 @@ from tests.reported_clusters.objects import (
     Thing,
     claim,
     container,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     workload,
 )
@@ -153,7 +153,7 @@ REPORTS = (
                 pod(
                     container("CrashLoopBackOff", "back-off", restarts=6, last=(1, "Error")),
                     first=container(ended=(0, "Completed"), ready=True),
-                    events=(said("BackOff", "Back-off restarting failed container", 6),),
+                    events=(make_event("BackOff", "Back-off restarting failed container", 6),),
                 ),
                 kind="StatefulSet",
             ),

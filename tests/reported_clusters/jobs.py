@@ -3,16 +3,16 @@
 from tests.reported_clusters.objects import (
     Thing,
     container,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     workload,
 )
 from tests.reported_clusters.origins import Collection
 from tests.reported_clusters.parts.admission import webhook
-from tests.reported_clusters.parts.changes import DAY_BEFORE, aged, filled, marked, standing
+from tests.reported_clusters.parts.changes import DAY_BEFORE, aged, filled, long_running, marked
 from tests.reported_clusters.parts.pods import beside, crashes
 from tests.reported_clusters.parts.workloads import (
     completed,
@@ -21,7 +21,7 @@ from tests.reported_clusters.parts.workloads import (
     ported,
     reads,
     scheduled,
-    told,
+    with_container_fields,
 )
 
 DONE_LONG_AGO = container() | {
@@ -47,7 +47,7 @@ def gave_up(runs: int) -> list[Thing]:
 def tables_missing(name: str) -> list[Thing]:
     """Return a CronJob that fails on an empty database."""
     runs = marked(scheduled(name, f"{name}-27745920", *gave_up(3)), creationTimestamp=DAY_BEFORE)
-    return told(runs, envFrom=[{"secretRef": {"name": "cases"}}])
+    return with_container_fields(runs, envFrom=[{"secretRef": {"name": "cases"}}])
 
 
 def every_minute(*runs: list[Thing]) -> list[Thing]:
@@ -101,7 +101,9 @@ REPORTS = (
             "asker",
             "asker-1596704400",
             *(pod(container(ended=(28, "Error")), status=PHASE_FAILED) for _ in range(5)),
-            events=(said("BackoffLimitExceeded", "Job has reached the specified backoff limit"),),
+            events=(
+                make_event("BackoffLimitExceeded", "Job has reached the specified backoff limit"),
+            ),
             args=["/bin/sh", "-ec", "curl http://orders"],
         ),
         workload("orders", pod(container())),
@@ -121,7 +123,7 @@ REPORTS = (
         "CronJob greetings",
         every_minute(
             *(
-                told(
+                with_container_fields(
                     scheduled("greetings", f"greetings-{run}", crashes(restarts)),
                     image="busybox",
                     args=["/bin/wget", "www.asdf.asdf"],
@@ -157,7 +159,7 @@ REPORTS = (
         "CronJob tick",
         filled(
             filled(
-                told(
+                with_container_fields(
                     aged(
                         scheduled(
                             "tick",
@@ -176,7 +178,7 @@ REPORTS = (
         about(
             "CronJob",
             "tick",
-            said(
+            make_event(
                 "FailedNeedsStart",
                 "Cannot determine if job needs to be started: Too many missed start time (> 100). Set or decrease "
                 ".spec.startingDeadlineSeconds or check clock skew.",
@@ -188,7 +190,7 @@ REPORTS = (
     Collection.AUTUMN.report(
         "ministryofjustice/laa-apply-for-legal-aid/pull/4382",
         "StatefulSet rows",
-        standing(
+        long_running(
             placed(
                 workload("rows", pod(container()), kind="StatefulSet"),
                 volumes=[{"name": "data", "emptyDir": {}}],

@@ -6,10 +6,10 @@ from tests.reported_clusters.objects import (
     Thing,
     claim,
     container,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     workload,
 )
@@ -33,8 +33,8 @@ from tests.reported_clusters.parts.workloads import (
     healthy,
     mounted,
     probed,
-    told,
     variable,
+    with_container_fields,
 )
 
 KILLED = (137, "OOMKilled")
@@ -47,7 +47,7 @@ UNKNOWN_AUTHORITY = (
 
 def too_small(name: str) -> list[Thing]:
     """Return a web server with enough memory to start but not to do its work."""
-    return told(
+    return with_container_fields(
         workload(
             name,
             *(crashes(12, KILLED, on=f"node-{on}") for on in "aaaabbbb"),
@@ -68,7 +68,7 @@ def backups(restarts: int, limit: str) -> list[Thing]:
     made = mounts(
         acts_as(workload("backups", killed(restarts)), "backups"), "Secret cloud-credentials"
     )
-    return told(
+    return with_container_fields(
         made,
         resources={
             "limits": {"cpu": "1", "memory": limit},
@@ -82,7 +82,7 @@ def injector(restarts: int) -> list[Thing]:
     """Return a certificate injector whose memory limit is too low."""
     memory = {"memory": "128Mi"}
     made = acts_as(workload("injector", crashes(restarts, KILLED)), "injector")
-    return told(made, resources={"requests": memory, "limits": memory})
+    return with_container_fields(made, resources={"requests": memory, "limits": memory})
 
 
 def limited(memory: str, requested: str) -> dict[str, Any]:
@@ -93,7 +93,7 @@ def limited(memory: str, requested: str) -> dict[str, Any]:
 def operator(name: str, memory: str, restarts: int, *others: Thing) -> list[Thing]:
     """Return an operator that has been OOM-killed ``restarts`` times."""
     made = workload(name, pod(container(restarts=restarts, last=KILLED), *others))
-    return acts_as(told(made, resources=limited(memory, "20Mi")), name)
+    return acts_as(with_container_fields(made, resources=limited(memory, "20Mi")), name)
 
 
 REPORTS = (
@@ -207,7 +207,7 @@ REPORTS = (
         "Deployment speeds",
         filled(
             keeps(
-                told(
+                with_container_fields(
                     workload("speeds", pod(container(restarts=9, last=KILLED))),
                     resources={"limits": {"memory": "128Mi"}},
                 ),
@@ -221,14 +221,14 @@ REPORTS = (
     Collection.EVENINGS.report(
         "elastisys/compliantkubernetes-apps/issues/454",
         "StatefulSet measures",
-        told(
+        with_container_fields(
             mounts(
                 workload(
                     "measures",
                     pod(
                         container("CrashLoopBackOff", "back-off", restarts=7, last=KILLED),
                         volumes=(claim("data-measures-0"),),
-                        events=(said("BackOff", "Back-off restarting failed container", 30),),
+                        events=(make_event("BackOff", "Back-off restarting failed container", 30),),
                     ),
                     kind="StatefulSet",
                 ),
@@ -246,7 +246,7 @@ REPORTS = (
     Collection.WEEKDAYS.report(
         "ManageIQ/manageiq/pull/21174",
         "Deployment worker",
-        told(
+        with_container_fields(
             workload("worker", pod(container(restarts=1, last=KILLED))),
             env=[
                 variable("DATABASE_PASSWORD", "secretKeyRef", "rows", "password"),
@@ -266,7 +266,7 @@ REPORTS = (
                 pod(
                     container(restarts=2, last=KILLED, ended=KILLED),
                     beside("proxy"),
-                    events=(said("BackOff", BACK_OFF, 4),),
+                    events=(make_event("BackOff", BACK_OFF, 4),),
                 ),
             ),
             {"name": "proxy", "image": "proxy:1"},
@@ -281,7 +281,7 @@ REPORTS = (
     Collection.AUTUMN.report(
         "GoogleCloudPlatform/click-to-deploy/issues/265",
         "StatefulSet measures",
-        told(
+        with_container_fields(
             mounts(
                 acts_as(
                     stores(
@@ -322,7 +322,7 @@ REPORTS = (
     Collection.SOLSTICE.report(
         "hwameistor/hwameistor-operator/issues/229",
         "Deployment disks-operator",
-        told(
+        with_container_fields(
             acts_as(workload("disks-operator", crashes(8, KILLED)), "disks-operator"),
             resources=limited("100Mi", "100Mi"),
         ),
@@ -330,14 +330,14 @@ REPORTS = (
     Collection.SOLSTICE.report(
         "mariadb-operator/mariadb-operator-helm/issues/6",
         ("Deployment rows-manager", "Subscription rows"),
-        told(
+        with_container_fields(
             acts_as(
                 workload(
                     "rows-manager",
                     pod(
                         container("CrashLoopBackOff", "back-off", restarts=6, last=KILLED),
                         container() | {"name": "proxy"},
-                        events=(said("BackOff", "Back-off restarting failed container", 12),),
+                        events=(make_event("BackOff", "Back-off restarting failed container", 12),),
                     ),
                 ),
                 "rows-manager",
@@ -354,7 +354,7 @@ REPORTS = (
     Collection.MIDNIGHT.report(
         "sentry-kubernetes/charts/issues/1351",
         "StatefulSet topics",
-        told(
+        with_container_fields(
             stores(
                 mounts(
                     acts_as(
@@ -403,7 +403,7 @@ REPORTS = (
             ),
             annotations={"cert-manager.io/inject-ca-from": "shop/gate-certificate"},
         ),
-        other("HelmRelease", "site", said("InstallFailed", UNKNOWN_AUTHORITY, 4)),
+        other("HelmRelease", "site", make_event("InstallFailed", UNKNOWN_AUTHORITY, 4)),
     ),
     Collection.TUESDAY.report(
         "openshift-kni/cluster-group-upgrades-operator/pull/71",

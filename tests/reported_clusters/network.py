@@ -3,10 +3,10 @@
 from tests.reported_clusters.objects import (
     Thing,
     container,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     waits,
     workload,
@@ -17,7 +17,13 @@ from tests.reported_clusters.parts.changes import calmly, filled, no_warning, up
 from tests.reported_clusters.parts.nodes import tainted_node, without_network
 from tests.reported_clusters.parts.pods import crashes, too_slow
 from tests.reported_clusters.parts.storage import mounts
-from tests.reported_clusters.parts.workloads import acts_as, healthy, placed, probed, told
+from tests.reported_clusters.parts.workloads import (
+    acts_as,
+    healthy,
+    placed,
+    probed,
+    with_container_fields,
+)
 
 NO_AGENT = (
     'plugin type="istio-cni" name="istio-cni" failed (add): unable to push CNI event: Post '
@@ -32,7 +38,7 @@ def unreached(name: str) -> list[Thing]:
         f'{probe} probe failed: Get "http://10.0.0.9:9440/{path}": {TIMED_OUT}'
         for probe, path in (("Liveness", "healthz"), ("Readiness", "readyz"))
     )
-    made = told(
+    made = with_container_fields(
         workload(name, too_slow(9, *failed)),
         livenessProbe=probed("/healthz", 9440),
         readinessProbe=probed("/readyz", 9440),
@@ -41,14 +47,14 @@ def unreached(name: str) -> list[Thing]:
 
 
 def no_network(pod_name: str, why: str, count: int) -> dict[str, object]:
-    told = f'networkPlugin cni failed to set up pod "{pod_name}_shop" network: {why}'
-    return said("FailedCreatePodSandBox", f"Failed to create pod sandbox: {told}", count)
+    message = f'networkPlugin cni failed to set up pod "{pod_name}_shop" network: {why}'
+    return make_event("FailedCreatePodSandBox", f"Failed to create pod sandbox: {message}", count)
 
 
 def no_sandbox(why: str, count: int) -> Thing:
     """Return a pod whose network sandbox cannot be created."""
-    told = f"Failed to create pod sandbox: rpc error: code = Unknown desc = {why}"
-    return waits(said("FailedCreatePodSandBox", told, count))
+    message = f"Failed to create pod sandbox: rpc error: code = Unknown desc = {why}"
+    return waits(make_event("FailedCreatePodSandBox", message, count))
 
 
 def no_nodename(name: str) -> Thing:
@@ -85,7 +91,7 @@ REPORTS = (
             "queue",
             waits(
                 no_network("queue-0", "netplugin failed with no error message", 10),
-                said(
+                make_event(
                     "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.", 10
                 ),
             ),
@@ -113,7 +119,9 @@ REPORTS = (
                     "is running and has mounted /var/lib/calico/",
                     1,
                 ),
-                said("SandboxChanged", "Pod sandbox changed, it will be killed and re-created."),
+                make_event(
+                    "SandboxChanged", "Pod sandbox changed, it will be killed and re-created."
+                ),
             ),
         ),
         upgraded(workload("bridge", pod(container(), container()), kind="DaemonSet")),
@@ -124,7 +132,7 @@ REPORTS = (
         "Node node-a",
         workload(
             "pixels",
-            waits(said("FailedCreatePodSandBox", "Failed create pod sandbox.", 12)),
+            waits(make_event("FailedCreatePodSandBox", "Failed create pod sandbox.", 12)),
             kind="DaemonSet",
         ),
         node("master"),
@@ -156,7 +164,9 @@ REPORTS = (
         "Node minikube",
         workload(
             "greetings",
-            waits(said("FailedCreatePodSandBox", "Failed create pod sandbox."), node="minikube"),
+            waits(
+                make_event("FailedCreatePodSandBox", "Failed create pod sandbox."), node="minikube"
+            ),
         ),
         node("minikube"),
     ),
@@ -197,7 +207,7 @@ REPORTS = (
                         container("CrashLoopBackOff", "back-off", restarts=9, last=(1, "Error")),
                         container(),
                         node=on,
-                        events=(said("BackOff", "Back-off restarting failed container", 60),),
+                        events=(make_event("BackOff", "Back-off restarting failed container", 60),),
                     )
                     for on in ("worker-1", "worker-2")
                 ),
@@ -246,7 +256,7 @@ REPORTS = (
         no_warning(
             node(
                 "master-c",
-                said("CIDRNotAvailable", "Node master-c status is now: CIDRNotAvailable", 20),
+                make_event("CIDRNotAvailable", "Node master-c status is now: CIDRNotAvailable", 20),
             )
         ),
     ),
@@ -301,7 +311,7 @@ REPORTS = (
         ),
         service("names", {"app": "names"}),
         workload("site", plugin_unauthorized("site-2-0", 90)),
-        told(
+        with_container_fields(
             acts_as(workload("bridge", pod(container(restarts=1)), kind="DaemonSet"), "bridge"),
             env=[{"name": "IP_AUTODETECTION_METHOD", "value": "first-found"}],
         ),

@@ -4,10 +4,10 @@ from tests.reported_clusters.objects import (
     Thing,
     claim,
     container,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     unplaced,
     waits,
@@ -27,7 +27,7 @@ from tests.reported_clusters.parts.storage import bound, keeps, stores
 from tests.reported_clusters.parts.workloads import healthy, placed
 
 WORKERS = ("node-a", "node-b", "node-c")
-PAUSE = "registry.example.com/images/pause-amd64"
+PAUSE_IMAGE = "registry.example.com/images/pause-amd64"
 NUMBERED_WORKERS = ("worker-1", "worker-2", "worker-3")
 UNINITIALIZED = "node.cloudprovider.kubernetes.io/uninitialized"
 NOTES_IN_USE = 'Multi-Attach error for volume "pv-notes" Volume is already used by pod(s) notes-2-0'
@@ -43,8 +43,8 @@ UNREACHABLE = (
 def given_up(on: str, name: str, *volumes: Thing) -> Thing:
     """Return a pod on an unreachable node, as older clusters report it."""
     held = stranded(on, *volumes)
-    told = f"Node {on} which was running pod {name} is unresponsive"
-    return held | {"status": held["status"] | {"reason": "NodeLost", "message": told}}
+    message = f"Node {on} which was running pod {name} is unresponsive"
+    return held | {"status": held["status"] | {"reason": "NodeLost", "message": message}}
 
 
 def unreachable(name: str) -> list[Thing]:
@@ -64,7 +64,10 @@ def taken_disk(name: str, lost: str, on: str) -> list[Thing]:
     )
     disk = claim(name)
     new = waits(
-        said("FailedMount", used, 8), said("FailedMount", late, 7), node=on, volumes=(disk,)
+        make_event("FailedMount", used, 8),
+        make_event("FailedMount", late, 7),
+        node=on,
+        volumes=(disk,),
     )
     held = given_up(lost, f"{name}-2-0", disk)
     made = placed(workload(name, held, new, replicas=1), volumes=[disk])
@@ -106,7 +109,9 @@ REPORTS = (
         workload("cart", pod(container(), node="node-b", leaving=True), pod(container())),
         workload("mail", pod(container(), node="node-b", leaving=True), waits(node="node-c")),
         node("node-a"),
-        node("node-b", said("NodeNotReady", "Node node-b status is now: NodeNotReady"), **LOST),
+        node(
+            "node-b", make_event("NodeNotReady", "Node node-b status is now: NodeNotReady"), **LOST
+        ),
     ),
     Collection.FIRST.report(
         "kubernetes/kubernetes/issues/38529",
@@ -228,7 +233,7 @@ REPORTS = (
             "rows",
             stranded("node-a", claim("rows")),
             waits(
-                said(
+                make_event(
                     "FailedAttachVolume",
                     'Multi-Attach error for volume "pv-rows" Volume is already used by pod(s) rows-2-0',
                 ),
@@ -248,10 +253,10 @@ REPORTS = (
             "web",
             *(
                 waits(
-                    said(
+                    make_event(
                         "FailedCreatePodSandBox",
-                        f'Failed create pod sandbox: rpc error: code = Unknown desc = failed pulling image "{PAUSE}:3.1": '
-                        f"Error response from daemon: pull access denied for {PAUSE}, repository does not exist or may "
+                        f'Failed create pod sandbox: rpc error: code = Unknown desc = failed pulling image "{PAUSE_IMAGE}:3.1": '
+                        f"Error response from daemon: pull access denied for {PAUSE_IMAGE}, repository does not exist or may "
                         "require 'docker login'",
                         9,
                     ),
@@ -271,7 +276,7 @@ REPORTS = (
         workload(
             "pages",
             waits(
-                said(
+                make_event(
                     "FailedCreatePodSandBox",
                     "Failed to create pod sandbox: rpc error: code = Unknown desc = failed to get sandbox image "
                     '"registry.k8s.io/pause:3.6": failed to pull image "registry.k8s.io/pause:3.6": failed to pull and '
@@ -289,7 +294,7 @@ REPORTS = (
         "Node node-e",
         workload(
             "web",
-            stranded("node-e") | {"said": (said("NodeNotReady", "Node is not ready"),)},
+            stranded("node-e") | {"said": (make_event("NodeNotReady", "Node is not ready"),)},
             pod(container(), node="node-d"),
             replicas=1,
         ),
@@ -435,8 +440,8 @@ REPORTS = (
                 "notes",
                 left_behind("node-b"),
                 waits(
-                    said("FailedAttachVolume", NOTES_IN_USE),
-                    said("FailedMount", NOTES_UNMOUNTED, 9),
+                    make_event("FailedAttachVolume", NOTES_IN_USE),
+                    make_event("FailedMount", NOTES_UNMOUNTED, 9),
                 ),
                 replicas=1,
             ),

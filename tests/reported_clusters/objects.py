@@ -23,7 +23,7 @@ def report(path: str, at_fault: str | tuple[str, ...], *parts: list[Thing]) -> R
     return Report(GITHUB + path, named, [thing for part in parts for thing in part])
 
 
-def said(reason: str, message: str, count: int = 1) -> Thing:
+def make_event(reason: str, message: str, count: int = 1) -> Thing:
     """Return an event for the object that it is attached to."""
     return {"reason": reason, "message": message, "count": count}
 
@@ -67,17 +67,19 @@ def pod(
     phase = "Running" if any("running" in it["state"] for it in containers) else "Pending"
     placed = {"type": "PodScheduled", "status": "True" if node else "False"}
     ready = bool(containers) and all(it["ready"] for it in containers)
-    told: Thing = {
+    pod_status: Thing = {
         "phase": phase,
         "conditions": [placed, {"type": "Ready", "status": "True" if ready else "False"}],
     }
     if containers:
-        told["containerStatuses"] = list(containers)
+        pod_status["containerStatuses"] = list(containers)
     if first:
-        told["initContainerStatuses"] = [first]
+        pod_status["initContainerStatuses"] = [first]
     spec: Thing = {"volumes": list(volumes)} | ({"nodeName": node} if node else {})
     metadata: Thing = {"deletionTimestamp": LATER} if leaving else {}
-    return _thing("Pod", "", metadata, spec=spec, status=told | (status or {})) | {"said": events}
+    return _thing("Pod", "", metadata, spec=spec, status=pod_status | (status or {})) | {
+        "said": events
+    }
 
 
 def waits(*events: Thing, node: str = "node-a", volumes: tuple[Thing, ...] = ()) -> Thing:
@@ -87,12 +89,12 @@ def waits(*events: Thing, node: str = "node-a", volumes: tuple[Thing, ...] = ())
 
 def unplaced(message: str, count: int = 1, volumes: tuple[Thing, ...] = ()) -> Thing:
     """Return an unschedulable pod."""
-    return pod(node="", volumes=volumes, events=(said("FailedScheduling", message, count),))
+    return pod(node="", volumes=volumes, events=(make_event("FailedScheduling", message, count),))
 
 
 def evicted(message: str, node: str = "node-a") -> Thing:
     gone = {"phase": "Failed", "reason": "Evicted", "message": message, "conditions": []}
-    return pod(node=node, status=gone, events=(said("Evicted", message),))
+    return pod(node=node, status=gone, events=(make_event("Evicted", message),))
 
 
 def workload(
@@ -137,11 +139,11 @@ def other(kind: str, name: str, *events: Thing, **fields: Any) -> list[Thing]:
 
 def node(name: str, *events: Thing, **conditions: str) -> list[Thing]:
     """Return a node with conditions such as ``Ready="Unknown"``."""
-    told = [
+    node_conditions = [
         {"type": kind, "status": status, "lastTransitionTime": MADE}
         for kind, status in ({"Ready": "True"} | conditions).items()
     ]
-    return other("Node", name, *events, status={"conditions": told})
+    return other("Node", name, *events, status={"conditions": node_conditions})
 
 
 def service(name: str, selector: dict[str, str], addresses: int = 0) -> list[Thing]:

@@ -1,13 +1,21 @@
 """Pods that are blocked by a security policy or by their own security context."""
 
-from tests.reported_clusters.objects import Thing, container, other, pod, said, service, workload
+from tests.reported_clusters.objects import (
+    Thing,
+    container,
+    make_event,
+    other,
+    pod,
+    service,
+    workload,
+)
 from tests.reported_clusters.origins import Collection
 from tests.reported_clusters.parts.admission import (
     constraint,
     grants,
-    may,
     no_policy,
     not_created,
+    rbac_role,
     refused,
 )
 from tests.reported_clusters.parts.changes import marked
@@ -20,8 +28,8 @@ from tests.reported_clusters.parts.workloads import (
     equipped,
     healthy,
     placed,
-    told,
     variable,
+    with_container_fields,
 )
 
 AS_ROOT = "container has runAsNonRoot and image will run as root"
@@ -96,7 +104,7 @@ REPORTS = (
                 "greeting",
                 pod(
                     container("CreateContainerConfigError", AS_ROOT),
-                    events=(said("Failed", f"Error: {AS_ROOT}", 8),),
+                    events=(make_event("Failed", f"Error: {AS_ROOT}", 8),),
                 ),
                 kind="Job",
             ),
@@ -110,8 +118,10 @@ REPORTS = (
             acts_as(workload(name, events=(no_policy(f"{name}-2", 15),)), name)
             for name in ("gate", "gate-default")
         ),
-        may("Role", "gate", "", ["configmaps", "pods", "secrets", "endpoints"], "get", "list"),
-        may("ClusterRole", "gate", "", ["configmaps", "nodes", "services"], "list", "watch"),
+        rbac_role(
+            "Role", "gate", "", ["configmaps", "pods", "secrets", "endpoints"], "get", "list"
+        ),
+        rbac_role("ClusterRole", "gate", "", ["configmaps", "nodes", "services"], "list", "watch"),
         grants("RoleBinding", "gate", "gate", "gate"),
         grants("ClusterRoleBinding", "gate", "gate", "gate"),
         other("PodSecurityPolicy", "privileged"),
@@ -149,7 +159,7 @@ REPORTS = (
                 workload(
                     "names",
                     kind="StatefulSet",
-                    events=(said("FailedCreate", NO_GROUP, 15),),
+                    events=(make_event("FailedCreate", NO_GROUP, 15),),
                     replicas=3,
                 ),
                 securityContext={"fsGroup": 1000},
@@ -168,7 +178,7 @@ REPORTS = (
                         workload(
                             "streams-server",
                             kind="StatefulSet",
-                            events=(said("FailedCreate", NO_VOLUMES, 15),),
+                            events=(make_event("FailedCreate", NO_VOLUMES, 15),),
                         ),
                         securityContext={"fsGroup": 999, "runAsUser": 999},
                     ),
@@ -190,7 +200,7 @@ REPORTS = (
         ("Deployment results-api", "Deployment results-watcher"),
         acts_as(
             mounts(
-                told(
+                with_container_fields(
                     refused("results-api", unsafe("results-api"), 7),
                     env=[
                         variable("DB_USER", "secretKeyRef", "results-rows", "user"),
@@ -232,7 +242,7 @@ REPORTS = (
         "Job gate-admission-patch",
         acts_as(
             placed(
-                told(
+                with_container_fields(
                     workload("gate-admission-patch", unconfigured(AS_ROOT, 12), kind="Job"),
                     image="gate-certificates:v1.5.1",
                 ),
@@ -254,7 +264,7 @@ REPORTS = (
                     "reset-password",
                     kind="Job",
                     events=(
-                        said(
+                        make_event(
                             "FailedCreate",
                             "(combined from similar events): Error creating: "
                             + insecure("reset-password-7jfr2", "reset-password"),

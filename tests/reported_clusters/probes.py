@@ -4,15 +4,15 @@ from tests.reported_clusters.objects import (
     Thing,
     claim,
     container,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     workload,
 )
 from tests.reported_clusters.origins import Collection
-from tests.reported_clusters.parts.changes import aged, calmly, filled, marked, standing
+from tests.reported_clusters.parts.changes import aged, calmly, filled, long_running, marked
 from tests.reported_clusters.parts.pods import (
     BACK_OFF,
     BACKED_OFF,
@@ -36,8 +36,8 @@ from tests.reported_clusters.parts.workloads import (
     probed,
     reads,
     replaces,
-    told,
     variable,
+    with_container_fields,
 )
 
 LIVENESS_REFUSED = (
@@ -69,7 +69,7 @@ HEALTH_LATE = (
 STATUS = "HTTP probe failed with statuscode: "
 NO_PORT = 'strconv.Atoi: parsing "http-wh-metrics": invalid syntax'
 NO_LEADER = "stat: cannot stat '/tmp/operator-sdk-ready': No such file or directory"
-ASKED_SOON = {
+UNDELAYED_PROBE = {
     "httpGet": {"path": "/", "port": "http", "scheme": "HTTP"},
     "failureThreshold": 3,
     "periodSeconds": 10,
@@ -90,12 +90,12 @@ SYMLINK = (
 def visits() -> Thing:
     """Return a pod whose web server is repeatedly killed while two other containers run."""
     state = container(restarts=4, last=(137, "Error"), ready=False)
-    killed = said("Killing", "Container app failed liveness probe, will be restarted", 4)
+    killed = make_event("Killing", "Container app failed liveness probe, will be restarted", 4)
     return pod(
         state,
         beside("worker"),
         beside("measures"),
-        events=(said("Unhealthy", LIVENESS_REFUSED, 12), killed),
+        events=(make_event("Unhealthy", LIVENESS_REFUSED, 12), killed),
     )
 
 
@@ -107,7 +107,7 @@ def brokers(*pods: Thing) -> list[Thing]:
 
 def meter(made: Thing, port: int) -> list[Thing]:
     """Return a metrics server."""
-    return told(
+    return with_container_fields(
         acts_as(workload("meter", made), "meter"),
         args=[
             "--cert-dir=/tmp",
@@ -139,8 +139,10 @@ def served(name: str) -> list[Thing]:
 def slow(restarts: int, *failed: str, beside: tuple[str, ...] = ()) -> Thing:
     """Return a pod in which these failing probes repeatedly kill one container while the others run."""
     state = container(restarts=restarts, last=(137, "Error"), ready=False)
-    killed = said("Killing", "Container app failed liveness probe, will be restarted", restarts)
-    probes = (said("Unhealthy", it, 3 * restarts) for it in failed)
+    killed = make_event(
+        "Killing", "Container app failed liveness probe, will be restarted", restarts
+    )
+    probes = (make_event("Unhealthy", it, 3 * restarts) for it in failed)
     return pod(state, *(container() | {"name": it} for it in beside), events=(*probes, killed))
 
 
@@ -149,9 +151,11 @@ def too_late(restarts: int, failed: str) -> Thing:
     return pod(
         container("CrashLoopBackOff", "back-off", restarts=restarts, last=(137, "Error")),
         events=(
-            said("Unhealthy", f"Liveness probe failed: {failed}", 3 * restarts),
-            said("Killing", "Container app failed liveness probe, will be restarted", restarts),
-            said("BackOff", "Back-off restarting failed container", 2 * restarts),
+            make_event("Unhealthy", f"Liveness probe failed: {failed}", 3 * restarts),
+            make_event(
+                "Killing", "Container app failed liveness probe, will be restarted", restarts
+            ),
+            make_event("BackOff", "Back-off restarting failed container", 2 * restarts),
         ),
     )
 
@@ -167,7 +171,7 @@ def checked_at_80(name: str, path: str, where: str, restarts: int) -> list[Thing
     """Return a workload that declares port 80 but does not listen on it."""
     refused = f"probe failed: Get {where}: dial tcp 10.0.0.9:80: connect: connection refused"
     failed = (f"Readiness {refused}", f"Liveness {refused}")
-    return told(
+    return with_container_fields(
         workload(name, unready(3 * restarts, *failed, restarts=restarts)),
         ports=[{"name": "http", "containerPort": 80, "protocol": "TCP"}],
         readinessProbe=probed(path, "http"),
@@ -177,16 +181,18 @@ def checked_at_80(name: str, path: str, where: str, restarts: int) -> list[Thing
 
 def answers_late(name: str, count: int) -> list[Thing]:
     """Return a running workload with a probe that fails intermittently."""
-    made = workload(name, pod(container(), events=(said("Unhealthy", READY_LATE, count),)))
+    made = workload(name, pod(container(), events=(make_event("Unhealthy", READY_LATE, count),)))
     probe = probed("/ready", 8080, initialDelaySeconds=10, periodSeconds=5, timeoutSeconds=1)
-    told(made, readinessProbe=probe, envFrom=[{"configMapRef": {"name": "addresses"}}])
+    with_container_fields(
+        made, readinessProbe=probe, envFrom=[{"configMapRef": {"name": "addresses"}}]
+    )
     return placed(made, volumes=[from_object("Secret", "signing-key")])
 
 
 def once_too_slow(message: str) -> Thing:
     """Return a pod that has restarted after a probe timeout."""
-    failed = said("Unhealthy", f"Liveness probe failed: {message}", 3)
-    killed = said("Killing", "Container app failed liveness probe, will be restarted")
+    failed = make_event("Unhealthy", f"Liveness probe failed: {message}", 3)
+    killed = make_event("Killing", "Container app failed liveness probe, will be restarted")
     return pod(container(restarts=1, last=(137, "Error")), events=(failed, killed))
 
 
@@ -199,7 +205,7 @@ REPORTS = (
             pod(
                 container(ready=False),
                 events=(
-                    said(
+                    make_event(
                         "Unhealthy",
                         "Readiness probe failed: HTTP probe failed with statuscode: 503",
                         2160,
@@ -219,8 +225,10 @@ REPORTS = (
             pod(
                 container(restarts=7, last=(137, "Error")),
                 events=(
-                    said("Unhealthy", "Liveness probe failed: ", 21),
-                    said("Killing", "Container switch failed liveness probe, will be restarted", 7),
+                    make_event("Unhealthy", "Liveness probe failed: ", 21),
+                    make_event(
+                        "Killing", "Container switch failed liveness probe, will be restarted", 7
+                    ),
                 ),
             ),
             pod(container(), node="node-b"),
@@ -236,7 +244,7 @@ REPORTS = (
                 long_looping(
                     5,
                     FAILED,
-                    said(
+                    make_event(
                         "Unhealthy",
                         "Readiness probe failed: dial tcp 10.0.0.9:5984: connection refused",
                         3,
@@ -256,8 +264,8 @@ REPORTS = (
                 long_looping(
                     8,
                     (137, "Error"),
-                    said("Unhealthy", "Readiness probe failed: Wrong password", 30),
-                    said("Unhealthy", "Liveness probe failed: Wrong password", 24),
+                    make_event("Unhealthy", "Readiness probe failed: Wrong password", 30),
+                    make_event("Unhealthy", "Liveness probe failed: Wrong password", 24),
                 ),
             )
             for name in ("replica", "admin", "proxy")
@@ -272,7 +280,7 @@ REPORTS = (
                 container("CrashLoopBackOff", restarts=1, last=FAILED),
                 container(ready=False),
                 events=(
-                    said(
+                    make_event(
                         "Unhealthy",
                         "Readiness probe failed: dial tcp 10.0.0.9:8022: connection refused",
                         2,
@@ -290,7 +298,7 @@ REPORTS = (
             pod(
                 container(ready=False),
                 events=(
-                    said(
+                    make_event(
                         "Unhealthy",
                         "Readiness probe failed: HTTP probe failed with statuscode: 503",
                         13,
@@ -308,9 +316,9 @@ REPORTS = (
             pod(
                 container("CrashLoopBackOff", restarts=1, last=(137, "Error")),
                 events=(
-                    said("Unhealthy", "Liveness probe failed: connection refused", 3),
-                    said("Unhealthy", "Readiness probe failed: connection refused", 3),
-                    said("Killing", "Container app failed liveness probe, will be restarted"),
+                    make_event("Unhealthy", "Liveness probe failed: connection refused", 3),
+                    make_event("Unhealthy", "Readiness probe failed: connection refused", 3),
+                    make_event("Killing", "Container app failed liveness probe, will be restarted"),
                 ),
             ),
         ),
@@ -323,7 +331,7 @@ REPORTS = (
             pod(
                 container(ready=False),
                 events=(
-                    said(
+                    make_event(
                         "Unhealthy",
                         'Readiness probe failed: Get "http://10.42.1.48:8080/ready": dial tcp '
                         "10.42.1.48:8080: connect: connection refused",
@@ -398,13 +406,13 @@ REPORTS = (
                 container("CrashLoopBackOff", "Back-off 5m0s", restarts=23, last=(137, "Error")),
                 events=(
                     TRY_AGAIN,
-                    said(
+                    make_event(
                         "Unhealthy",
                         "Liveness probe failed: Get http://10.0.0.9:5000/: dial tcp 10.0.0.9:5000: getsockopt: "
                         "connection refused",
                         69,
                     ),
-                    said("Failed", SYMLINK),
+                    make_event("Failed", SYMLINK),
                 ),
             ),
         ),
@@ -443,8 +451,8 @@ REPORTS = (
                     container(restarts=5, last=(137, "Error"), ready=False),
                     volumes=(claim("data-queue-0"),),
                     events=(
-                        said("Unhealthy", "Liveness probe failed: ", 15),
-                        said(
+                        make_event("Unhealthy", "Liveness probe failed: ", 15),
+                        make_event(
                             "Killing", "Container app failed liveness probe, will be restarted", 5
                         ),
                     ),
@@ -467,8 +475,8 @@ REPORTS = (
                     container(),
                     container(ready=False) | {"name": "provider"},
                     events=(
-                        said("Unhealthy", f"Readiness probe errored: {NO_PORT}", 13),
-                        said("Unhealthy", f"Liveness probe errored: {NO_PORT}", 12),
+                        make_event("Unhealthy", f"Readiness probe errored: {NO_PORT}", 13),
+                        make_event("Unhealthy", f"Liveness probe errored: {NO_PORT}", 12),
                     ),
                 ),
             ),
@@ -494,9 +502,9 @@ REPORTS = (
                 pod(
                     container(restarts=4, last=(137, "Error"), ready=False),
                     events=(
-                        said("Unhealthy", f"Readiness probe failed: {NOT_FOUND}", 30),
-                        said("Unhealthy", f"Liveness probe failed: {NOT_FOUND}", 15),
-                        said(
+                        make_event("Unhealthy", f"Readiness probe failed: {NOT_FOUND}", 30),
+                        make_event("Unhealthy", f"Liveness probe failed: {NOT_FOUND}", 15),
+                        make_event(
                             "Killing", "Container app failed liveness probe, will be restarted", 4
                         ),
                     ),
@@ -556,7 +564,7 @@ REPORTS = (
                     container(ready=False),
                     container(),
                     events=(
-                        said(
+                        make_event(
                             "Unhealthy",
                             "Readiness probe failed: HTTP probe failed with statuscode: 503",
                             60,
@@ -581,7 +589,7 @@ REPORTS = (
     Collection.EVENINGS.report(
         "helm/helm/issues/1764",
         "Deployment packages",
-        told(
+        with_container_fields(
             workload(
                 "packages",
                 too_slow(
@@ -623,7 +631,7 @@ REPORTS = (
         ),
         bound("data-rows-0"),
         service("rows", {"app": "rows"}),
-        told(
+        with_container_fields(
             workload("seed-rows", pod(container()), kind="Job"),
             envFrom=[{"secretRef": {"name": "rows-password"}}],
         ),
@@ -678,7 +686,7 @@ REPORTS = (
         acts_as(
             keeps(
                 reads(
-                    told(
+                    with_container_fields(
                         workload(
                             "rows",
                             unready(
@@ -713,7 +721,7 @@ REPORTS = (
     Collection.WEEKDAYS.report(
         "helm/charts/issues/14976",
         ("Deployment office", "Service office"),
-        told(
+        with_container_fields(
             checked_at_80("office", "/", "http://10.0.0.9:80/", 4),
             env=[
                 variable("domain", "configMapKeyRef", "office", "domain"),
@@ -749,19 +757,19 @@ REPORTS = (
         "keycloak/keycloak-quickstarts/issues/698",
         "StatefulSet accounts",
         calmly(
-            told(
+            with_container_fields(
                 workload(
                     "accounts",
                     pod(
                         container(restarts=3, last=(143, "Error"), ready=False),
                         events=(
-                            said(
+                            make_event(
                                 "Unhealthy",
                                 'Startup probe failed: Get "http://10.0.0.9:9000/health/started": dial tcp '
                                 "10.0.0.9:9000: connect: connection refused",
                                 10,
                             ),
-                            said(
+                            make_event(
                                 "Killing",
                                 "Container app failed startup probe, will be restarted",
                                 3,
@@ -790,7 +798,7 @@ REPORTS = (
         "ministryofjustice/prison-visits-2/pull/2356",
         "Deployment visits",
         replaces(
-            told(
+            with_container_fields(
                 reads(
                     workload(
                         "visits",
@@ -820,19 +828,19 @@ REPORTS = (
     Collection.AUTUMN.report(
         "kubeflow/kubeflow/issues/4718",
         ("Service profiles", "Deployment profiles", "Deployment overview"),
-        told(
+        with_container_fields(
             acts_as(
                 workload(
                     "overview",
                     pod(
                         container("CrashLoopBackOff", "back-off", restarts=9, last=(137, "Error")),
                         events=(
-                            said(
+                            make_event(
                                 "Unhealthy",
                                 "Liveness probe failed: HTTP probe failed with statuscode: 500",
                                 27,
                             ),
-                            said("BackOff", BACK_OFF, 40),
+                            make_event("BackOff", BACK_OFF, 40),
                         ),
                     ),
                 ),
@@ -848,7 +856,7 @@ REPORTS = (
     Collection.SOLSTICE.report(
         "pravega/zookeeper-operator/pull/152",
         "Deployment keeper-operator",
-        told(
+        with_container_fields(
             acts_as(
                 workload("keeper-operator", not_ready(NO_LEADER, 60), old=(pod(container()),)),
                 "keeper-operator",
@@ -863,7 +871,7 @@ REPORTS = (
         "Deployment results",
         calmly(
             mounts(
-                told(
+                with_container_fields(
                     workload(
                         "results",
                         slow(
@@ -894,7 +902,7 @@ REPORTS = (
         "Deployment net-agent-a",
         calmly(
             mounts(
-                told(
+                with_container_fields(
                     workload("net-agent-a", slow(7, "Liveness probe failed: ")),
                     livenessProbe={
                         "exec": {"command": ["agent-liveness"]},
@@ -914,7 +922,7 @@ REPORTS = (
         "StatefulSet rows",
         stores(
             acts_as(
-                told(
+                with_container_fields(
                     workload(
                         "rows",
                         not_ready(f"{STATUS}503", 40),
@@ -939,7 +947,7 @@ REPORTS = (
         "helm/charts/pull/10708",
         "Deployment alert-board",
         acts_as(
-            told(
+            with_container_fields(
                 workload("alert-board", not_ready(f"{STATUS}404", 30)),
                 ports=[{"name": "http", "containerPort": 8080}],
                 livenessProbe=probed("/alerts/", "http", initialDelaySeconds=5),
@@ -954,7 +962,7 @@ REPORTS = (
         "kubevious/kubevious/issues/79",
         "Deployment collector",
         acts_as(
-            told(
+            with_container_fields(
                 workload(
                     "collector",
                     too_late(
@@ -964,8 +972,8 @@ REPORTS = (
                 ),
                 env=[variable("ROWS_PASSWORD", "secretKeyRef", "rows", "password")],
                 ports=[{"name": "http", "containerPort": 4002}],
-                livenessProbe=ASKED_SOON,
-                readinessProbe=ASKED_SOON,
+                livenessProbe=UNDELAYED_PROBE,
+                readinessProbe=UNDELAYED_PROBE,
             ),
             "collector",
         ),
@@ -982,19 +990,19 @@ REPORTS = (
             acts_as(
                 mounts(
                     reads(
-                        told(
+                        with_container_fields(
                             workload(
                                 "offers",
                                 pod(
                                     container(restarts=4, last=(137, "Error")),
                                     events=(
-                                        said(
+                                        make_event(
                                             "Unhealthy",
                                             'Liveness probe failed: command "sh -c /scripts/liveness_checks.sh" timed '
                                             "out",
                                             4,
                                         ),
-                                        said(
+                                        make_event(
                                             "Killing",
                                             "Container app failed liveness probe, will be restarted",
                                             4,
@@ -1026,8 +1034,8 @@ REPORTS = (
     Collection.FRIDAY.report(
         "helm/charts/issues/23095",
         "StatefulSet messages",
-        told(
-            standing(brokers(*(too_slow(6, *ALARMED) for _ in range(3)))),
+        with_container_fields(
+            long_running(brokers(*(too_slow(6, *ALARMED) for _ in range(3)))),
             livenessProbe=HEALTHY | {"initialDelaySeconds": 120, "failureThreshold": 6},
             readinessProbe=HEALTHY | {"initialDelaySeconds": 20, "failureThreshold": 6},
         ),
@@ -1037,7 +1045,7 @@ REPORTS = (
     Collection.FRIDAY.report(
         "codecentric/helm-charts/issues/266",
         "StatefulSet logins",
-        told(
+        with_container_fields(
             mounts(
                 acts_as(
                     workload(
@@ -1045,13 +1053,13 @@ REPORTS = (
                         pod(
                             container(restarts=9, last=(143, "Error")),
                             events=(
-                                said(
+                                make_event(
                                     "Unhealthy",
                                     "Liveness probe failed: Get http://10.0.0.9:9990/health/live: "
                                     + REFUSED.format(port=9990),
                                     27,
                                 ),
-                                said(
+                                make_event(
                                     "Killing",
                                     "Container app failed liveness probe, will be restarted",
                                     9,
@@ -1078,7 +1086,7 @@ REPORTS = (
     Collection.FRIDAY.report(
         "keycloak/keycloak/issues/17388",
         ("StatefulSet logins", "Keycloak logins"),
-        told(
+        with_container_fields(
             marked(
                 workload(
                     "logins",

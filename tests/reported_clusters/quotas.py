@@ -3,17 +3,24 @@
 from tests.reported_clusters.objects import (
     Thing,
     container,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     workload,
 )
 from tests.reported_clusters.origins import Collection
 from tests.reported_clusters.parts.admission import not_created, quota
 from tests.reported_clusters.parts.changes import filled, upgraded
-from tests.reported_clusters.parts.workloads import acts_as, healthy, placed, replaces, run_by, told
+from tests.reported_clusters.parts.workloads import (
+    acts_as,
+    healthy,
+    placed,
+    replaces,
+    run_by,
+    with_container_fields,
+)
 
 BEYOND = (
     'persistentvolumeclaims "data-rows-0" is forbidden: exceeded quota: space, requested: requests.storage=8Gi, '
@@ -28,22 +35,22 @@ SPACE = {"limits.cpu": "4", "limits.memory": "8Gi", "requests.cpu": "4", "reques
 USED = {"limits.cpu": "1", "limits.memory": "1Gi", "requests.cpu": "1", "requests.memory": "1Gi"}
 
 
-def beyond(name: str, asked: str, used: str, limited: str, count: int = 1) -> Thing:
+def beyond(name: str, requested: str, used: str, limited: str, count: int = 1) -> Thing:
     """Return the event for pods rejected because the quota is exhausted."""
-    told = (
-        f'Error creating: pods "{name}-2-w2tz8" is forbidden: exceeded quota: space, requested: {asked}, '
+    message = (
+        f'Error creating: pods "{name}-2-w2tz8" is forbidden: exceeded quota: space, requested: {requested}, '
         f"used: {used}, limited: {limited}"
     )
-    return said("FailedCreate", told, count)
+    return make_event("FailedCreate", message, count)
 
 
 def crowded(name: str, *old: Thing) -> list[Thing]:
     """Return a Deployment whose new release does not fit in the quota next to the old one."""
-    asked = "limits.cpu=1,limits.memory=3840Mi"
+    requested = "limits.cpu=1,limits.memory=3840Mi"
     used = "limits.cpu=10300m,limits.memory=39552Mi"
-    refused = beyond(name, asked, used, "limits.cpu=11,limits.memory=42240Mi", 15)
+    refused = beyond(name, requested, used, "limits.cpu=11,limits.memory=42240Mi", 15)
     made = replaces(workload(name, old=old, events=(refused,), replicas=len(old)))
-    return told(made, resources={"limits": {"cpu": "1", "memory": "3840Mi"}})
+    return with_container_fields(made, resources={"limits": {"cpu": "1", "memory": "3840Mi"}})
 
 
 def held_up(name: str, *old: Thing) -> list[Thing]:
@@ -52,7 +59,9 @@ def held_up(name: str, *old: Thing) -> list[Thing]:
         f'Error creating: pods "{name}-2-x7k2p" is forbidden: exceeded quota: baseline, requested: pods=1, '
         "used: pods=12, limited: pods=12"
     )
-    found = replaces(workload(name, old=old, events=(said("FailedCreate", refused, 9),)), 1, 0)
+    found = replaces(
+        workload(name, old=old, events=(make_event("FailedCreate", refused, 9),)), 1, 0
+    )
     overdue = {
         "type": "Progressing",
         "status": "False",
@@ -73,7 +82,7 @@ REPORTS = (
             kind="ReplicationController",
             replicas=2,
             events=(
-                said(
+                make_event(
                     "FailedCreate",
                     'Error creating: pods "tests-" is forbidden: Exceeded quota: compute, requested: '
                     "limits.cpu=384m, used: limits.cpu=384m, limited: limits.cpu=384m",
@@ -89,7 +98,7 @@ REPORTS = (
             "web",
             replicas=3,
             events=(
-                said(
+                make_event(
                     "FailedCreate",
                     'Error creating: pods "web-2-x" is forbidden: failed quota: default: must specify '
                     "requests.cpu,requests.memory",
@@ -106,7 +115,7 @@ REPORTS = (
             "search",
             kind="StatefulSet",
             events=(
-                said(
+                make_event(
                     "FailedCreate",
                     'create Pod search-0 in StatefulSet search failed error: pods "search-0" is forbidden: '
                     "failed quota: cases: must specify requests.cpu,requests.memory",
@@ -124,7 +133,7 @@ REPORTS = (
             old=(pod(container()), pod(container())),
             replicas=3,
             events=(
-                said(
+                make_event(
                     "FailedCreate",
                     '(combined from similar events): Error creating: pods "allocation-2-x" is forbidden: '
                     "exceeded quota: namespace, requested: limits.cpu=1, used: limits.cpu=6, limited: limits.cpu=6",
@@ -165,7 +174,7 @@ REPORTS = (
             "pages",
             old=tuple(pod(container()) for _ in range(4)),
             events=(
-                said(
+                make_event(
                     "FailedCreate",
                     'Error creating: pods "pages-2-0" is forbidden: exceeded quota: space, requested: limits.cpu=3, '
                     "used: limits.cpu=21500m, limited: limits.cpu=24",
@@ -187,7 +196,7 @@ REPORTS = (
             "rows-2",
             kind="StatefulSet",
             events=(
-                said(
+                make_event(
                     "FailedCreate",
                     'create Pod rows-2-0 in StatefulSet rows-2 failed error: pods "rows-2-0" is forbidden: failed '
                     "quota: space: must specify limits.memory,requests.cpu,requests.memory",
@@ -207,7 +216,7 @@ REPORTS = (
         workload(
             "trial",
             events=(
-                said(
+                make_event(
                     "FailedCreate",
                     '(combined from similar events): Error creating: pods "trial-2-0" is forbidden: exceeded quota: '
                     "space, requested: requests.memory=128Mi, used: requests.memory=8Gi, limited: requests.memory=8Gi",
@@ -249,13 +258,13 @@ REPORTS = (
     Collection.WEEKENDS.report(
         "ministryofjustice/cloud-platform-environments/pull/1462",
         ("ResourceQuota space", "Deployment visits"),
-        told(
+        with_container_fields(
             replaces(
                 workload(
                     "visits",
                     old=(pod(container()), pod(container())),
                     events=(
-                        said(
+                        make_event(
                             "FailedCreate",
                             'Error creating: pods "visits-2-z2x6r" is forbidden: exceeded quota: space, requested: '
                             "requests.memory=2Gi, used: requests.memory=5Gi, limited: requests.memory=6Gi",
@@ -266,7 +275,9 @@ REPORTS = (
             ),
             resources={"requests": {"memory": "2Gi"}},
         ),
-        told(workload("queue", pod(container())), resources={"requests": {"memory": "1Gi"}}),
+        with_container_fields(
+            workload("queue", pod(container())), resources={"requests": {"memory": "1Gi"}}
+        ),
         quota("space", {"requests.memory": "6Gi"}, {"requests.memory": "5Gi"}),
     ),
     Collection.WEEKENDS.report(
@@ -275,7 +286,7 @@ REPORTS = (
         workload(
             "greetings",
             events=tuple(
-                said(
+                make_event(
                     "FailedCreate",
                     f'Error creating: pods "greetings-2-{made}" is forbidden: failed quota: space: must specify '
                     "limits.cpu,limits.memory,requests.cpu,requests.memory",
@@ -307,12 +318,12 @@ REPORTS = (
                 "rows",
                 kind="StatefulSet",
                 events=(
-                    said(
+                    make_event(
                         "FailedCreate",
                         f"create Pod rows-0 in StatefulSet rows failed error: Failed to create PVC data-rows-0: {BEYOND}",
                         12,
                     ),
-                    said(
+                    make_event(
                         "FailedCreate",
                         f"create Claim data-rows-0 for Pod rows-0 in StatefulSet rows failed error: {BEYOND}",
                         12,
@@ -360,11 +371,13 @@ REPORTS = (
         "haproxytech/helm-charts/issues/236",
         ("Job gate-types-1", "ResourceQuota space"),
         acts_as(
-            workload("gate-types-1", kind="Job", events=(said("FailedCreate", NO_LIMITS, 5),)),
+            workload(
+                "gate-types-1", kind="Job", events=(make_event("FailedCreate", NO_LIMITS, 5),)
+            ),
             "gate",
         ),
         placed(
-            told(healthy("gate"), resources={"requests": SIZE, "limits": SIZE}),
+            with_container_fields(healthy("gate"), resources={"requests": SIZE, "limits": SIZE}),
             serviceAccountName="gate",
         ),
         quota("space", SPACE, USED),

@@ -3,16 +3,22 @@
 from tests.reported_clusters.objects import (
     Thing,
     container,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     waits,
     workload,
 )
 from tests.reported_clusters.origins import Collection
-from tests.reported_clusters.parts.admission import bound_role, grants, may, no_policy, refused
+from tests.reported_clusters.parts.admission import (
+    bound_role,
+    grants,
+    no_policy,
+    rbac_role,
+    refused,
+)
 from tests.reported_clusters.parts.changes import marked
 from tests.reported_clusters.parts.pods import TRY_AGAIN, crashes, starting
 from tests.reported_clusters.parts.storage import mounts
@@ -23,7 +29,7 @@ from tests.reported_clusters.parts.workloads import (
     placed,
     probed,
     scheduled,
-    told,
+    with_container_fields,
 )
 
 CERTIFICATE = {"name": "webhook-cert", "secret": {"secretName": "gate-admission"}}
@@ -51,7 +57,7 @@ REPORTS = (
         workload(
             "stress",
             events=(
-                said(
+                make_event(
                     "FailedCreate",
                     'Error creating: pods "stress-2-" is forbidden: error looking up service account '
                     'shop/stress: serviceaccount "stress" not found',
@@ -67,7 +73,7 @@ REPORTS = (
             "rows",
             kind="StatefulSet",
             events=(
-                said(
+                make_event(
                     "FailedCreate",
                     'create Pod rows-0 in StatefulSet rows failed error: pods "rows-0" is forbidden: error looking '
                     'up service account shop/rows-account: serviceaccount "rows-account" not found',
@@ -83,7 +89,7 @@ REPORTS = (
             "logs",
             kind="DaemonSet",
             events=(
-                said(
+                make_event(
                     "FailedCreate",
                     'Error creating: pods "logs-" is forbidden: service account shop/logs was not found, retry '
                     "after the service account is created",
@@ -138,7 +144,7 @@ REPORTS = (
             "sweep",
             "sweep-28516020",
             events=(
-                said(
+                make_event(
                     "FailedCreate",
                     'Error creating: pods "sweep-28516020-" is forbidden: error looking up service account '
                     'shop/sweeper: serviceaccount "sweeper" not found',
@@ -201,7 +207,7 @@ REPORTS = (
                 workload(
                     "chaos",
                     events=(
-                        said(
+                        make_event(
                             "FailedCreate",
                             'Error creating: pods "chaos-2-" is forbidden: error looking up service account '
                             'shop/chaos: serviceaccount "chaos" not found',
@@ -235,12 +241,12 @@ REPORTS = (
                 workload(
                     "gate",
                     waits(
-                        said(
+                        make_event(
                             "FailedMount",
                             'MountVolume.SetUp failed for volume "webhook-cert" : secret "gate-admission" not found',
                             12,
                         ),
-                        said(
+                        make_event(
                             "FailedMount",
                             "Unable to attach or mount volumes: unmounted volumes=[webhook-cert], unattached "
                             "volumes=[gate-token-c67mj webhook-cert]: timed out waiting for the condition",
@@ -261,7 +267,7 @@ REPORTS = (
         ),
         other("ServiceAccount", "gate-admission"),
         other("PodSecurityPolicy", "gate"),
-        may("Role", "gate-policy", "policy", ["podsecuritypolicies"], "use"),
+        rbac_role("Role", "gate-policy", "policy", ["podsecuritypolicies"], "use"),
         grants("RoleBinding", "gate-policy", "gate-policy", "default", "gate"),
         service("gate-admission", {"app": "gate"}),
     ),
@@ -269,7 +275,7 @@ REPORTS = (
         "opendatahub-io/opendatahub-operator/issues/37",
         "ClusterRoleBinding sparks",
         acts_as(workload("sparks", crashes(6)), "sparks"),
-        may(
+        rbac_role(
             "ClusterRole",
             "sparks",
             "apiextensions.k8s.io",
@@ -284,7 +290,9 @@ REPORTS = (
         "ucloud/redis-cluster-operator/issues/81",
         ("RoleBinding caches", "ClusterRole caches"),
         acts_as(workload("caches", crashes(5)), "caches"),
-        may("Role", "caches", "", ["pods", "secrets", "configmaps", "services"], "get", "list"),
+        rbac_role(
+            "Role", "caches", "", ["pods", "secrets", "configmaps", "services"], "get", "list"
+        ),
         grants("RoleBinding", "caches", "caches", "caches", to="ClusterRole"),
     ),
     Collection.AUTUMN.report(
@@ -295,13 +303,13 @@ REPORTS = (
     Collection.AUTUMN.report(
         "emissary-ingress/emissary/issues/2108",
         "ClusterRoleBinding gate",
-        told(
+        with_container_fields(
             acts_as(workload("gate", crashes(5)), "gate"),
             livenessProbe=probed("/check_alive", 8877, initialDelaySeconds=30, periodSeconds=3),
             readinessProbe=probed("/check_ready", 8877, initialDelaySeconds=30, periodSeconds=3),
         ),
         service("gate", {"app": "gate"}),
-        may(
+        rbac_role(
             "ClusterRole", "gate", "", ["services", "endpoints", "secrets"], "get", "list", "watch"
         ),
         other(

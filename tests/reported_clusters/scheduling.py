@@ -28,7 +28,7 @@ from tests.reported_clusters.parts.workloads import (
     reads,
     replaces,
     run_by,
-    told,
+    with_container_fields,
 )
 
 MASTER = "node-role.kubernetes.io/master"
@@ -435,7 +435,7 @@ REPORTS = (
     Collection.AUTUMN.report(
         "play-with-docker/play-with-docker/issues/237",
         ("Node node-a", "Nodes"),
-        told(
+        with_container_fields(
             workload(
                 "site",
                 *homeless(
@@ -573,7 +573,7 @@ REPORTS = (
         mounts(
             acts_as(
                 placed(
-                    told(
+                    with_container_fields(
                         workload("sums-api", unplaced(FOR_USERS, 2)),
                         env=login("token", of="sums-api"),
                     ),

@@ -5,9 +5,9 @@ from tests.reported_clusters.objects import (
     Thing,
     claim,
     container,
+    make_event,
     other,
     pod,
-    said,
     service,
     waits,
     workload,
@@ -35,13 +35,13 @@ from tests.reported_clusters.parts.workloads import (
     placed,
     reading,
     reads,
-    told,
     variable,
+    with_container_fields,
 )
 
 KEPT = ("datadir-rows-primary-0", "datadir-rows-secondary-0", "datadir-rows-secondary-1")
 NO_LICENSE = waits(
-    said(
+    make_event(
         "FailedMount", 'MountVolume.SetUp failed for volume "secrets" : secret "gate" not found', 12
     )
 )
@@ -55,7 +55,7 @@ NO_KEY = "couldn't find key SECURE_DATA in Secret shop/parameters"
 def needs_login(things: list[Thing]) -> list[Thing]:
     """Make the workload read the cache's password from a Secret."""
     login = variable("REDIS_PASSWORD", "secretKeyRef", "cache-login", "auth")
-    return told(things, env=[login])
+    return with_container_fields(things, env=[login])
 
 
 def no_login(name: str, kind: str = "Deployment") -> list[Thing]:
@@ -68,13 +68,15 @@ def documents(part: str, *pods: Thing) -> list[Thing]:
     made = workload(f"rows-{part}", *pods, kind="StatefulSet")
     login = variable("MONGODB_ROOT_PASSWORD", "secretKeyRef", "rows", "mongodb-root-password")
     mode = {"name": "MONGODB_REPLICA_SET_MODE", "value": part}
-    return told(made, env=[mode, login])
+    return with_container_fields(made, env=[mode, login])
 
 
 def for_issues(name: str) -> list[Thing]:
     """Return a component that needs its database password."""
     password = variable("POSTGRES_PASSWORD", "secretKeyRef", "rows", "postgresql-password")
-    made = told(workload(f"issues-{name}", unconfigured(NO_PASSWORD, 6)), env=[password])
+    made = with_container_fields(
+        workload(f"issues-{name}", unconfigured(NO_PASSWORD, 6)), env=[password]
+    )
     return placed(made, volumes=[{"name": "config", "configMap": {"name": "issues"}}])
 
 
@@ -89,21 +91,23 @@ def earlier(things: list[Thing]) -> list[Thing]:
 
 def came_late(name: str) -> list[Thing]:
     """Return a component whose variables were missing at first."""
-    late = said("Failed", 'Error: secret "issues-events" not found', 3)
+    late = make_event("Failed", 'Error: secret "issues-events" not found', 3)
     made = workload(f"issues-{name}", pod(container(), events=(late,)))
-    return earlier(told(made, envFrom=[{"secretRef": {"name": "issues-events"}}]))
+    return earlier(with_container_fields(made, envFrom=[{"secretRef": {"name": "issues-events"}}]))
 
 
 def secret_missing(volume: str, secret: str, count: int) -> dict[str, object]:
-    told = f'MountVolume.SetUp failed for volume "{volume}" : secret "{secret}" not found'
-    return said("FailedMount", told, count)
+    message = f'MountVolume.SetUp failed for volume "{volume}" : secret "{secret}" not found'
+    return make_event("FailedMount", message, count)
 
 
 def lacks_secret(name: str, volume: str, secret: str, count: int) -> list[Thing]:
     """Return a Deployment whose containers are not created, because a volume's Secret is missing."""
-    told = f'MountVolume.SetUp failed for volume "{volume}" : secret "{secret}" not found'
+    message = f'MountVolume.SetUp failed for volume "{volume}" : secret "{secret}" not found'
     source = {"name": volume, "secret": {"secretName": secret}}
-    return placed(workload(name, waits(said("FailedMount", told, count))), volumes=[source])
+    return placed(
+        workload(name, waits(make_event("FailedMount", message, count))), volumes=[source]
+    )
 
 
 REPORTS = (
@@ -118,7 +122,9 @@ REPORTS = (
                     "couldn't find key VALUE in Secret shop/demo-token",
                 ),
                 events=(
-                    said("Failed", "Error: couldn't find key VALUE in Secret shop/demo-token", 5),
+                    make_event(
+                        "Failed", "Error: couldn't find key VALUE in Secret shop/demo-token", 5
+                    ),
                 ),
             ),
             old=(pod(container(), container()),),
@@ -154,7 +160,9 @@ REPORTS = (
                     "CreateContainerConfigError", "couldn't find key network in Secret shop/cloud"
                 ),
                 events=(
-                    said("Failed", "Error: couldn't find key network in Secret shop/cloud", 50),
+                    make_event(
+                        "Failed", "Error: couldn't find key network in Secret shop/cloud", 50
+                    ),
                 ),
             ),
             kind="DaemonSet",
@@ -166,7 +174,7 @@ REPORTS = (
         workload(
             "panel",
             waits(
-                said(
+                make_event(
                     "FailedMount",
                     'MountVolume.SetUp failed for volume "proxy" : secrets "proxy-certificates" not found',
                     8,
@@ -195,7 +203,7 @@ REPORTS = (
             "batch",
             pod(
                 container("CreateContainerConfigError", 'secrets "batch-47" not found'),
-                events=(said("Failed", 'Error: secrets "batch-47" not found'),),
+                events=(make_event("Failed", 'Error: secrets "batch-47" not found'),),
             ),
             kind="Job",
         ),
@@ -208,7 +216,7 @@ REPORTS = (
                 name,
                 pod(
                     container("CreateContainerConfigError", 'secrets "secrets-1" not found'),
-                    events=(said("Failed", 'Error: secrets "secrets-1" not found', 6),),
+                    events=(make_event("Failed", 'Error: secrets "secrets-1" not found', 6),),
                 ),
             )
             for name in ("api", "router", "bits")
@@ -257,7 +265,7 @@ REPORTS = (
             "pixels",
             pod(
                 container("CreateContainerConfigError", 'secret "cluster-secrets" not found'),
-                events=(said("Failed", 'Error: secret "cluster-secrets" not found', 30842),),
+                events=(make_event("Failed", 'Error: secret "cluster-secrets" not found', 30842),),
             ),
             kind="Job",
         ),
@@ -269,7 +277,7 @@ REPORTS = (
             "site",
             starting(
                 container("CreateContainerConfigError", 'secrets "my-password" not found'),
-                said("Failed", 'Error: secrets "my-password" not found', 9),
+                make_event("Failed", 'Error: secrets "my-password" not found', 9),
             ),
         ),
     ),
@@ -292,7 +300,7 @@ REPORTS = (
         "keptn/lifecycle-toolkit/issues/588",
         "Secret parameters",
         mounts(
-            told(
+            with_container_fields(
                 workload("after-release", unconfigured(NO_KEY, 12), kind="Job"),
                 env=[variable("SECURE_DATA", "secretKeyRef", "parameters", "SECURE_DATA")],
             ),
@@ -306,7 +314,7 @@ REPORTS = (
         ("Deployment access-connector", "Secret access-key"),
         acts_as(
             mounts(
-                told(
+                with_container_fields(
                     workload("access-connector", unconfigured('secret "access-key" not found', 12)),
                     env=[variable("ACCESS_KEY", "secretKeyRef", "access-key", "access-key")],
                 ),
@@ -373,7 +381,7 @@ REPORTS = (
         keeps(
             acts_as(
                 placed(
-                    workload("streams-view", waits(said("FailedMount", NO_KEYTAB, 9))),
+                    workload("streams-view", waits(make_event("FailedMount", NO_KEYTAB, 9))),
                     volumes=[
                         {
                             "name": "secrets",
@@ -412,7 +420,10 @@ REPORTS = (
         earlier(
             workload(
                 "issues-queue",
-                pod(container(), events=(said("Unhealthy", "Readiness probe failed: Error:..."),)),
+                pod(
+                    container(),
+                    events=(make_event("Unhealthy", "Readiness probe failed: Error:..."),),
+                ),
                 kind="StatefulSet",
             )
         ),
@@ -420,12 +431,14 @@ REPORTS = (
     Collection.SOLSTICE.report(
         "helm/charts/issues/21763",
         ("Secret scans", "Deployment scans-api"),
-        told(
+        with_container_fields(
             reads(workload("scans-api", unconfigured(NO_SECRET, 12)), "Secret scans-passwords"),
             env=[variable("CLI_PASSWORD", "secretKeyRef", "scans", "adminPassword")],
         ),
         *(
-            told(healthy(f"scans-{it}"), envFrom=[{"secretRef": {"name": "scans-passwords"}}])
+            with_container_fields(
+                healthy(f"scans-{it}"), envFrom=[{"secretRef": {"name": "scans-passwords"}}]
+            )
             for it in ("analyzer", "catalog", "policy", "queue")
         ),
         healthy("scans-rows"),
@@ -440,7 +453,7 @@ REPORTS = (
                         workload(
                             "agent",
                             waits(
-                                said(
+                                make_event(
                                     "FailedMount",
                                     'MountVolume.SetUp failed for volume "auth-token" : secret "agent-join-token" not '
                                     "found",
@@ -467,7 +480,7 @@ REPORTS = (
         ("Secret core", "Deployment core"),
         renewed(
             since(
-                told(
+                with_container_fields(
                     mounts(workload("core", pod(container())), "ConfigMap core"),
                     env=[variable("CORE_SECRET", "secretKeyRef", "core", "secret")],
                 ),
@@ -479,7 +492,7 @@ REPORTS = (
         ),
         renewed(other("Secret", "core"), "helm", DAY_BEFORE, MADE),
         upgraded(
-            told(
+            with_container_fields(
                 mounts(workload("jobs", crashes(5), old=(pod(container()),)), "ConfigMap jobs"),
                 env=[variable("CORE_SECRET", "secretKeyRef", "core", "secret")],
             )
@@ -489,7 +502,7 @@ REPORTS = (
     Collection.MIDNIGHT.report(
         "hetznercloud/hcloud-cloud-controller-manager/issues/30",
         ("Secret clouds", "Deployment clouds"),
-        told(
+        with_container_fields(
             acts_as(
                 workload(
                     "clouds",
@@ -508,7 +521,7 @@ REPORTS = (
     Collection.MIDNIGHT.report(
         "elastic/cloud-on-k8s/issues/545",
         "Secret board-search-user",
-        told(
+        with_container_fields(
             workload("board", unconfigured('secrets "board-search-user" not found', 8)),
             env=[variable("ELASTICSEARCH_PASSWORD", "secretKeyRef", "board-search-user", "board")],
         ),
@@ -525,7 +538,7 @@ REPORTS = (
                     workload(
                         "panel",
                         waits(
-                            said(
+                            make_event(
                                 "FailedMount",
                                 'MountVolume.SetUp failed for volume "certs" : secret "panel-tls" not found',
                                 7,
@@ -549,7 +562,7 @@ REPORTS = (
             workload(
                 "study",
                 waits(
-                    said(
+                    make_event(
                         "FailedMount",
                         'MountVolume.SetUp failed for volume "blob" : Couldn\'t get secret shop/blobs-login err: secrets '
                         '"blobs-login" not found',
@@ -574,7 +587,7 @@ REPORTS = (
     Collection.MONDAY.report(
         "carlosedp/cluster-monitoring/issues/21",
         "Secret relay-login",
-        told(
+        with_container_fields(
             workload("relay", unconfigured('secret "relay-login" not found', 12279)),
             env=login("username", "password", of="relay-login"),
         ),
@@ -614,7 +627,7 @@ REPORTS = (
         no_login("sources"),
         no_login("delivery"),
         no_login("delivery-controller", "StatefulSet"),
-        told(
+        with_container_fields(
             acts_as(completed("make-cache-login"), "make-cache-login"),
             image="delivery:v2.10.2",
             command=["argocd", "admin", "redis-initial-password"],
@@ -625,7 +638,7 @@ REPORTS = (
         "streamnative/charts/pull/402",
         ("Secret keys-token", "Deployment detector", "StatefulSet console"),
         *(
-            told(
+            with_container_fields(
                 workload(name, unconfigured('secret "keys-token" not found', 12), kind=kind),
                 env=[variable("brokerClientAuthenticationParameters", "secretKeyRef", *token)],
             )

@@ -7,10 +7,10 @@ from tests.reported_clusters.objects import (
     claim,
     container,
     evicted,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     waits,
     workload,
@@ -42,8 +42,8 @@ from tests.reported_clusters.parts.workloads import (
     replaces,
     run_by,
     scheduled,
-    told,
     variable,
+    with_container_fields,
 )
 
 NO_HELPER = (
@@ -100,17 +100,17 @@ def from_vault(provider: str) -> Thing:
 
 def no_driver(step: str, name: str, why: str, driver: str, count: int) -> Thing:
     """Return the event for a pod on a node that lacks its volume's storage driver."""
-    told = (
+    message = (
         f'MountVolume.{step} failed for volume "pv-{name}" : kubernetes.io/csi: {why}: driver name {driver} not found '
         "in the list of registered CSI drivers"
     )
-    return said("FailedMount", told, count)
+    return make_event("FailedMount", message, count)
 
 
 def held(name: str, by: str) -> Thing:
     """Return the event for a pod whose volume is still attached to another pod."""
-    told = f'Multi-Attach error for volume "pv-{name}" Volume is already used by pod(s) {by}'
-    return said("FailedAttachVolume", told)
+    message = f'Multi-Attach error for volume "pv-{name}" Volume is already used by pod(s) {by}'
+    return make_event("FailedAttachVolume", message)
 
 
 def taking_over(name: str, disk: str = "") -> list[Thing]:
@@ -126,7 +126,7 @@ def on_nodes(name: str, letters: str, **status: Any) -> list[Thing]:
     return filled(workload(name, *made, kind="DaemonSet"), "status", **status)
 
 
-def board(name: str, *events: Thing, containers: int) -> list[Thing]:
+def dashboard(name: str, *events: Thing, containers: int) -> list[Thing]:
     """Return a dashboard server whose new pod waits on another node for the old pod's volume."""
     new = pod(
         *(container("PodInitializing") for _ in range(containers)),
@@ -141,13 +141,13 @@ def board(name: str, *events: Thing, containers: int) -> list[Thing]:
 
 def refused_share(path: str, count: int = 1) -> Thing:
     """Return a pod whose volume the file server refuses to export."""
-    told = (
+    message = (
         'MountVolume.SetUp failed for volume "root" : mount failed: exit status 32\nMounting command: mount\n'
         f"Mounting arguments: -t nfs files:{path} /var/lib/kubelet/pods/c876/volumes/kubernetes.io~nfs/root\n"
         f"Output: mount.nfs: access denied by server while mounting files:{path}"
     )
     volume = {"name": "root", "nfs": {"server": "files", "path": path}}
-    return waits(said("FailedMount", told, count), volumes=(volume,))
+    return waits(make_event("FailedMount", message, count), volumes=(volume,))
 
 
 def stored_blocks(name: str, node_name: str, **status: str) -> list[Thing]:
@@ -163,7 +163,7 @@ REPORTS = (
         workload(
             "pages",
             waits(
-                said(
+                make_event(
                     "FailedAttachVolume",
                     'Multi-Attach error for volume "pvc-81" Volume is already exclusively attached to one '
                     "node and can't be attached to another",
@@ -184,7 +184,7 @@ REPORTS = (
         workload(
             "ledger",
             waits(
-                said(
+                make_event(
                     "FailedAttachVolume",
                     'Multi-Attach error for volume "pvc-80" Volume is already exclusively attached to one '
                     "node and can't be attached to another",
@@ -206,7 +206,7 @@ REPORTS = (
         workload(
             "shares",
             waits(
-                said(
+                make_event(
                     "FailedMount",
                     'MountVolume.SetUp failed for volume "root" : mount failed: exit status 32\n'
                     "Mounting command: mount\nOutput: mount: bad option; for several filesystems (e.g. nfs, cifs) "
@@ -226,7 +226,7 @@ REPORTS = (
         workload(
             "batch",
             waits(
-                said(
+                make_event(
                     "FailedMount",
                     'MountVolume.MountDevice failed for volume "pv-batch" : kubernetes.io/csi: '
                     "attacher.MountDevice failed to create newCsiDriverClient: driver name blocks.example.com "
@@ -263,7 +263,7 @@ REPORTS = (
         workload(
             "sources",
             waits(
-                said(
+                make_event(
                     "FailedMount",
                     'Unable to mount volumes for pod "sources-2-0_shop(3c2d)": configmaps "config-volume" not '
                     "found",
@@ -295,7 +295,7 @@ REPORTS = (
             workload(
                 "rows",
                 unplugged(
-                    said(
+                    make_event(
                         "FailedMount",
                         'MountVolume.SetUp failed for volume "rows" : mount command failed, status: Failure, '
                         "reason: rows is existed and is attached",
@@ -313,7 +313,7 @@ REPORTS = (
             workload(
                 "imports",
                 unplugged(
-                    said(
+                    make_event(
                         "FailedAttachVolume",
                         'Multi-Attach error for volume "pv-imports" Volume is already used by pod(s) imports-1-0',
                     ),
@@ -331,7 +331,9 @@ REPORTS = (
             "ledger",
             stranded("node-a", claim("ledger")),
             waits(
-                said("FailedAttachVolume", f'Multi-Attach error for volume "pv-ledger" {IN_USE}'),
+                make_event(
+                    "FailedAttachVolume", f'Multi-Attach error for volume "pv-ledger" {IN_USE}'
+                ),
                 node="node-b",
                 volumes=(claim("ledger"),),
             ),
@@ -353,7 +355,7 @@ REPORTS = (
         workload(
             "documents",
             waits(
-                said(
+                make_event(
                     "FailedMount",
                     'Unable to mount volumes for pod "documents-2-0_shop(c47e)": timeout expired waiting for volumes '
                     'to attach/mount for pod "shop"/"documents-2-0". list of unattached/unmounted volumes=[data]',
@@ -391,8 +393,8 @@ REPORTS = (
         node("node-a"),
         node(
             "node-b",
-            said("NodeHasDiskPressure", "Node node-b status is now: NodeHasDiskPressure", 11),
-            said("EvictionThresholdMet", "Attempting to reclaim ephemeral-storage", 12),
+            make_event("NodeHasDiskPressure", "Node node-b status is now: NodeHasDiskPressure", 11),
+            make_event("EvictionThresholdMet", "Attempting to reclaim ephemeral-storage", 12),
             DiskPressure="True",
         ),
     ),
@@ -416,7 +418,7 @@ REPORTS = (
                             container("ContainerCreating"),
                             node="node-b",
                             events=(
-                                said(
+                                make_event(
                                     "FailedAttachVolume",
                                     'Multi-Attach error for volume "pv-chat" Volume is already used by pod(s) chat-1-0',
                                 ),
@@ -472,7 +474,7 @@ REPORTS = (
             workload(
                 "pages",
                 waits(
-                    said(
+                    make_event(
                         "FailedMount",
                         'Unable to mount volumes for pod "pages-2-0_shop(f95cfe95)": timeout expired waiting for '
                         'volumes to attach or mount for pod "shop"/"pages-2-0". list of unmounted volumes=[texts]. '
@@ -508,7 +510,9 @@ REPORTS = (
         "Node node-a",
         placed(
             workload(
-                "shares", pod(container(), node="master"), waits(said("FailedMount", NO_HELPER, 9))
+                "shares",
+                pod(container(), node="master"),
+                waits(make_event("FailedMount", NO_HELPER, 9)),
             ),
             volumes=[{"name": "root", "nfs": {"server": "files", "path": "/shares"}}],
         ),
@@ -523,7 +527,7 @@ REPORTS = (
                 workload(
                     "desk",
                     waits(
-                        said(
+                        make_event(
                             "FailedAttachVolume",
                             'Multi-Attach error for volume "pv-desk" Volume is already used by pod(s) desk-1-0',
                         ),
@@ -547,7 +551,7 @@ REPORTS = (
                 stores(
                     workload(
                         "logs",
-                        waits(said("FailedAttachVolume", ATTACHED_LATE, 52)),
+                        waits(make_event("FailedAttachVolume", ATTACHED_LATE, 52)),
                         kind="StatefulSet",
                     ),
                     "storage",
@@ -588,7 +592,7 @@ REPORTS = (
                 node="worker-2",
                 volumes=(claim("rows"),),
                 events=(
-                    said(
+                    make_event(
                         "FailedAttachVolume",
                         'AttachVolume.Attach failed for volume "pv-rows" : rpc error: code = Aborted desc = volume '
                         "pv-rows is not ready for workloads",
@@ -609,7 +613,11 @@ REPORTS = (
         ("PersistentVolumeClaim data-rows-0", "StatefulSet rows"),
         upgraded(
             reads(
-                stores(told(workload("rows", crashes(1), kind="StatefulSet"), image="rows:2.6")),
+                stores(
+                    with_container_fields(
+                        workload("rows", crashes(1), kind="StatefulSet"), image="rows:2.6"
+                    )
+                ),
                 "Secret rows",
             )
         ),
@@ -620,13 +628,17 @@ REPORTS = (
         "bitnami/charts/issues/9288",
         ("StatefulSet rows", "PersistentVolumeClaim data-rows-0"),
         reads(
-            stores(told(workload("rows", crashes(1), kind="StatefulSet"), image="postgresql:14")),
+            stores(
+                with_container_fields(
+                    workload("rows", crashes(1), kind="StatefulSet"), image="postgresql:14"
+                )
+            ),
             "Secret rows",
         ),
         marked(bound("data-rows-0"), creationTimestamp=DAY_BEFORE),
         service("rows", {"app": "rows"}),
         upgraded(
-            told(
+            with_container_fields(
                 workload("accounts", crashes(1), kind="StatefulSet"),
                 env=[variable("PASSWORD", "secretKeyRef", "rows", "password")],
             )
@@ -658,7 +670,7 @@ REPORTS = (
     Collection.HOLIDAYS.report(
         "longhorn/longhorn/issues/1799",
         ("Node node-a", "Nodes"),
-        keeps(workload("notes", waits(said("FailedMount", NO_MOUNT_HELPER, 9))), "notes"),
+        keeps(workload("notes", waits(make_event("FailedMount", NO_MOUNT_HELPER, 9))), "notes"),
         bound("notes"),
         volume_of("notes", nfs={"server": "10.0.0.7", "path": "/export/pv-notes"}),
         acts_as(keeps(workload("shares", pod(container(), node="node-b")), "shares"), "shares"),
@@ -675,8 +687,8 @@ REPORTS = (
             workload(
                 "wiki",
                 waits(
-                    said("FailedMount", BUSY, 9),
-                    said(
+                    make_event("FailedMount", BUSY, 9),
+                    make_event(
                         "FailedMount",
                         "Unable to attach or mount volumes: unmounted volumes=[wiki-volume], unattached "
                         "volumes=[wiki-volume kube-api-access-sjb84]: timed out waiting for the condition",
@@ -709,7 +721,7 @@ REPORTS = (
             scheduled(
                 "remove-cases",
                 "remove-cases-1636647600",
-                waits(said("FailedMount", NO_VAULT, 501)),
+                waits(make_event("FailedMount", NO_VAULT, 501)),
             ),
             volumes=[from_vault("remove-cases")],
         ),
@@ -820,16 +832,16 @@ REPORTS = (
     Collection.MIDNIGHT.report(
         "allenporter/k8s-gitops/issues/213",
         "Deployment panels",
-        board("panels", said("FailedMount", MOUNT_TIMED_OUT, 4100), containers=2),
+        dashboard("panels", make_event("FailedMount", MOUNT_TIMED_OUT, 4100), containers=2),
         node("node-a"),
         node("node-b"),
     ),
     Collection.MIDNIGHT.report(
         "prometheus-community/helm-charts/issues/3612",
         "Deployment charts",
-        board(
+        dashboard(
             "charts",
-            said(
+            make_event(
                 "FailedAttachVolume",
                 'Multi-Attach error for volume "pv-charts" Volume is already used by pod(s) charts-1-0',
             ),
@@ -844,7 +856,7 @@ REPORTS = (
         "suxess-it/kubriX/pull/1260",
         "Deployment row-admin",
         upgraded(
-            told(
+            with_container_fields(
                 mounts(taking_over("row-admin"), "Secret row-admin"),
                 env=[variable("DEFAULT_PASSWORD", "secretKeyRef", "row-admin", "password")],
             )
@@ -867,7 +879,7 @@ REPORTS = (
         "hashicorp/vault-helm/pull/628",
         "DaemonSet keys-provider",
         placed(
-            by_default(workload("site", waits(said("FailedMount", UNWRITTEN, 94)))),
+            by_default(workload("site", waits(make_event("FailedMount", UNWRITTEN, 94)))),
             volumes=[
                 {
                     "name": "site-keys",
@@ -880,7 +892,7 @@ REPORTS = (
             ],
         ),
         other("SecretProviderClass", "site-keys", spec={"provider": "vault"}),
-        told(
+        with_container_fields(
             placed(
                 acts_as(
                     workload("keys-provider", pod(container()), kind="DaemonSet"), "keys-provider"

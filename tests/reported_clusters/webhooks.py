@@ -3,10 +3,10 @@
 from tests.reported_clusters.objects import (
     Thing,
     container,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     unplaced,
     workload,
@@ -25,7 +25,7 @@ from tests.reported_clusters.parts.workloads import (
     named,
     placed,
     registry_login,
-    told,
+    with_container_fields,
 )
 
 NO_WATCHER = (
@@ -34,7 +34,7 @@ NO_WATCHER = (
 )
 YEAR_BEFORE = "2025-12-20T06:30:00Z"
 MONTH_BEFORE = "2026-11-20T06:30:00Z"
-NO_INJECTOR = said(
+NO_INJECTOR = make_event(
     "FailedCreate",
     'Error creating: Internal error occurred: failed calling webhook "injector.example.com": Post '
     '"https://injector.shop.svc:443/review?timeout=10s": no endpoints available for service "injector"',
@@ -62,11 +62,11 @@ NO_BATCHES = (
 
 def unanswered(hook: str, count: int) -> Thing:
     """Return the event for pods not created because a webhook does not respond."""
-    told = (
+    message = (
         f'Error creating: Internal error occurred: failed calling webhook "{hook}.example.com": Post '
         f'"https://{hook}.shop.svc:443/review?timeout=30s": dial tcp 10.0.0.9:443: connect: connection refused'
     )
-    return said("FailedCreate", told, count)
+    return make_event("FailedCreate", message, count)
 
 
 def call_failed(hook: str, of: str, path: str, why: str) -> str:
@@ -79,12 +79,14 @@ def call_failed(hook: str, of: str, path: str, why: str) -> str:
 
 def refused_by_webhook(name: str) -> list[Thing]:
     """Return a Deployment whose pods are blocked by a webhook."""
-    return workload(name, events=(said("FailedCreate", f"Error creating: {UNANSWERED}", 13),))
+    return workload(name, events=(make_event("FailedCreate", f"Error creating: {UNANSWERED}", 13),))
 
 
 def unjudged(name: str, count: int) -> list[Thing]:
     """Return a Deployment whose pods are blocked by a webhook."""
-    return workload(name, events=(said("FailedCreate", f"Error creating: {NO_JUDGE}", count),))
+    return workload(
+        name, events=(make_event("FailedCreate", f"Error creating: {NO_JUDGE}", count),)
+    )
 
 
 REPORTS = (
@@ -137,7 +139,7 @@ REPORTS = (
             "agent",
             kind="DaemonSet",
             events=(
-                said(
+                make_event(
                     "FailedCreate",
                     "Error creating: Timeout: request did not complete within requested timeout",
                     21,
@@ -154,7 +156,7 @@ REPORTS = (
         workload(
             "orders",
             events=(
-                said(
+                make_event(
                     "FailedCreate",
                     'Error creating: Internal error occurred: failed calling admission webhook "secrets.example.com": '
                     "the server could not find the requested resource",
@@ -266,7 +268,7 @@ REPORTS = (
                 "judge",
                 kind="StatefulSet",
                 events=(
-                    said(
+                    make_event(
                         "FailedCreate",
                         f"create Pod judge-0 in StatefulSet judge failed error: {UNANSWERED}",
                         14,
@@ -299,7 +301,7 @@ REPORTS = (
                 workload(
                     "policies",
                     events=(
-                        said(
+                        make_event(
                             "FailedCreate",
                             "Error creating: Internal error occurred: failed calling webhook "
                             '"no-host-paths.example.com": failed to call webhook: Post '
@@ -335,7 +337,7 @@ REPORTS = (
             "applications",
             kind="StatefulSet",
             events=(
-                said(
+                make_event(
                     "FailedCreate",
                     f"create Pod applications-0 in StatefulSet applications failed error: {NO_JUDGE}",
                     17,
@@ -357,12 +359,12 @@ REPORTS = (
         "MutatingWebhookConfiguration batches",
         mounts(
             acts_as(
-                workload("batches", events=(said("FailedCreate", NO_BATCHES, 47),)),
+                workload("batches", events=(make_event("FailedCreate", NO_BATCHES, 47),)),
                 "batches",
             ),
             "Secret batches-certificate",
         ),
-        workload("training", kind="Job", events=(said("FailedCreate", NO_BATCHES, 9),)),
+        workload("training", kind="Job", events=(make_event("FailedCreate", NO_BATCHES, 9),)),
         service("batches", {"app": "batches"}),
         service("training", {"job-name": "training"}),
         admission_hook("MutatingWebhookConfiguration", "batches", "batches", "/mutate--v1-pod"),
@@ -376,7 +378,7 @@ REPORTS = (
                 "bridge",
                 kind="DaemonSet",
                 events=(
-                    said(
+                    make_event(
                         "FailedCreate",
                         'Error creating: Internal error occurred: failed calling webhook "injector.example.com": '
                         'failed to call webhook: Post "https://injector.shop.svc:443/pods?timeout=10s": no endpoints '
@@ -468,7 +470,7 @@ REPORTS = (
         ),
         since(
             placed(
-                told(
+                with_container_fields(
                     workload("tracing", pod(container())),
                     env=[{"name": "AGENT_HOST", "value": "traces.shop.svc"}],
                 ),

@@ -47,7 +47,7 @@ if TYPE_CHECKING:
     from engine.core.types import LedgerEntry
 
 STEP_MS = 50
-MOST_ROUNDS = 40
+MAX_ROUNDS = 40
 
 
 class BadCommand(ValueError):
@@ -76,7 +76,7 @@ class Director:
 
     def __init__(self) -> None:
         """Start without a cluster. The first command creates it."""
-        self.said: list[str] = []
+        self.lines: list[str] = []
 
     def run(self, line: str) -> str:
         """Run one command and return its output."""
@@ -84,9 +84,9 @@ class Director:
         command: Callable[[list[str]], None] | None = getattr(self, f"do_{verb}", None)
         if command is None:
             raise BadCommand(f"no command is called {verb!r}")
-        self.said = []
+        self.lines = []
         command(words)
-        return "\n".join(self.said) or "nothing happens"
+        return "\n".join(self.lines) or "nothing happens"
 
     # --- setup and crashes ------------------------------------------------------------------------
 
@@ -103,34 +103,34 @@ class Director:
         self.machines = [Machine() for _ in range(n)]
         self.wire: list[Posted] = []
         self.now_ms = 0
-        for place in range(n):
-            self._start(place)
-        self.said = [f"{n} replicas, quorum {self.quorum}; replica 0 leads view 0"]
+        for replica_index in range(n):
+            self._start(replica_index)
+        self.lines = [f"{n} replicas, quorum {self.quorum}; replica 0 leads view 0"]
 
-    def _start(self, place: int) -> None:
-        machine, members = self.machines[place], self.speaker.members
+    def _start(self, replica_index: int) -> None:
+        machine, members = self.machines[replica_index], self.speaker.members
         committee = Committee(members.genesis, members.verifier)
         committee.quorum = self.quorum
         clients, chain = ClientTable(), committee.cluster
         for entry in machine.entries:
             clients.note(entry)
             chain = chain_after(chain, entry, committee.cluster, committee.epoch)
-        agent = members.ids[place]
+        agent = members.ids[replica_index]
         resume = ReplicaStartState((len(machine.entries), chain), clients, machine.records)
         machine.replica = Replica(committee, agent, members.signers[agent], self.settings, resume)
-        self._step(place, Tick(self.now_ms))
-        self.said.clear()
+        self._step(replica_index, Tick(self.now_ms))
+        self.lines.clear()
 
     def do_crash(self, words: list[str]) -> None:
         """``crash 0 ...``: stop these replicas. Their disks and messages in flight remain."""
-        for place in map(int, words):
-            self.machines[place].replica = None
-            self.said.append(f"{place} is down")
+        for replica_index in map(int, words):
+            self.machines[replica_index].replica = None
+            self.lines.append(f"{replica_index} is down")
 
     def do_restart(self, words: list[str]) -> None:
         """``restart 0 ...``: restart these replicas from their vote log and ledger."""
-        for place in map(int, words):
-            self._start(place)
+        for replica_index in map(int, words):
+            self._start(replica_index)
         self.do_state(words)
 
     # --- submissions and Byzantine messages -------------------------------------------------------
@@ -145,9 +145,9 @@ class Director:
     def do_submit(self, words: list[str]) -> None:
         """``submit a to 0 1``: deliver the operator's submission ``a`` to these replicas."""
         what, where = _split(words, "to")
-        for place in map(int, where):
+        for replica_index in map(int, where):
             for frame in self._batch(what):
-                self._step(place, Submit(frame))
+                self._step(replica_index, Submit(frame))
 
     def do_lie(self, words: list[str]) -> None:
         """``lie by 0: pre-prepare v0 #1 [a] to 1 2``: sign and send this as a Byzantine replica."""
@@ -157,16 +157,18 @@ class Director:
         what, where = _split(words, "to")
         kind, view, number = what[0], int(what[1][1:]), int(what[2][1:])
         batch = self._batch(what[3:])
-        digest, it, liar = self.speaker.digest(batch), self.speaker, int(by)
+        digest, it, byzantine_replica = self.speaker.digest(batch), self.speaker, int(by)
         packet: Packet
         if kind == "pre-prepare":
-            packet = ProposalPacket(it.pre_prepare(view, number, digest, by=liar), batch)
+            packet = ProposalPacket(
+                it.pre_prepare(view, number, digest, by=byzantine_replica), batch
+            )
         else:
             vote = Prepare if kind == "prepare" else Commit
-            packet = Vote(it.sign(vote(*it.head, liar, view, number, digest)))
+            packet = Vote(it.sign(vote(*it.head, byzantine_replica, view, number, digest)))
         for target in map(int, where):
-            self.wire.append(Posted(liar, target, encode_packet(packet)))
-        self.said.append(f"{by} sends {self.wording.packet(packet)} to {' '.join(where)}")
+            self.wire.append(Posted(byzantine_replica, target, encode_packet(packet)))
+        self.lines.append(f"{by} sends {self.wording.packet(packet)} to {' '.join(where)}")
 
     # --- the wire ----------------------------------------------------------------------------
 
@@ -179,11 +181,11 @@ class Director:
     def do_drop(self, words: list[str]) -> None:
         """``drop [KIND] [from ...] [to ...]``: discard the messages now in flight."""
         chosen, self.wire = self._choose(words)
-        self.said.append(f"{len(chosen)} messages are lost")
+        self.lines.append(f"{len(chosen)} messages are lost")
 
     def do_settle(self, words: list[str]) -> None:
         """``settle [from ...] [to ...]``: deliver repeatedly until no message is in flight."""
-        for _ in range(MOST_ROUNDS):
+        for _ in range(MAX_ROUNDS):
             chosen, self.wire = self._choose(words)
             if not chosen:
                 return
@@ -208,25 +210,27 @@ class Director:
 
     def _arrive(self, posted: Posted) -> None:
         agent = self.speaker.members.ids[posted.source]
-        heard = self.wording.packet(decode_packet(posted.frame))
-        because = f"{heard} from {posted.source}"
+        packet_text = self.wording.packet(decode_packet(posted.frame))
+        because = f"{packet_text} from {posted.source}"
         self._step(posted.target, Receive(agent, posted.frame), because)
 
     # --- time --------------------------------------------------------------------------------
 
     def do_tick(self, words: list[str]) -> None:
         """``tick 800 [at 0 1]``: advance all replicas, or these, by that many milliseconds."""
-        amount, places = _split(words, "at")
-        chosen = [int(place) for place in places] or range(len(self.machines))
+        amount, replica_indexes = _split(words, "at")
+        chosen = [int(replica_index) for replica_index in replica_indexes] or range(
+            len(self.machines)
+        )
         for _ in range(0, int(amount[0]), STEP_MS):
             self.now_ms += STEP_MS
-            for place in chosen:
-                self._step(place, Tick(self.now_ms))
+            for replica_index in chosen:
+                self._step(replica_index, Tick(self.now_ms))
 
     def do_state(self, words: list[str]) -> None:
         """``state [0 1]``: print the state of these replicas, or of all."""
-        for place in map(int, words or map(str, range(len(self.machines)))):
-            machine = self.machines[place]
+        for replica_index in map(int, words or map(str, range(len(self.machines)))):
+            machine = self.machines[replica_index]
             ledger = " ".join(
                 self.wording.learn(self.speaker.digest(entry.batch), entry.batch)
                 for entry in machine.entries
@@ -234,23 +238,23 @@ class Director:
             replica = machine.replica
             view = "down" if replica is None else f"view {replica.view}"
             changing = "" if replica is None or replica.entered else " (not entered)"
-            self.said.append(f"{place}: {view}{changing}, ledger {ledger or 'empty'}")
+            self.lines.append(f"{replica_index}: {view}{changing}, ledger {ledger or 'empty'}")
 
     # --- effects -----------------------------------------------------------------------------
 
-    def _step(self, place: int, event: Event, because: str = "") -> None:
-        machine = self.machines[place]
+    def _step(self, replica_index: int, event: Event, because: str = "") -> None:
+        machine = self.machines[replica_index]
         if machine.replica is None:
             return
         done: list[str] = []
         for effect in machine.replica.step(event):
-            self._carry_out(place, effect, done)
+            self._carry_out(replica_index, effect, done)
         if done:
-            opening = f"{place} receives {because}: " if because else f"{place}: "
-            self.said.append(opening + "; ".join(done))
+            opening = f"{replica_index} receives {because}: " if because else f"{replica_index}: "
+            self.lines.append(opening + "; ".join(done))
 
-    def _carry_out(self, place: int, effect: Effect, done: list[str]) -> None:
-        machine = self.machines[place]
+    def _carry_out(self, replica_index: int, effect: Effect, done: list[str]) -> None:
+        machine = self.machines[replica_index]
         ids = self.speaker.members.ids
         match effect:
             case Persist():
@@ -259,15 +263,15 @@ class Director:
                 machine.records = list(effect.records)
                 done.append("discards the log up to the checkpoint")
             case Broadcast():
-                self._post(place, range(len(ids)), effect.frame, done)
+                self._post(replica_index, range(len(ids)), effect.frame, done)
             case Send():
                 target = ids.index(effect.peer)
-                self._post(place, [target], effect.frame, done, f" to {target}")
+                self._post(replica_index, [target], effect.frame, done, f" to {target}")
             case Serve():
                 found = machine.entries[effect.first - 1 : effect.first - 1 + effect.limit]
                 target = ids.index(effect.peer)
                 frame = encode(Entries(tuple(found)))
-                self._post(place, [target], frame, done, f" to {target}")
+                self._post(replica_index, [target], frame, done, f" to {target}")
             case Execute():
                 machine.entries.append(effect.entry)
                 batch = effect.entry.batch

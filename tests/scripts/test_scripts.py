@@ -50,9 +50,9 @@ def test_a_command_that_does_not_exist_is_named() -> None:
 
 
 def test_all_required_transcripts_exist() -> None:
-    told = {script.stem for script in SCRIPTS}
+    script_names = {script.stem for script in SCRIPTS}
 
-    assert told >= {
+    assert script_names >= {
         "checkpoint_and_catch_up",
         "equivocation_three_and_one",
         "equivocation_two_and_two",

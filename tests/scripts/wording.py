@@ -76,8 +76,8 @@ class Wording:
         word = message.kind
         match message:
             case PrePrepare() | Prepare() | Commit():
-                place = f"v{message.view} #{message.sequence_number}"
-                return f"{word} {place} {self.batch(message.digest)}"
+                slot = f"v{message.view} #{message.sequence_number}"
+                return f"{word} {slot} {self.batch(message.digest)}"
             case Checkpoint() | OrderedReply():
                 return f"{word} #{message.sequence_number}"
             case ViewChange():

@@ -40,7 +40,7 @@ from tests.simulator.stage import Stage
 from tests.unit.consensus import test_bounds as bounds
 from tests.unit.consensus import test_epochs as logs
 from tests.unit.consensus import test_unchecked_votes as unchecked
-from tests.unit.consensus.cluster import test_epoch_changes as charters
+from tests.unit.consensus.cluster import test_epoch_changes as epoch_changes
 
 Killer = Callable[[], object]
 SEEDS = 40
@@ -86,20 +86,20 @@ def storms(n: int = 5, f: int = 1, first: int = 0) -> None:
 
 def unsigned_votes() -> None:
     """Have replica 4 vote correctly with invalid signatures while replica 3 is down."""
-    stage = Stage(liars=[4])
+    stage = Stage(byzantine_replicas=[4])
     batch = stage.offer(1)
     digest = stage.speaker.digest(batch)
     for frame in (stage.speaker.prepare(4, 0, 1, digest), stage.commit(4, batch).frame):
-        stage.at(5, partial(stage.say, 4, Vote(with_forged_signature(frame))))
+        stage.at(5, partial(stage.send, 4, Vote(with_forged_signature(frame))))
     stage.ask(1)
     assert stage.decides(1)
 
 
 def new_view_without_a_quorum() -> None:
     """Have replica 1 start view 1 without a quorum."""
-    stage = Stage(liars=[1])
+    stage = Stage(byzantine_replicas=[1])
     own = stage.speaker.sign(stage.speaker.view_change(1, 1))
-    stage.say(1, Vote(stage.speaker.sign(NewView(*stage.speaker.head, 1, 1, (own,), ()))))
+    stage.send(1, Vote(stage.speaker.sign(NewView(*stage.speaker.head, 1, 1, (own,), ()))))
     stage.run(500)
     assert set(stage.views()) == {0}
 
@@ -117,8 +117,8 @@ def checkpoints_and_a_view_change() -> None:
 
 def a_stable_checkpoint_that_is_none() -> None:
     """Have replica 4 present a forged checkpoint before the others reach it."""
-    stage = Stage(liars=[4])
-    stage.say(4, StableCheckpointPacket(stage.speaker.stable(8, bytes(32), voters=3)))
+    stage = Stage(byzantine_replicas=[4])
+    stage.send(4, StableCheckpointPacket(stage.speaker.stable(8, bytes(32), voters=3)))
     for counter in range(1, 13):
         stage.at(30 * counter, partial(stage.ask, counter))
     assert stage.decides(*range(1, 13))
@@ -400,7 +400,7 @@ MUTANTS = (
         "due = self.first + 2 * self.period",
         "due = self.first + 1",
         partial(
-            charters.test_an_epoch_ends_at_the_first_checkpoint_one_window_after_the_first_change,
+            epoch_changes.test_an_epoch_ends_at_the_first_checkpoint_one_window_after_the_first_change,
             1,
             192,
         ),
@@ -411,7 +411,7 @@ MUTANTS = (
         "    return (\n        author in now.operators",
         "    return True or (\n        author in now.operators",
         partial(
-            charters.test_a_rejected_key_change_gives_the_reason_and_changes_nothing,
+            epoch_changes.test_a_rejected_key_change_gives_the_reason_and_changes_nothing,
             AGENTS[0],
             0,
             {},
@@ -423,7 +423,7 @@ MUTANTS = (
         EpochChanges._objection_to_holder,
         "if not self.verifier.verify(public_key, Domain.CLAIM, body, claimed):",
         "if False:",
-        charters.test_a_proof_of_key_possession_for_another_epoch_is_rejected,
+        epoch_changes.test_a_proof_of_key_possession_for_another_epoch_is_rejected,
     ),
     Mutant(
         "an order for another policy is not heard",
@@ -437,7 +437,7 @@ MUTANTS = (
         PendingEpoch.ordered_so_far.fget,
         "due = amendments_of(self.constitution)",
         "due = Amendments()",
-        charters.test_a_policy_carries_over_to_later_epochs,
+        epoch_changes.test_a_policy_carries_over_to_later_epochs,
     ),
     Mutant(
         "a charter is believed",

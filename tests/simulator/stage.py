@@ -92,12 +92,12 @@ class Stage(SimulatedCluster):
         f: int = 1,
         *,
         seed: int = 1,
-        liars: Sequence[int] = (),
+        byzantine_replicas: Sequence[int] = (),
         puppets: bool = True,
         quorum: int | None = None,
         settings: ConsensusSettings = SETTINGS,
     ) -> None:
-        """``liars`` are indexes. With ``puppets`` the scenario acts for them, else their replicas run."""
+        """``byzantine_replicas`` are indexes. With ``puppets`` the scenario acts for them, else their replicas run."""
         super().__init__(n, f, seed, quorum=quorum, settings=settings)
         self.checker = self._court = EvidenceChecker(self.members, settings, quorum)
         self.speaker = Speaker(n, f)
@@ -107,20 +107,20 @@ class Stage(SimulatedCluster):
         """Every frame that was sent, before any rule was applied."""
         self.sides = dict.fromkeys(self.members.ids, 0)
         self.puppets: set[AgentId] = set()
-        for place in liars:
-            agent = self.members.ids[place]
+        for replica_index in byzantine_replicas:
+            agent = self.members.ids[replica_index]
             self.checker.byzantine.add(agent)
             if puppets:
                 self.puppets.add(agent)
-                self.crash(self.node(place))
+                self.crash(self.node(replica_index))
 
     # --- lookups ----------------------------------------------------------------------------------
 
-    def node(self, place: int) -> Node:
+    def node(self, replica_index: int) -> Node:
         """Return the node at an index."""
-        return self.nodes[self.members.ids[place]][0]
+        return self.nodes[self.members.ids[replica_index]][0]
 
-    def place(self, agent: AgentId) -> int:
+    def index_of(self, agent: AgentId) -> int:
         """Return an agent's index."""
         return self.members.ids.index(agent)
 
@@ -140,7 +140,7 @@ class Stage(SimulatedCluster):
         signature = self.members.signers[author].sign(Domain.SUBMISSION, payload)
         return encode(Signed(payload, signature))
 
-    def places_of(self, submission: bytes) -> Callable[[Node], tuple[int, ...]]:
+    def sequence_numbers_of(self, submission: bytes) -> Callable[[Node], tuple[int, ...]]:
         """Return a function that gives the submission's sequence numbers in a node's ledger."""
         return lambda node: tuple(
             entry.sequence_number for entry in node.entries if submission in entry.batch
@@ -148,7 +148,7 @@ class Stage(SimulatedCluster):
 
     def culprits(self) -> set[int]:
         """Return the indexes against which honest replicas hold valid evidence."""
-        return {self.place(agent) for agent in self.checker.convicted}
+        return {self.index_of(agent) for agent in self.checker.quarantined}
 
     def views(self) -> list[int]:
         """Return the views of the running honest replicas."""
@@ -167,7 +167,7 @@ class Stage(SimulatedCluster):
 
     def post(self, sender: Node, receiver: AgentId, frame: bytes) -> None:
         """Send a frame through the scenario's rules."""
-        source, target = self.place(sender.agent), self.place(receiver)
+        source, target = self.index_of(sender.agent), self.index_of(receiver)
         self.posted.append((source, target, frame))
         changed: bytes | None = frame
         for rule in self.rules:
@@ -197,10 +197,10 @@ class Stage(SimulatedCluster):
         self.rules.append(rule)
         return rule
 
-    def say(self, by: int, packet: Packet, *to: int) -> None:
+    def send(self, by: int, packet: Packet, *to: int) -> None:
         """Send a packet from a Byzantine replica to these replicas, or to all."""
-        for place in to or range(len(self.members.ids)):
-            self.post(self.node(by), self.members.ids[place], encode_packet(packet))
+        for replica_index in to or range(len(self.members.ids)):
+            self.post(self.node(by), self.members.ids[replica_index], encode_packet(packet))
 
     def view_changes_to(self, view: int) -> dict[int, bytes]:
         """Return each replica's VIEW-CHANGE to ``view`` sent so far."""
@@ -240,30 +240,30 @@ class Stage(SimulatedCluster):
 
     def ask(self, *counters: int, at: Sequence[int] | None = None) -> None:
         """Send the operator's submissions to the replicas at these indexes, or to all."""
-        nodes = None if at is None else [self.node(place) for place in at]
+        nodes = None if at is None else [self.node(index) for index in at]
         for counter in counters:
             self.submit(self.members.submission(counter, epoch=self.epoch), nodes)
 
     @property
     def epoch(self) -> int:
         """The current epoch of the log."""
-        return self.checker.law.council.genesis.epoch
+        return self.checker.reference.state_machine.genesis.epoch
 
-    def replace(self, place: int, counter: int = 500) -> Node:
+    def replace(self, replica_index: int, counter: int = 500) -> Node:
         """Create a new node for an index, and submit the operator's command to use its key."""
-        agent = self.members.ids[place]
+        agent = self.members.ids[replica_index]
         successor = self.succeed(agent)
-        claimed = claim(agent, self.checker.law.council.genesis, successor.signer)
+        claimed = claim(agent, self.checker.reference.state_machine.genesis, successor.signer)
         order = AgentKeyReplaced(
             CommandId(f"r{counter}"), agent, successor.signer.public_key, claimed
         )
         self.submit(self.members.signed(OPERATOR, counter, order, epoch=self.epoch))
         return successor
 
-    def reaches(self, epoch: int, within_ms: int = 20_000) -> bool:
+    def reaches(self, epoch: int, timeout_ms: int = 20_000) -> bool:
         """Run until every running honest replica votes in ``epoch``."""
         return self.run(
-            within_ms,
+            timeout_ms,
             until=lambda: (
                 all(it.replica.epoch == epoch for it in self.honest() if it.replica is not None)
                 and self.epoch == epoch
@@ -284,9 +284,9 @@ class Stage(SimulatedCluster):
             wanted <= set(self.orders(node)) for node in running
         )
 
-    def decides(self, *counters: int, within_ms: int = 20_000) -> bool:
+    def decides(self, *counters: int, timeout_ms: int = 20_000) -> bool:
         """Run until ``decided`` is true."""
-        return self.run(within_ms, until=lambda: self.decided(*counters))
+        return self.run(timeout_ms, until=lambda: self.decided(*counters))
 
     def heal(self) -> None:
         """End all faults. The scenario keeps control of its puppets."""

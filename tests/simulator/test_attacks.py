@@ -29,10 +29,10 @@ CUT = [frozenset((f"agent-{a}", f"agent-{b}")) for a in (1, 2) for b in (3, 4)]
 def _split_brain(quorum: int | None) -> tuple[SimulatedCluster, Node]:
     """Have leader 0 sign two histories: one for agents 1 and 2, and one for 3 and 4."""
     cluster = SimulatedCluster(5, 1, seed=1, quorum=quorum)
-    liar = cluster.nodes[cluster.members.ids[0]][0]
-    liar.replica = None
-    cluster.checker.byzantine.add(liar.agent)
-    cluster.sides = dict.fromkeys(cluster.members.ids, liar.side)
+    byzantine_node = cluster.nodes[cluster.members.ids[0]][0]
+    byzantine_node.replica = None
+    cluster.checker.byzantine.add(byzantine_node.agent)
+    cluster.sides = dict.fromkeys(cluster.members.ids, byzantine_node.side)
     cluster.network.cut = {*CUT}  # type: ignore[arg-type]
     speaker = Speaker()
     for counter, group in ((1, (1, 2)), (2, (3, 4))):
@@ -43,10 +43,10 @@ def _split_brain(quorum: int | None) -> tuple[SimulatedCluster, Node]:
             ProposalPacket(speaker.pre_prepare(0, 1, digest), (submission,)),
             Vote(speaker.sign(Commit(*speaker.head, 0, 0, 1, digest))),
         )
-        for place in group:
+        for replica_index in group:
             for lie in lies:
-                cluster.post(liar, cluster.members.ids[place], encode_packet(lie))
-    return cluster, liar
+                cluster.post(byzantine_node, cluster.members.ids[replica_index], encode_packet(lie))
+    return cluster, byzantine_node
 
 
 def test_a_quorum_of_three_of_five_lets_one_byzantine_agent_split_the_honest_ones() -> None:
@@ -57,13 +57,13 @@ def test_a_quorum_of_three_of_five_lets_one_byzantine_agent_split_the_honest_one
 def test_the_correct_quorum_holds_and_the_byzantine_agent_is_quarantined_after_the_partition() -> (
     None
 ):
-    cluster, liar = _split_brain(quorum=None)
+    cluster, byzantine_node = _split_brain(quorum=None)
     cluster.run(500)
     assert not cluster.checker.canonical
 
     cluster.network.cut.clear()
 
-    assert cluster.run(20_000, until=lambda: liar.agent in cluster.checker.convicted)
+    assert cluster.run(20_000, until=lambda: byzantine_node.agent in cluster.checker.quarantined)
     cluster.submit(cluster.members.submission(3))
     assert cluster.run(20_000, until=lambda: (OPERATOR, 3) in cluster.checker.counted())
 
@@ -135,7 +135,7 @@ def test_a_forged_vote_accuses_nobody() -> None:
         node.step(Receive(cluster.members.ids[3], with_forged_signature(genuine)))
         node.step(Receive(cluster.members.ids[2], with_forged_signature(genuine)))
 
-    assert not cluster.checker.convicted
+    assert not cluster.checker.quarantined
 
 
 def test_a_submission_that_reached_one_replica_only_is_ordered_once() -> None:
@@ -178,13 +178,13 @@ def test_a_header_alone_is_enough_to_quarantine() -> None:
     speaker = Speaker()
     cluster = SimulatedCluster(5, 1, seed=8)
     node = cluster.nodes[cluster.members.ids[1]][0]
-    liar = cluster.members.ids[0]
-    cluster.checker.byzantine.add(liar)
+    byzantine_agent = cluster.members.ids[0]
+    cluster.checker.byzantine.add(byzantine_agent)
     submission = cluster.members.submission(1)
     first = speaker.pre_prepare(0, 1, speaker.digest((submission,)))
     second = speaker.sign(PrePrepare(*speaker.head, 0, 0, 1, bytes(32)))
 
-    node.step(Receive(liar, encode(ProposalPacket(first, (submission,)))))
+    node.step(Receive(byzantine_agent, encode(ProposalPacket(first, (submission,)))))
     node.step(Receive(cluster.members.ids[2], second))
 
-    assert cluster.checker.convicted == {liar}
+    assert cluster.checker.quarantined == {byzantine_agent}

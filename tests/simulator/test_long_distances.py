@@ -11,12 +11,12 @@ def test_decisions_take_a_third_of_a_second_without_a_view_change(seed: int) -> 
     stage.network.delay_ms, stage.network.loss = (90, 110), 0.02
     took = []
     for number in range(1, 21):
-        asked_ms = stage.now_ms
+        submitted_ms = stage.now_ms
         stage.ask(number)
         while not all(it.replica.executed >= number for it in stage.all_nodes()):
             stage.run(25)
-            assert stage.now_ms < asked_ms + 5_000
-        took.append(stage.now_ms - asked_ms)
+            assert stage.now_ms < submitted_ms + 5_000
+        took.append(stage.now_ms - submitted_ms)
 
     assert sorted(took)[10] <= 400
     assert {it.replica.view for it in stage.all_nodes()} == {0}

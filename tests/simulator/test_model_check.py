@@ -10,20 +10,22 @@ from lab.simulator.replica_states import ModelMessageTable, ReplicaStateGraph
 from lab.simulator.snapshot import copy_replica, replica_digest
 from tests.unit.consensus.backup import Backup
 
-MOST = 10_000
+MAX_STATES = 10_000
 
 
-@pytest.mark.parametrize("traitor", BYZANTINE_REPLICAS[:2])
-def test_no_order_of_messages_in_a_view_breaks_anything(traitor: int) -> None:
-    found = ModelChecker(traitor, views=1).run(MOST)
+@pytest.mark.parametrize("byzantine_replica", BYZANTINE_REPLICAS[:2])
+def test_no_order_of_messages_in_a_view_breaks_anything(byzantine_replica: int) -> None:
+    found = ModelChecker(byzantine_replica, views=1).run(MAX_STATES)
 
     assert (found.violation, found.left) == ("", 0)
     # A Byzantine leader can get either value decided. A Byzantine backup cannot change the value.
-    assert found.outcomes.keys() == {"undecided", "a", "b"} - ({"b"} if traitor else set())
+    assert found.outcomes.keys() == {"undecided", "a", "b"} - (
+        {"b"} if byzantine_replica else set()
+    )
 
 
 def test_the_earliest_states_of_two_views_have_no_violation() -> None:
-    found = ModelChecker(traitor=2).run(most=300)
+    found = ModelChecker(byzantine_replica=2).run(max_states=300)
 
     assert not found.violation
     assert found.left > 0
@@ -37,7 +39,7 @@ def test_a_timeout_in_the_model_leaves_the_view():
 
 
 def test_a_quorum_of_two_of_four_is_caught_with_the_shortest_trace() -> None:
-    found = ModelChecker(traitor=0, quorum=2, views=1).run(MOST)
+    found = ModelChecker(byzantine_replica=0, quorum=2, views=1).run(MAX_STATES)
 
     assert found.violation == "agreement: a and b are decided at the same log position"
     assert found.path == (
@@ -51,20 +53,20 @@ def test_a_quorum_of_two_of_four_is_caught_with_the_shortest_trace() -> None:
 # --- replicas as values --------------------------------------------------------------------------
 
 
-def _hear(backup: Backup, *packets: tuple[int, Packet]) -> bytes:
+def _receive(backup: Backup, *packets: tuple[int, Packet]) -> bytes:
     for by, packet in packets:
-        backup.hear(by, packet)
+        backup.receive(by, packet)
     return replica_digest(backup.replica)
 
 
 def test_a_copy_of_a_replica_is_independent() -> None:
     backup = Backup()
-    backup.hear(0, backup.proposal(1, backup.submission(1)))
+    backup.receive(0, backup.proposal(1, backup.submission(1)))
     before, copy = replica_digest(backup.replica), copy_replica(backup.replica)
     digest = backup.speaker.digest((backup.submission(1),))
 
     for by in (2, 3):
-        backup.hear(by, Vote(backup.speaker.prepare(by, 0, 1, digest)))
+        backup.receive(by, Vote(backup.speaker.prepare(by, 0, 1, digest)))
 
     assert replica_digest(copy) == before != replica_digest(backup.replica)
     for by in (2, 3):
@@ -79,8 +81,8 @@ def test_vote_order_and_time_do_not_change_the_state_digest() -> None:
     first, second = Backup(), Backup()
     second.replica.step(Tick(40))
 
-    assert _hear(first, *votes) == _hear(second, *votes[::-1])
-    assert _hear(Backup(), votes[0]) != _hear(Backup(), votes[1])
+    assert _receive(first, *votes) == _receive(second, *votes[::-1])
+    assert _receive(Backup(), votes[0]) != _receive(Backup(), votes[1])
 
 
 # --- the command ---------------------------------------------------------------------------------

@@ -59,7 +59,7 @@ def test_losing_the_vote_log_is_caught_by_storms(monkeypatch: pytest.MonkeyPatch
     assert "signed two different" in _caught(21)
 
 
-def test_preparing_whatever_the_primary_says_last_is_caught_by_storms(
+def test_preparing_whatever_the_primary_sends_last_is_caught_by_storms(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     on_proposal = NormalCaseProtocol.on_proposal

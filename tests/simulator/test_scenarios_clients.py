@@ -25,7 +25,7 @@ def test_messages_from_another_view_or_cluster_are_dropped() -> None:
     stage.ask(2)
     assert stage.run(5000, until=lambda: set(stage.views()[1:]) == {1})
     before = [node.head for node in stage.honest()]
-    stranger = Stage(seed=5)
+    other_cluster = Stage(seed=5)
     foreign = Speaker(name="other")
     vote = foreign.prepare(2, 0, 1, bytes(32))
 
@@ -36,9 +36,9 @@ def test_messages_from_another_view_or_cluster_are_dropped() -> None:
             *_, last = node.replica.step(Receive(stage.members.ids[source], frame))
             assert isinstance(last, PacketTrace)
             refusals.add(last.refused)
-    replica = stranger.node(1).replica
+    replica = other_cluster.node(1).replica
     assert replica is not None
-    *_, last = replica.step(Receive(stranger.members.ids[2], vote))
+    *_, last = replica.step(Receive(other_cluster.members.ids[2], vote))
 
     assert isinstance(last, PacketTrace)
     assert last.refused == "from another cluster"
@@ -60,9 +60,11 @@ def test_a_submission_sent_to_many_and_resent_after_a_view_change_executes_once(
     assert again is not None
     effects = again.step(Submit(stage.members.submission(1)))
 
-    told = [stage.speaker.committee.open(it.frame) for it in effects if isinstance(it, Acknowledge)]
-    assert [it.submissions for it in told if isinstance(it, OrderedReply)] == [((OPERATOR, 1),)]
-    assert [it.sequence_number for it in told if isinstance(it, OrderedReply)] == [1]
+    replies = [
+        stage.speaker.committee.open(it.frame) for it in effects if isinstance(it, Acknowledge)
+    ]
+    assert [it.submissions for it in replies if isinstance(it, OrderedReply)] == [((OPERATOR, 1),)]
+    assert [it.sequence_number for it in replies if isinstance(it, OrderedReply)] == [1]
     assert stage.orders(stage.node(3)).count((OPERATOR, 1)) == 1
 
 
@@ -79,7 +81,7 @@ def test_of_two_submissions_with_one_counter_the_same_one_counts_everywhere() ->
     """Scenario 24: an author sends different submissions to different replicas."""
     stage = Stage()
     stage.ask(1, at=[0, 1])
-    stage.submit(_second_meaning(stage, 1), [stage.node(place) for place in (2, 3, 4)])
+    stage.submit(_second_meaning(stage, 1), [stage.node(index) for index in (2, 3, 4)])
     stage.ask(2)
     assert stage.decides(1, 2)
     stage.run(3000)

@@ -30,12 +30,12 @@ def refusal_of(began: EpochStartProof, committee: Committee) -> str:
     return ""
 
 
-def convicted_stage() -> Stage:
+def quarantined_stage() -> Stage:
     """Return a cluster in which replica 4 is quarantined for voting for two batches."""
-    stage = Stage(liars=[4])
+    stage = Stage(byzantine_replicas=[4])
     for counter in (1, 2):
         digest = stage.speaker.digest(stage.offer(counter))
-        stage.say(4, Vote(stage.speaker.prepare(4, 0, 1, digest)), 0, 1, 2, 3)
+        stage.send(4, Vote(stage.speaker.prepare(4, 0, 1, digest)), 0, 1, 2, 3)
     assert stage.run(500, until=lambda: bool(stage.accusations))
     stage.submit(stage.conviction(stage.accusations[0], by=1))
     stage.ask(1)
@@ -45,14 +45,14 @@ def convicted_stage() -> Stage:
 
 def test_a_new_key_for_a_quarantined_agent_restores_the_fault_budget() -> None:
     """Scenario 35, continued: four replicas tolerate no crash, and with the fifth back one may."""
-    stage = convicted_stage()
-    council = stage.checker.law.council
-    assert council.convicted == {"agent-4"}
+    stage = quarantined_stage()
+    state_machine = stage.checker.reference.state_machine
+    assert state_machine.quarantined == {"agent-4"}
 
     successor = stage.replace(4)
 
     assert stage.reaches(1)
-    assert not council.convicted
+    assert not state_machine.quarantined
     assert successor.honest
     stage.crash(stage.node(3))
     stage.ask(2)
@@ -65,18 +65,18 @@ def test_an_epoch_ends_without_any_traffic_but_null_batches() -> None:
     stage.replace(2)
 
     assert stage.reaches(1)
-    (charter,) = stage.checker.law.epochs.constitutions[1:]
+    (epoch_config,) = stage.checker.reference.epochs.epoch_configs[1:]
     replicas = [node.replica for node in stage.honest()]
-    assert [it.constitution for it in replicas if it is not None] == [charter] * 5
+    assert [it.epoch_config for it in replicas if it is not None] == [epoch_config] * 5
     ordered = next(number for number, batch in stage.checker.canonical.items() if batch)
-    assert charter.base[0] == ordered + 2 * 8 + -ordered % 8
+    assert epoch_config.base[0] == ordered + 2 * 8 + -ordered % 8
     assert not any(stage.checker.canonical[number] for number in range(ordered + 1, 25))
 
 
 def test_an_epoch_ends_although_its_primary_dies_while_filling_it() -> None:
     stage = Stage()
     stage.replace(2)
-    assert stage.run(3000, until=lambda: stage.checker.law.epochs.boundary is not None)
+    assert stage.run(3000, until=lambda: stage.checker.reference.epochs.boundary is not None)
     stage.crash(stage.node(0))
 
     assert stage.reaches(1)
@@ -100,7 +100,7 @@ def test_messages_from_an_older_epoch_are_dropped_and_accuse_nobody() -> None:
         last_refusal(node, source, frame, stage)
         for source, frame in old
         for node in stage.honest()
-        if stage.place(node.agent) != source
+        if stage.index_of(node.agent) != source
     }
 
     assert refusals == {"from another epoch"} | ({"from an old view"} & refusals)
@@ -112,7 +112,7 @@ def test_the_replaced_key_counts_for_nothing_in_the_new_epoch() -> None:
     stage = Stage()
     stage.replace(4)
     assert stage.reaches(1)
-    newest = stage.checker.law.epochs.committee
+    newest = stage.checker.reference.epochs.committee
     vote = Checkpoint(newest.cluster, 1, 4, 32, bytes(32))
 
     for signer, wanted in (
@@ -140,9 +140,9 @@ def test_the_replaced_machine_learns_it_and_takes_no_further_part() -> None:
 @pytest.mark.parametrize("signers", [1, 2, 3])
 def test_a_handover_with_too_few_signatures_starts_no_epoch(signers: int) -> None:
     """Neither f Byzantine replicas nor any set smaller than a quorum can start an epoch."""
-    stage = Stage(liars=[4])
+    stage = Stage(byzantine_replicas=[4])
     stage.replace(2)
-    epochs = stage.checker.law.epochs
+    epochs = stage.checker.reference.epochs
     assert stage.run(3000, until=lambda: epochs.boundary is not None)
     boundary = epochs.boundary
     assert boundary is not None
@@ -160,24 +160,28 @@ def test_an_epoch_configuration_needs_a_quorum_of_the_old_epoch() -> None:
     stage = Stage()
     stage.replace(3)
     assert stage.reaches(1)
-    founding = Committee(stage.members.genesis, stage.members.verifier)
+    genesis_committee = Committee(stage.members.genesis, stage.members.verifier)
     replica = stage.node(0).replica
     assert replica is not None
     began = replica.handover
     assert began is not None
-    charter = began.charter
+    epoch_config = began.epoch_config
     stolen = EpochConfig(
-        **{name: getattr(charter, name) for name in charter.__struct_fields__ if name != "agents"},
-        agents=(charter.agents[0], *charter.agents[2:], charter.agents[1]),
+        **{
+            name: getattr(epoch_config, name)
+            for name in epoch_config.__struct_fields__
+            if name != "agents"
+        },
+        agents=(epoch_config.agents[0], *epoch_config.agents[2:], epoch_config.agents[1]),
     )
 
-    assert next_committee(began, founding).genesis == charter
+    assert next_committee(began, genesis_committee).genesis == epoch_config
     attempts = (
-        (EpochStartProof(charter, began.proof[:3]), founding),
-        (EpochStartProof(charter, (*began.proof[:3], began.proof[0])), founding),
-        (EpochStartProof(stolen, began.proof), founding),
-        (EpochStartProof(charter, ()), founding),
-        (began, next_committee(began, founding)),
+        (EpochStartProof(epoch_config, began.proof[:3]), genesis_committee),
+        (EpochStartProof(epoch_config, (*began.proof[:3], began.proof[0])), genesis_committee),
+        (EpochStartProof(stolen, began.proof), genesis_committee),
+        (EpochStartProof(epoch_config, ()), genesis_committee),
+        (began, next_committee(began, genesis_committee)),
     )
     assert [refusal_of(*attempt) for attempt in attempts] == [
         "checkpoint proof without a quorum",
@@ -225,7 +229,7 @@ def test_a_crash_anywhere_at_the_boundary_leaves_a_replica_that_goes_on(crash_af
     crashed: list[int] = []
 
     def dying(event: Event, sent_ms: int = 0) -> None:
-        last = stage.checker.law.epochs.boundary
+        last = stage.checker.reference.epochs.boundary
         near = last is not None and victim.head[0] >= last - 1
         if near and not crashed:
             crashed.append(victim.head[0])
@@ -267,7 +271,7 @@ def test_two_agents_are_replaced_by_one_epoch() -> None:
     stage.replace(5, counter=501)
 
     assert stage.reaches(1)
-    keys = stage.checker.law.epochs.constitution.agent_keys()
+    keys = stage.checker.reference.epochs.epoch_config.agent_keys()
     assert [keys[it] == stage.members.genesis.agent_keys()[it] for it in stage.members.ids] == [
         True, False, True, True, True, False, True,
     ]  # fmt: skip
@@ -286,10 +290,10 @@ def test_no_replica_leaves_an_epoch_that_no_quorum_has_settled() -> None:
 
     stage.rules.append(settling)
     stage.replace(4)
-    epochs = stage.checker.law.epochs
-    assert stage.run(9000, until=lambda: epochs.constitution.epoch == 1)
+    epochs = stage.checker.reference.epochs
+    assert stage.run(9000, until=lambda: epochs.epoch_config.epoch == 1)
     stage.run(3000)
-    voting = [stage.node(place).replica for place in range(4)]
+    voting = [stage.node(index).replica for index in range(4)]
     assert {it.epoch for it in voting if it is not None} == {0}
 
     stage.heal()

@@ -67,7 +67,7 @@ def test_a_torn_last_record_is_as_if_it_had_never_been_written(tmp_path: Path) -
 @pytest.mark.parametrize("seed", range(6))
 def test_a_replica_that_lost_its_log_counts_as_the_faulty_one(seed: int) -> None:
     """Scenario 28: the replica may contradict itself, but the other four agree and continue."""
-    stage = Stage(seed=seed, liars=[3], puppets=False)
+    stage = Stage(seed=seed, byzantine_replicas=[3], puppets=False)
     forgetful = stage.node(3)
     for round_ in range(20):
         stage.ask(round_ + 1)
@@ -83,13 +83,13 @@ def test_a_replica_that_lost_its_log_counts_as_the_faulty_one(seed: int) -> None
 def test_crashes_that_roll_through_the_cluster_stop_nothing() -> None:
     """Scenario 29: two of seven are down at any time, never the same two for long."""
     stage = Stage(7, 2)
-    for place in range(7):
-        counter = place + 1
-        down = [stage.node(place), stage.node((place + 1) % 7)]
+    for replica_index in range(7):
+        counter = replica_index + 1
+        down = [stage.node(replica_index), stage.node((replica_index + 1) % 7)]
         for node in down:
             stage.crash(node)
-        stage.ask(counter, at=[(place + 2) % 7, (place + 3) % 7])
-        assert stage.decides(counter), f"{place} and the next are down"
+        stage.ask(counter, at=[(replica_index + 2) % 7, (replica_index + 3) % 7])
+        assert stage.decides(counter), f"{replica_index} and the next are down"
         for node in down:
             stage.restart(node)
         assert stage.decides(*range(1, counter + 1))
@@ -146,12 +146,12 @@ def test_an_adversary_that_always_delays_the_leader_breaks_nothing_and_stops_pro
     assert min(stage.views()) >= 3
 
     stage.heal()
-    assert stage.decides(1, within_ms=90_000)
+    assert stage.decides(1, timeout_ms=90_000)
 
 
 def test_a_returning_replica_takes_no_state_from_a_byzantine_peer() -> None:
     """Scenario 32: the replica rejects the Byzantine peer's state and asks the next peer."""
-    stage = Stage(7, 2, liars=[6])
+    stage = Stage(7, 2, byzantine_replicas=[6])
     late = stage.node(3)
     stage.crash(late)
     for counter in range(1, 31):
@@ -167,49 +167,49 @@ def test_a_returning_replica_takes_no_state_from_a_byzantine_peer() -> None:
     stage.restart(late)
     for round_ in range(20):
         boast = ReplicaStatusMessage(*stage.speaker.head, 6, 0, True, 1000 + round_, LIE, 0)
-        stage.say(6, Vote(stage.speaker.sign(boast)), 3)
-        stage.say(6, Entries(forged), 3)
-        stage.say(6, StableCheckpointPacket(stage.speaker.stable(8, LIE, voters=4)), 3)
+        stage.send(6, Vote(stage.speaker.sign(boast)), 3)
+        stage.send(6, Entries(forged), 3)
+        stage.send(6, StableCheckpointPacket(stage.speaker.stable(8, LIE, voters=4)), 3)
         stage.run(100)
 
     assert stage.decides(*range(1, 31))
     assert late.head == stage.node(0).head
-    asked = {
+    request_targets = {
         target
         for source, target, frame in stage.posted
         if source == 3 and isinstance(message_in(frame, stage.speaker), Fetch)
     }
-    assert 6 in asked
-    assert asked - {6}
+    assert 6 in request_targets
+    assert request_targets - {6}
 
 
 def test_a_wrong_checkpoint_stops_no_other_and_two_are_proof() -> None:
     """Scenario 33: replica 4 signs one digest for some and another for the rest."""
-    stage = Stage(liars=[4])
+    stage = Stage(byzantine_replicas=[4])
     for chain in (LIE, bytes([8] * 32)):
-        stage.say(4, Vote(stage.speaker.sign(Checkpoint(*stage.speaker.head, 4, 8, chain))))
+        stage.send(4, Vote(stage.speaker.sign(Checkpoint(*stage.speaker.head, 4, 8, chain))))
     for counter in range(1, 13):
         stage.at(30 * counter, partial(stage.ask, counter))
 
     assert stage.decides(*range(1, 13))
     assert stage.node(0).head[0] >= 8
     stage.run(3000)
-    said = [message_in(frame, stage.speaker) for _, _, frame in stage.posted]
-    assert max(it.stable for it in said if isinstance(it, ReplicaStatusMessage)) == 8
+    messages = [message_in(frame, stage.speaker) for _, _, frame in stage.posted]
+    assert max(it.stable for it in messages if isinstance(it, ReplicaStatusMessage)) == 8
     assert stage.culprits() == {4}
     assert stage.accusations[0].kind == "double-checkpoint"
 
 
 def test_one_byzantine_agent_too_many_is_detected_and_both_are_named() -> None:
     """Scenario 34: beyond the fault model, the ledgers prove f + 1 replicas Byzantine."""
-    stage = Stage(4, 1, liars=[0, 1])
+    stage = Stage(4, 1, byzantine_replicas=[0, 1])
     batches = {2: stage.offer(1), 3: stage.offer(2)}
     for honest, batch in batches.items():
         digest = stage.speaker.digest(batch)
-        stage.say(0, stage.proposal(batch), honest)
-        stage.say(1, Vote(stage.speaker.prepare(1, 0, 1, digest)), honest)
-        for liar in (0, 1):
-            stage.say(liar, stage.commit(liar, batch), honest)
+        stage.send(0, stage.proposal(batch), honest)
+        stage.send(1, Vote(stage.speaker.prepare(1, 0, 1, digest)), honest)
+        for byzantine_replica in (0, 1):
+            stage.send(byzantine_replica, stage.commit(byzantine_replica, batch), honest)
     stage.network.cut = {frozenset((stage.members.ids[2], stage.members.ids[3]))}
 
     with pytest.raises(Violation, match="agreement"):
@@ -228,13 +228,13 @@ def test_one_byzantine_agent_too_many_is_detected_and_both_are_named() -> None:
 @pytest.mark.parametrize("quorum", [3, 4])
 def test_a_quorum_of_three_of_five_is_broken_by_one_byzantine_agent(quorum: int) -> None:
     """Scenario 36: a quorum of three splits, and four does not. Other mutants have their own file."""
-    stage = Stage(liars=[0], quorum=quorum)
+    stage = Stage(byzantine_replicas=[0], quorum=quorum)
     ids = stage.members.ids
     stage.network.cut = {frozenset((ids[a], ids[b])) for a in (1, 2) for b in (3, 4)}
     for group, counter in (((1, 2), 1), ((3, 4), 2)):
         batch = stage.offer(counter)
-        stage.say(0, stage.proposal(batch), *group)
-        stage.say(0, stage.commit(0, batch), *group)
+        stage.send(0, stage.proposal(batch), *group)
+        stage.send(0, stage.commit(0, batch), *group)
 
     broken = False
     try:
@@ -248,10 +248,10 @@ def test_a_quorum_of_three_of_five_is_broken_by_one_byzantine_agent(quorum: int)
 
 def test_four_of_five_continue_after_a_quarantine_and_halt_if_another_is_lost() -> None:
     """Scenario 35: quarantine does not shrink the quorum, so one more crash halts safely."""
-    stage = Stage(liars=[4])
+    stage = Stage(byzantine_replicas=[4])
     for counter in (1, 2):
         digest = stage.speaker.digest(stage.offer(counter))
-        stage.say(4, Vote(stage.speaker.prepare(4, 0, 1, digest)), 0, 1, 2, 3)
+        stage.send(4, Vote(stage.speaker.prepare(4, 0, 1, digest)), 0, 1, 2, 3)
     assert stage.run(500, until=lambda: bool(stage.accusations))
     stage.submit(stage.conviction(stage.accusations[0], by=1))
     stage.ask(1)

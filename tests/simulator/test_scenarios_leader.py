@@ -21,13 +21,13 @@ LIE = bytes([9] * 32)
 
 def test_conflicting_votes_neither_split_nor_stop_the_others() -> None:
     """Scenario 1: replica 4 votes for one batch to some and for another to the rest."""
-    stage = Stage(liars=[4], puppets=False)
+    stage = Stage(byzantine_replicas=[4], puppets=False)
 
     def two_faced(source: int, target: int, frame: bytes) -> bytes | None:
         message = message_in(frame, stage.speaker)
         if source == 4 and target in (2, 3) and isinstance(message, (Prepare, Commit)):
-            place = (*stage.speaker.head, 4, message.view, message.sequence_number, LIE)
-            return stage.speaker.sign(type(message)(*place))
+            vote_fields = (*stage.speaker.head, 4, message.view, message.sequence_number, LIE)
+            return stage.speaker.sign(type(message)(*vote_fields))
         return frame
 
     stage.rules.append(two_faced)
@@ -38,18 +38,20 @@ def test_conflicting_votes_neither_split_nor_stop_the_others() -> None:
 
 def test_conflicting_votes_cause_quarantine_at_the_same_position_in_every_ledger() -> None:
     """Scenario 1: the proof is committed like any entry, so all quarantine at the same number."""
-    stage = Stage(liars=[4])
+    stage = Stage(byzantine_replicas=[4])
     digests = [stage.speaker.digest(stage.offer(counter)) for counter in (1, 2)]
     for digest in digests:
-        stage.say(4, Vote(stage.speaker.prepare(4, 0, 1, digest)), 0, 1, 2, 3)
+        stage.send(4, Vote(stage.speaker.prepare(4, 0, 1, digest)), 0, 1, 2, 3)
 
     assert stage.run(500, until=lambda: bool(stage.accusations))
     evidence = stage.accusations[0]
     conviction = stage.conviction(evidence, by=1)
     stage.submit(conviction)
 
-    assert stage.run(5000, until=lambda: all(map(stage.places_of(conviction), stage.honest())))
-    assert len({stage.places_of(conviction)(node) for node in stage.honest()}) == 1
+    assert stage.run(
+        5000, until=lambda: all(map(stage.sequence_numbers_of(conviction), stage.honest()))
+    )
+    assert len({stage.sequence_numbers_of(conviction)(node) for node in stage.honest()}) == 1
     assert stage.culprits() == {4}
     assert stage.proves(evidence)
 
@@ -85,11 +87,11 @@ def test_strategic_delay_is_answered_by_progress_or_a_new_view_never_by_blame(
     delay_ms: int,
 ) -> None:
     """Scenario 3: the primary sends everything just before, or just after, its timeout."""
-    stage = Stage(liars=[0], puppets=False)
+    stage = Stage(byzantine_replicas=[0], puppets=False)
     stage.lag = lambda source, _target, _frame: delay_ms if source == 0 else 0
 
     stage.ask(*range(1, 9))
-    assert stage.decides(*range(1, 9), within_ms=8000)
+    assert stage.decides(*range(1, 9), timeout_ms=8000)
 
     assert not stage.accusations
     assert delay_ms < ConsensusSettings().request_timeout_ms or set(stage.views()) != {0}
@@ -98,7 +100,7 @@ def test_strategic_delay_is_answered_by_progress_or_a_new_view_never_by_blame(
 def test_forged_signatures_cost_the_victim_nothing() -> None:
     """Scenario 4: replica 4 forges votes of replica 2, over its own channel, ten a millisecond."""
     calm_ms = _time_to_decide(Stage())
-    stage = Stage(liars=[4])
+    stage = Stage(byzantine_replicas=[4])
     forged = with_forged_signature(stage.speaker.prepare(2, 0, 1, LIE))
     own = with_forged_signature(stage.speaker.prepare(4, 0, 1, LIE))
     for after_ms in range(200):
@@ -115,14 +117,14 @@ def test_forged_signatures_cost_the_victim_nothing() -> None:
 class Busy(Stage):
     """Replicas that take 0.1 ms per message and use the real process's inbox."""
 
-    def __init__(self, *, liars: Sequence[int] = ()) -> None:
-        super().__init__(liars=liars)
+    def __init__(self, *, byzantine_replicas: Sequence[int] = ()) -> None:
+        super().__init__(byzantine_replicas=byzantine_replicas)
         self.inboxes: list[Inbox[AgentId]] = []
         self._at_work: set[AgentId] = set()
         for node in self.all_nodes():
             inbox: Inbox[AgentId] = Inbox()
             self.inboxes.append(inbox)
-            node.hear = partial(self._queue, node, inbox)  # type: ignore[method-assign]
+            node.receive = partial(self._queue, node, inbox)  # type: ignore[method-assign]
 
     def _queue(self, node: Node, inbox: Inbox[AgentId], event: Receive, _sent_ms: int) -> None:
         inbox.put(event.peer, event.frame, 0)
@@ -143,19 +145,19 @@ class Busy(Stage):
         """Run ``decisions`` in sequence, and return each one's time until all honest replicas ran it."""
         found: list[int] = []
         for counter in range(1, decisions + 1):
-            asked_ms = self.now_ms
+            submitted_ms = self.now_ms
             self.ask(counter)
             while not all(node.head[0] >= counter for node in self.honest() if node.replica):
-                assert self.now_ms < asked_ms + 1_000
+                assert self.now_ms < submitted_ms + 1_000
                 self.run(1)
-            found.append(self.now_ms - asked_ms)
+            found.append(self.now_ms - submitted_ms)
         return sorted(found)
 
 
 def test_a_flood_of_forged_signatures_is_throttled_and_barely_affects_latency() -> None:
     """Scenario 4: ten forgeries a millisecond during 100 decisions, measured at the 99th percentile."""
     calm = Busy().latencies_ms(100)
-    stage = Busy(liars=[4])
+    stage = Busy(byzantine_replicas=[4])
     forged = with_forged_signature(stage.speaker.prepare(2, 0, 1, LIE))
 
     def flood() -> None:
@@ -182,14 +184,14 @@ def _time_to_decide(stage: Stage) -> int:
 def _equivocate(stage: Stage, sides: dict[tuple[int, ...], int]) -> None:
     for group, counter in sides.items():
         batch = stage.offer(counter)
-        stage.say(0, stage.proposal(batch), *group)
-        stage.say(0, stage.commit(0, batch), *group)
-        stage.submit(batch[0], [stage.node(place) for place in group])
+        stage.send(0, stage.proposal(batch), *group)
+        stage.send(0, stage.commit(0, batch), *group)
+        stage.submit(batch[0], [stage.node(index) for index in group])
 
 
 def test_an_equivocating_leader_split_two_and_two_decides_nothing_and_is_quarantined() -> None:
     """Scenario 5: view 0 decides nothing, view 1 decides both batches, and there is proof."""
-    stage = Stage(liars=[0])
+    stage = Stage(byzantine_replicas=[0])
     _equivocate(stage, {(1, 2): 1, (3, 4): 2})
     stage.run(400)
     assert not stage.checker.canonical
@@ -201,7 +203,7 @@ def test_an_equivocating_leader_split_two_and_two_decides_nothing_and_is_quarant
 
 def test_an_equivocating_leader_split_three_and_one_commits_and_the_laggard_converges() -> None:
     """Scenario 6: leader and three may commit A; the fourth, who was shown B, executes A too."""
-    stage = Stage(liars=[0])
+    stage = Stage(byzantine_replicas=[0])
     _equivocate(stage, {(1, 2, 3): 1, (4,): 2})
 
     assert stage.run(400, until=lambda: stage.node(1).head[0] == 1)
@@ -213,20 +215,20 @@ def test_an_equivocating_leader_split_three_and_one_commits_and_the_laggard_conv
 
 def test_a_silent_leader_is_replaced_within_one_timeout() -> None:
     """Scenario 7: view 0 is abandoned, and no replica is accused of silence."""
-    stage = Stage(liars=[0])
+    stage = Stage(byzantine_replicas=[0])
     stage.ask(1)
 
-    asked_ms = stage.now_ms
+    submitted_ms = stage.now_ms
     assert stage.run(2000, until=lambda: set(stage.views()) == {1})
 
-    assert stage.now_ms - asked_ms <= stage.settings.request_timeout_ms + 150
+    assert stage.now_ms - submitted_ms <= stage.settings.request_timeout_ms + 150
     assert stage.decides(1)
     assert not stage.accusations
 
 
 def test_a_leader_that_works_just_fast_enough_is_replaced() -> None:
     """Scenario 8 (Aardvark): one batch just before each timeout is progress, but not service."""
-    stage = Stage(liars=[0], puppets=False)
+    stage = Stage(byzantine_replicas=[0], puppets=False)
     free_ms = stage.now_ms
     due_ms: dict[int, int] = {}
 
@@ -251,7 +253,7 @@ def test_a_leader_that_works_just_fast_enough_is_replaced() -> None:
 
 def test_a_leader_that_starves_one_author_is_replaced() -> None:
     """Scenario 9: replica 0 serves all but submission 99, which the others relay without effect."""
-    stage = Stage(liars=[0], puppets=False)
+    stage = Stage(byzantine_replicas=[0], puppets=False)
     starved = stage.members.submission(99)
     stage.rules.append(
         lambda _source, target, frame: None if target == 0 and starved in frame else frame
@@ -288,12 +290,12 @@ def test_a_leader_that_proposes_what_nobody_asked_for_gets_no_vote(
     lie: Callable[[Stage], ProposalPacket],
 ) -> None:
     """Scenario 10: the proposal is rejected, and the next leader serves the author."""
-    stage = Stage(liars=[0])
-    stage.say(0, lie(stage), 1, 2, 3, 4)
+    stage = Stage(byzantine_replicas=[0])
+    stage.send(0, lie(stage), 1, 2, 3, 4)
     stage.ask(7)
     stage.run(300)
-    said = [message_in(frame, stage.speaker) for source, _, frame in stage.posted if source]
-    assert not any(isinstance(message, (Prepare, Commit)) for message in said)
+    messages = [message_in(frame, stage.speaker) for source, _, frame in stage.posted if source]
+    assert not any(isinstance(message, (Prepare, Commit)) for message in messages)
 
     assert stage.decides(7)
     assert set(stage.views()) == {1}
@@ -302,10 +304,10 @@ def test_a_leader_that_proposes_what_nobody_asked_for_gets_no_vote(
 
 def test_a_leader_cannot_use_up_sequence_numbers() -> None:
     """Scenario 11: a number beyond the watermark is refused; a gap is filled with null batches."""
-    stage = Stage(liars=[0])
+    stage = Stage(byzantine_replicas=[0])
     far, gap = stage.offer(1), stage.offer(2)
-    stage.say(0, stage.proposal(far, number=stage.settings.window + 1), 1, 2, 3, 4)
-    stage.say(0, stage.proposal(gap, number=3), 1, 2, 3, 4)
+    stage.send(0, stage.proposal(far, number=stage.settings.window + 1), 1, 2, 3, 4)
+    stage.send(0, stage.proposal(gap, number=3), 1, 2, 3, 4)
     stage.submit(gap[0])
     stage.run(300)
     assert not stage.checker.canonical
@@ -317,7 +319,7 @@ def test_a_leader_cannot_use_up_sequence_numbers() -> None:
 
 def test_a_backup_that_the_leader_omits_catches_up_from_the_others() -> None:
     """Scenario 12: replica 0 never sends anything to replica 4."""
-    stage = Stage(liars=[0], puppets=False)
+    stage = Stage(byzantine_replicas=[0], puppets=False)
     stage.lose(of=[0], to=[4])
 
     stage.ask(*range(1, 25))
@@ -330,9 +332,9 @@ def test_a_backup_that_the_leader_omits_catches_up_from_the_others() -> None:
 def test_f_faulty_leaders_in_a_row_cost_f_views(n: int, f: int) -> None:
     """Scenario 13: the decision is made in view f, with bounded pauses between views."""
     settings = ConsensusSettings(checkpoint_period=4, in_flight=4)
-    stage = Stage(n, f, liars=range(f), settings=settings)
+    stage = Stage(n, f, byzantine_replicas=range(f), settings=settings)
     stage.ask(1)
 
-    patience_ms = settings.request_timeout_ms + settings.view_change_timeout_ms * (2**f - 1)
-    assert stage.decides(1, within_ms=patience_ms + 1000)
+    timeout_ms = settings.request_timeout_ms + settings.view_change_timeout_ms * (2**f - 1)
+    assert stage.decides(1, timeout_ms=timeout_ms + 1000)
     assert set(stage.views()) == {f}

@@ -59,7 +59,7 @@ def signed_votes(stage: Stage) -> dict[tuple[object, ...], set[bytes]]:
         if isinstance(packet, (Vote, ProposalPacket)):
             message: AnyMessage = stage.speaker.committee.read(packet.frame)
             if isinstance(message, VOTES):
-                subject = (message.kind, message.replica, *message.place[:2])
+                subject = (message.kind, message.replica, *message.position[:2])
                 found.setdefault(subject, set()).add(packet.frame)
     return found
 
@@ -73,14 +73,14 @@ def contradictions(
 
 
 @pytest.mark.parametrize("seed", range(4))
-@pytest.mark.parametrize("place", [0, 3])
+@pytest.mark.parametrize("index", [0, 3])
 def test_a_replica_restored_into_a_running_swarm_never_contradicts_itself(
-    place: int, seed: int
+    index: int, seed: int
 ) -> None:
     """The checker compares everything that a key ever signed, in every epoch."""
     stage = Stage(seed=seed)
     ordered(stage, 1, 2)
-    disk = backed_up(stage.node(place))
+    disk = backed_up(stage.node(index))
     for counter in range(3, 30):
         ordered(stage, counter)
     # The replica also voted in a later epoch, which is not in its backup.
@@ -88,17 +88,17 @@ def test_a_replica_restored_into_a_running_swarm_never_contradicts_itself(
     assert stage.reaches(1)
     ordered(stage, 30, 31)
 
-    restore(stage.node(place), disk)
+    restore(stage.node(index), disk)
 
     ordered(stage, 32, 33)
-    replica = stage.node(place).replica
+    replica = stage.node(index).replica
     assert replica is not None
     assert stage.run(20_000, until=lambda: replica.epoch == 1)
     assert not replica.entered
     assert not replica.remembers
     assert not stage.accusations
 
-    stage.replace(place, counter=501)
+    stage.replace(index, counter=501)
     assert stage.reaches(2)
     stage.crash(stage.node(2))
     ordered(stage, 34)
@@ -111,7 +111,7 @@ def test_a_swarm_that_is_restored_whole_goes_on_and_votes_on_nothing_twice(seed:
     ordered(lost, 1, 2)
     lost.ask(3)  # In progress at the time of the backup.
     lost.run(seed * 3)
-    disks = [backed_up(lost.node(place)) for place in range(5)]
+    disks = [backed_up(lost.node(index)) for index in range(5)]
     lost.crash(lost.node(0))
     ordered(lost, 3, 4)
     assert min(lost.views()) > 0
@@ -120,12 +120,12 @@ def test_a_swarm_that_is_restored_whole_goes_on_and_votes_on_nothing_twice(seed:
     longest = max(disks, key=lambda disk: disk.head[0])
     for before, entry in enumerate(longest.entries):
         stage.checker.submitted.update(entry.batch)
-        stage.checker.law.extend(entry)
+        stage.checker.reference.extend(entry)
         stage.checker.canonical[before + 1] = entry.batch
     stage.checker.submitted.update(stage.members.submission(counter) for counter in range(1, 9))
-    for place, disk in enumerate(disks):
-        stage.crash(stage.node(place))
-        restore(stage.node(place), deepcopy(disk))
+    for index, disk in enumerate(disks):
+        stage.crash(stage.node(index))
+        restore(stage.node(index), deepcopy(disk))
 
     ordered(stage, 5, 6)
 
@@ -146,15 +146,15 @@ def test_without_leaving_its_views_a_restored_replica_would_contradict_itself() 
     """This control shows that the two tests above do not pass trivially."""
     lost = Stage()
     ordered(lost, 1)
-    disks = [backed_up(lost.node(place)) for place in range(5)]
+    disks = [backed_up(lost.node(index)) for index in range(5)]
     ordered(lost, 2)
     stage = Stage()
     for entry in disks[0].entries:
         stage.checker.submitted.update(entry.batch)
-        stage.checker.law.extend(entry)
+        stage.checker.reference.extend(entry)
         stage.checker.canonical[entry.sequence_number] = entry.batch
-    for place, disk in enumerate(disks):
-        restore(stage.node(place), disk, view=0)
+    for index, disk in enumerate(disks):
+        restore(stage.node(index), disk, view=0)
     ordered(stage, 3)
 
     votes = signed_votes(lost)

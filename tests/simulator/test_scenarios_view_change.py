@@ -30,12 +30,12 @@ def test_a_value_that_one_replica_committed_survives_its_leader(n: int) -> None:
     Only the leader received the submission, so only the proofs can recover it.
     """
     stage = Stage(n)
-    others = [place for place in range(n) if place != 2]
+    others = [index for index in range(n) if index != 2]
     stage.lose(Commit, to=others)
     stage.ask(1, at=[0])
     assert stage.run(500, until=lambda: stage.node(2).head[0] == 1)
     committed = stage.node(2).entries[0].batch
-    assert [stage.node(place).head[0] for place in others] == [0] * (n - 1)
+    assert [stage.node(index).head[0] for index in others] == [0] * (n - 1)
 
     stage.crash(stage.node(2))
     stage.rules.clear()
@@ -79,7 +79,7 @@ def _lies_about_what_was_prepared(stage: Stage) -> dict[str, ViewChange]:
 @pytest.mark.parametrize("why", _lies_about_what_was_prepared(Stage()))
 def test_a_forged_or_stale_proof_in_a_view_change_is_refused(why: str) -> None:
     """Scenario 15: the forgery is ignored, and the view change continues without its sender."""
-    stage = Stage(liars=[4])
+    stage = Stage(byzantine_replicas=[4])
     lie = Vote(stage.speaker.sign(_lies_about_what_was_prepared(stage)[why]))
     replica = stage.node(1).replica
     assert replica is not None
@@ -88,7 +88,7 @@ def test_a_forged_or_stale_proof_in_a_view_change_is_refused(why: str) -> None:
     assert why in last.refused
 
     stage.lose(PrePrepare, of=[0])
-    stage.say(4, lie)
+    stage.send(4, lie)
     stage.ask(1)
     assert stage.decides(1)
     assert set(stage.views()) == {1}
@@ -97,14 +97,14 @@ def test_a_forged_or_stale_proof_in_a_view_change_is_refused(why: str) -> None:
 
 def test_a_new_view_that_drops_what_was_prepared_is_refused_and_proves_the_lie() -> None:
     """Scenario 16: replica 1 leads view 1 and leaves out the batch that the others prepared."""
-    stage = Stage(liars=[1])
+    stage = Stage(byzantine_replicas=[1])
     stage.lose(Commit)
     stage.ask(1)
     assert stage.run(2000, until=lambda: {0, 2, 3, 4} <= set(stage.view_changes_to(1)))
     frames = tuple(frame for _, frame in sorted(stage.view_changes_to(1).items()))
     lie = stage.speaker.sign(NewView(*stage.speaker.head, 1, 1, frames, ()))
 
-    stage.say(1, Vote(lie))
+    stage.send(1, Vote(lie))
     assert stage.run(500, until=lambda: bool(stage.accusations))
     assert [stage.accusations[0].kind, stage.proves(stage.accusations[0])] == ["bad-new-view", True]
     stage.rules.clear()
@@ -129,8 +129,10 @@ def test_the_proof_of_the_higher_view_wins_over_an_older_one() -> None:
     stage.rules.append(view_0_ends_unheard)
     stage.ask(1)
     stage.run(300)
-    said = [message_in(frame, stage.speaker) for source, _, frame in stage.posted if source == 3]
-    assert any(isinstance(message, Commit) for message in said), "3 prepared A"
+    messages = [
+        message_in(frame, stage.speaker) for source, _, frame in stage.posted if source == 3
+    ]
+    assert any(isinstance(message, Commit) for message in messages), "3 prepared A"
     # View 1 begins without 3, which alone has the proof of A.
     stage.lose(of=[3])
     stage.lose(to=[3])
@@ -150,22 +152,22 @@ def test_the_proof_of_the_higher_view_wins_over_an_older_one() -> None:
 
 def test_two_new_view_messages_for_one_view_quarantine_their_sender_and_split_nobody() -> None:
     """Scenario 18: both follow from quorums of genuine view-changes; both are shown to replica 2."""
-    stage = Stage(liars=[1])
+    stage = Stage(byzantine_replicas=[1])
     stage.lose(of=[0])
     stage.lose(PrePrepare)
     stage.ask(1)
     stage.run(1200)
-    stage.say(1, Vote(stage.speaker.sign(stage.speaker.view_change(1, 1))))
+    stage.send(1, Vote(stage.speaker.sign(stage.speaker.view_change(1, 1))))
     assert stage.run(3000, until=lambda: {0, 1, 2, 3, 4} <= set(stage.view_changes_to(1)))
     stage.rules.clear()
     frames = [frame for _, frame in sorted(stage.view_changes_to(1).items())]
-    for left_out, places in ((0, (0, 2)), (4, (2, 3, 4))):
-        kept = tuple(frame for place, frame in enumerate(frames) if place != left_out)
+    for left_out, recipients in ((0, (0, 2)), (4, (2, 3, 4))):
+        kept = tuple(frame for index, frame in enumerate(frames) if index != left_out)
         votes = [stage.speaker.committee.read(frame) for frame in kept]
         plan = select([it for it in votes if isinstance(it, ViewChange)], stage.speaker.committee)
         assert not plan.slots
         message = NewView(*stage.speaker.head, 1, 1, kept, ())
-        stage.say(1, Vote(stage.speaker.sign(message)), *places)
+        stage.send(1, Vote(stage.speaker.sign(message)), *recipients)
 
     assert stage.run(500, until=lambda: stage.culprits() == {1})
     assert stage.accusations[0].kind == "double-new-view"
@@ -174,7 +176,7 @@ def test_two_new_view_messages_for_one_view_quarantine_their_sender_and_split_no
 
 def test_one_replica_that_spams_view_changes_moves_nobody() -> None:
     """Scenario 19: a replica requests distant views every 10 ms. Without f + 1, nobody joins."""
-    stage = Stage(liars=[4])
+    stage = Stage(byzantine_replicas=[4])
     for round_ in range(200):
         message = stage.speaker.view_change(4, 100 + round_)
         frame = stage.speaker.sign(message)
@@ -192,7 +194,7 @@ def test_views_that_duel_across_partitions_end_when_the_network_heals() -> None:
     stage = Stage()
     ids = stage.members.ids
     for round_, group in enumerate(((0, 1, 2), (0, 1), (2, 3, 0))):
-        apart = [place for place in range(5) if place not in group]
+        apart = [index for index in range(5) if index not in group]
         stage.network.cut = {frozenset((ids[a], ids[b])) for a in group for b in apart}
         stage.ask(round_ + 1)
         stage.run(2500)
@@ -206,7 +208,7 @@ def test_views_that_duel_across_partitions_end_when_the_network_heals() -> None:
 
 def test_a_new_leader_that_withholds_the_new_view_is_passed_over() -> None:
     """Scenario 21: with two of seven faulty, view 2 starts after view 1's doubled timeout."""
-    stage = Stage(7, 2, liars=[0, 1])
+    stage = Stage(7, 2, byzantine_replicas=[0, 1])
     stage.ask(1)
     assert stage.run(2000, until=lambda: set(stage.views()) == {1})
     waited_from_ms = stage.now_ms
@@ -237,7 +239,7 @@ def test_lost_pre_votes_are_sent_again():
     stage.lose(PreVote)
     stage.crash(stage.node(0))
     stage.ask(1)
-    assert not stage.decides(1, within_ms=3_000)
+    assert not stage.decides(1, timeout_ms=3_000)
 
     stage.rules.clear()
 

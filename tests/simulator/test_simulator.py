@@ -42,12 +42,12 @@ def test_the_same_seed_gives_the_same_trace_under_any_hash_seed(hash_seed: str) 
         f"print(*(play(seed, 5).digest for seed in ({SEED}, 21)))"
     )
     environment = {**os.environ, "PYTHONHASHSEED": hash_seed}
-    said = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", code], cwd=ROOT, env=environment, capture_output=True, text=True,
         check=True,
     )  # fmt: skip
 
-    assert said.stdout.split() == [play(seed, N).digest for seed in (SEED, 21)]
+    assert result.stdout.split() == [play(seed, N).digest for seed in (SEED, 21)]
 
 
 def test_an_item_is_left_out_without_changing_the_others() -> None:
@@ -58,7 +58,9 @@ def test_an_item_is_left_out_without_changing_the_others() -> None:
 
 
 def test_every_byzantine_behaviour_is_drawn() -> None:
-    drawn = {item.way for seed in range(200) for item in FaultSimulation(7, 2, seed).scenario.items}
+    drawn = {
+        item.attack for seed in range(200) for item in FaultSimulation(7, 2, seed).scenario.items
+    }
 
     assert set(ATTACKS) <= drawn
 
@@ -66,11 +68,11 @@ def test_every_byzantine_behaviour_is_drawn() -> None:
 def test_agents_open_certify_and_resolve_an_incident_in_the_storm() -> None:
     storm = FaultSimulation(5, 1, SEED)
 
-    law = storm.run().checker.law
+    reference = storm.run().checker.reference
 
-    assert len(law.certificates) == 1
+    assert len(reference.certificates) == 1
     assert storm.fleet.broken_since_ms is None
-    assert law.council.closed == 1 or law.council.open_incidents
+    assert reference.state_machine.closed == 1 or reference.state_machine.open_incidents
 
 
 # --- the disk ------------------------------------------------------------------------------------
@@ -119,7 +121,7 @@ def test_shrinking_stops_at_the_run_limit() -> None:
         runs += 1
         return runs % 2 == 0
 
-    shrink(60, fails, most_runs=5)
+    shrink(60, fails, max_runs=5)
 
     assert runs == 5
 

@@ -18,7 +18,7 @@ class Writer:
         self.records: list[TimedMessage] = []
         self.chance = random.Random(seed)
 
-    def say(
+    def send(
         self, sender: str, receiver: str, kind: str, sent_s: float, received_s: float,
         at: tuple[int, int] = (0, 1), digest: bytes = DIGEST, refused: str = "",
     ) -> None:  # fmt: skip
@@ -38,7 +38,7 @@ class Writer:
         hop = self._hops()
         for receiver in agents:
             if receiver != primary:
-                self.say(primary, receiver, "pre-prepare", t_s, t_s + next(hop), at)
+                self.send(primary, receiver, "pre-prepare", t_s, t_s + next(hop), at)
         for kind, after in (("prepare", 0.005), ("commit", 0.011)):
             for sender in agents:
                 if kind == "prepare" and sender == primary:
@@ -46,17 +46,25 @@ class Writer:
                 sent_s = t_s + after + self.chance.random() * 0.001
                 for receiver in agents:
                     if receiver != sender:
-                        self.say(sender, receiver, kind, sent_s, sent_s + next(hop), at)
+                        self.send(sender, receiver, kind, sent_s, sent_s + next(hop), at)
 
     def _hops(self) -> Iterator[float]:
         while True:
             yield 0.002 + self.chance.random() * 0.003
 
     def lie(
-        self, t_s: float, sequence_number: int, liar: str, agents: Sequence[str] = FIVE
+        self, t_s: float, sequence_number: int, byzantine_agent: str, agents: Sequence[str] = FIVE
     ) -> None:
-        """Add a round in which the leader ``liar`` sends different proposals to two halves."""
-        others = [agent for agent in agents if agent != liar]
-        for place, receiver in enumerate(others):
-            digest = DIGEST if place < len(others) // 2 else OTHER_DIGEST
-            self.say(liar, receiver, "pre-prepare", t_s, t_s + 0.003, (0, sequence_number), digest)
+        """Add a round in which the leader ``byzantine_agent`` sends different proposals to two halves."""
+        others = [agent for agent in agents if agent != byzantine_agent]
+        for index, receiver in enumerate(others):
+            digest = DIGEST if index < len(others) // 2 else OTHER_DIGEST
+            self.send(
+                byzantine_agent,
+                receiver,
+                "pre-prepare",
+                t_s,
+                t_s + 0.003,
+                (0, sequence_number),
+                digest,
+            )

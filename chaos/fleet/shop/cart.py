@@ -59,9 +59,9 @@ class CartService:
 
         Connect through the backup network route if Redis is listed in ``standby``.
         """
-        place = (database or DEFAULT_DATABASE, self._wiring.link("cart", "redis", standby))
-        if place != (self._database, self._port):
-            self._database, self._port = place
+        target = (database or DEFAULT_DATABASE, self._wiring.link("cart", "redis", standby))
+        if target != (self._database, self._port):
+            self._database, self._port = target
             former, self._redis = self._redis, self._connected()
             await former.aclose()
 

@@ -57,7 +57,7 @@ class OrdersService:
 
     def routes(self) -> Iterable[web.RouteDef]:
         """Return the service's HTTP routes."""
-        return (web.post("/orders", self._place), web.get("/orders/{id}", self._show))
+        return (web.post("/orders", self._place_order), web.get("/orders/{id}", self._show))
 
     async def open(self) -> None:
         """Open the database connection pool."""
@@ -78,7 +78,7 @@ class OrdersService:
             raise web.HTTPNotFound
         return web.json_response({"state": row["state"]})
 
-    async def _place(self, request: web.Request) -> web.Response:
+    async def _place_order(self, request: web.Request) -> web.Response:
         order = parse_order(await request.read())
         try:
             row = await self._store.row(OPEN, order.order, order.item)

@@ -41,9 +41,9 @@ class ShopDatabaseClient:
 
         Connect through the standby network route if ``standby`` lists PostgreSQL.
         """
-        place = (database or DATABASE, self._wiring.link(self._role, "postgres", standby))
-        if place != (self._database, self._port):
-            self._database, self._port = place
+        target = (database or DATABASE, self._wiring.link(self._role, "postgres", standby))
+        if target != (self._database, self._port):
+            self._database, self._port = target
             former, self._pool = self._pool, await self._connected()
             try:
                 async with asyncio.timeout(2 * TIMEOUT_S):

@@ -41,12 +41,12 @@ _FAULT_BUDGETS = {0: "no more agents", 1: "1 more agent"}
 def agent_lines(state: ScreenState, width: int) -> tuple[StyledLine, list[StyledLine]]:
     """Return the table header and one line per agent."""
     longest = max((len(agent) for agent in state.agents), default=9)
-    at = max((len(agent.place) for agent in state.agents.values()), default=0)
+    at = max((len(agent.node_name) for agent in state.agents.values()), default=0)
     away = (Column("node", min(16, max(at, len(ENGINE))), 3),) if at else ()
     columns = columns_that_fit((Column("agent", min(24, longest + 2), 9), *_COLUMNS, *away), width)
-    asked = state.incident is not None and bool(state.incident.plan) and not _is_decided(state)
+    is_voting = state.incident is not None and bool(state.incident.plan) and not _is_decided(state)
     lines = [
-        table_line(agent.id, _cells(agent, asked=asked), columns, width)
+        table_line(agent.id, _cells(agent, is_voting=is_voting), columns, width)
         for agent in state.agents.values()
     ]
     return header_line(columns, width), lines
@@ -89,10 +89,10 @@ def consensus_lines(state: ScreenState, width: int, zone: tzinfo | None) -> list
         facts.append(("policy", swarm.policy, TextRole.PLAIN))
     return [
         StyledLine(
-            label, (TextSpan(f"{'' if place else label:<13}", TextRole.DIM), TextSpan(it, role))
+            label, (TextSpan(f"{'' if index else label:<13}", TextRole.DIM), TextSpan(it, role))
         )
         for label, text, role in facts
-        for place, it in enumerate(wrap_exact(text, width - 13))
+        for index, it in enumerate(wrap_exact(text, width - 13))
     ]
 
 
@@ -107,19 +107,19 @@ def _is_decided(state: ScreenState) -> bool:
     )
 
 
-def _cells(agent: AgentRow, *, asked: bool) -> dict[str, TextSpan]:
-    waiting = TextSpan("… pending" if asked else "", TextRole.DIM)
+def _cells(agent: AgentRow, *, is_voting: bool) -> dict[str, TextSpan]:
+    waiting = TextSpan("… pending" if is_voting else "", TextRole.DIM)
     return {
         "agent": TextSpan(
             f"{CROWN if agent.primary else ' '} {clean(agent.id)}",
             TextRole.STRONG if agent.primary else TextRole.PLAIN,
         ),
-        "node": TextSpan(clean(agent.place) or ENGINE, TextRole.DIM),
+        "node": TextSpan(clean(agent.node_name) or ENGINE, TextRole.DIM),
         "health": health_span(agent.health),
         "vote": _VOTES.get(agent.vote, waiting),
         "replica": TextSpan(
-            "quarantined" if agent.convicted else clean(phase_label(agent.phase)),
-            TextRole.WARN if agent.convicted or agent.phase == "view-change" else TextRole.PLAIN,
+            "quarantined" if agent.quarantined else clean(phase_label(agent.phase)),
+            TextRole.WARN if agent.quarantined or agent.phase == "view-change" else TextRole.PLAIN,
         ),
         "log": TextSpan(str(agent.executed)),
         "restarts": TextSpan(

@@ -19,11 +19,11 @@ def tab_bar(tabs: Sequence[KeyHint], active: int, width: int) -> StyledLine:
     If the terminal is narrow, the labels of the other tabs are shortened.
     """
     spans: list[TextSpan] = []
-    for gap, letters in (("  ", None), ("", None), ("", 3), ("", 0)):
+    for gap, label_length in (("  ", None), ("", None), ("", 3), ("", 0)):
         spans = []
-        for place, tab in enumerate(tabs):
-            before = gap if place else ""
-            if place == active:
+        for index, tab in enumerate(tabs):
+            before = gap if index else ""
+            if index == active:
                 spans += [
                     TextSpan(f"{before}[", TextRole.ACCENT),
                     TextSpan(f"{tab.key} ", TextRole.ACCENT),
@@ -31,9 +31,9 @@ def tab_bar(tabs: Sequence[KeyHint], active: int, width: int) -> StyledLine:
                 ]
             else:
                 spans += [
-                    TextSpan(before if place == active + 1 else f"{before} "),
+                    TextSpan(before if index == active + 1 else f"{before} "),
                     TextSpan(f"{tab.key} ", TextRole.ACCENT),
-                    TextSpan(tab.label[:letters], TextRole.DIM),
+                    TextSpan(tab.label[:label_length], TextRole.DIM),
                 ]
         if cell_width(spans) <= width:
             break
@@ -43,7 +43,7 @@ def tab_bar(tabs: Sequence[KeyHint], active: int, width: int) -> StyledLine:
 def tab_at(bar: StyledLine, x: int) -> int | None:
     """Return the index of the tab in column ``x`` of the tab bar, or None."""
     ends = range(3, len(bar.spans) + 1, 3)
-    return next((place for place, end in enumerate(ends) if x < cell_width(bar.spans[:end])), None)
+    return next((index for index, end in enumerate(ends) if x < cell_width(bar.spans[:end])), None)
 
 
 def hint_line(hints: Sequence[KeyHint], always: Sequence[KeyHint], width: int) -> StyledLine:

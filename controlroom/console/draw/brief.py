@@ -54,7 +54,7 @@ def _part(
 ) -> _Part:
     rows = wrap_exact(text, width - LABEL_WIDTH - len(mark)) if text else []
     indent = " " * len(mark)
-    spans = [TextSpan((indent if place else mark) + it, role) for place, it in enumerate(rows)]
+    spans = [TextSpan((indent if index else mark) + it, role) for index, it in enumerate(rows)]
     return _Part(label, spans, rank)
 
 
@@ -83,8 +83,8 @@ def _cause_parts(it: DisplayedIncident, width: int, zone: tzinfo | None) -> list
     parts = [
         _part("Cause", it.brief.cause or "not known yet", width, role=TextRole.STRONG),
         *(
-            _part("Cause", text, width, 4 if place else 1, mark="· ")
-            for place, text in enumerate(evidence)
+            _part("Cause", text, width, 4 if index else 1, mark="· ")
+            for index, text in enumerate(evidence)
         ),
         _part("Path", "\n".join(it.brief.request_path), width, 3),
     ]
@@ -106,7 +106,7 @@ def _later_parts(it: DisplayedIncident, width: int, zone: tzinfo | None) -> list
     notes = [f"{clock(note.at_ms, zone)} {note.author}: {note.text}" for note in brief.notes]
     opinion = f"{brief.opinion.label}: {brief.opinion.conclusion}" if brief.opinion else ""
     diff = diff_lines(brief.diff, width - LABEL_WIDTH) if brief.diff else []
-    is_asked = it.row is not None and command_rules.awaits_approval(it.row)
+    needs_approval = it.row is not None and command_rules.awaits_approval(it.row)
     return [
         *_cause_parts(it, width, zone),
         *(_part("Changed", text, width, 1) for text in brief.what_changed[:1]),
@@ -115,8 +115,8 @@ def _later_parts(it: DisplayedIncident, width: int, zone: tzinfo | None) -> list
         *_fix_parts(brief.fix, brief.risk, brief.warnings, width),
         *(_part("Proposal", text, width, 2 if at else 0) for at, text in enumerate(brief.proposal)),
         _part("Votes", brief.votes, width, 2, TextRole.DIM),
-        _part("Next", brief.next_step, width, 6 if is_asked else 0),
-        _part("Next", brief.next_command, width, 6 if is_asked else 0, TextRole.ACCENT, "$ "),
+        _part("Next", brief.next_step, width, 6 if needs_approval else 0),
+        _part("Next", brief.next_command, width, 6 if needs_approval else 0, TextRole.ACCENT, "$ "),
         _part("Model", opinion, width, 1),
         _part("Runbook", (it.row.runbook if it.row else "") or "", width, 3),
         *(_part("Notes", text, width, 1 if text is notes[-1] else 7) for text in notes),
@@ -210,11 +210,11 @@ def brief_lines(
         return [*headline, *_labelled(parts)]
     room = height - len(headline) - sum(len(part.lines) for part in parts if not part.rank)
     chart_height = 0
-    kept = {place for place, part in enumerate(parts) if not part.rank}
+    kept = {index for index, part in enumerate(parts) if not part.rank}
     for rank in range(1, 10):
-        for place, part in enumerate(parts):
+        for index, part in enumerate(parts):
             if part.rank == rank and len(part.lines) <= room:
-                kept.add(place)
+                kept.add(index)
                 room -= len(part.lines)
         wanted = {1: 2, 3: 4, 7: MAX_CHART_HEIGHT}.get(rank, 0) if it.trend is not None else 0
         if (grown := min(wanted, chart_height + room)) > max(1, chart_height):
@@ -227,7 +227,7 @@ def brief_lines(
         chart = _chart_lines(
             trend, slo_trend(state, it, it.brief) or trend, state, width, chart_height, zone
         )
-    later = _labelled(parts[place] for place in sorted(kept - {0}))
+    later = _labelled(parts[index] for index in sorted(kept - {0}))
     return [*headline, *_labelled(parts[:1]), *chart, *later]
 
 

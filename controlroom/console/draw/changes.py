@@ -71,7 +71,7 @@ def _when(at_ms: int, zone: tzinfo | None) -> str:
 
 @lru_cache(maxsize=512)
 def _change_line(row: ChangeRow, width: int, zone: tzinfo | None) -> StyledLine:
-    columns = columns_that_fit(_COLUMNS, width, least=44)
+    columns = columns_that_fit(_COLUMNS, width, min_width=44)
     room = width - sum(it.width + 1 for it in columns if it.width)
     cells = {
         "when": TextSpan(_when(row.at_ms, zone), TextRole.DIM),
@@ -88,7 +88,7 @@ def change_lines(
     rows: Sequence[ChangeRow], width: int, zone: tzinfo | None
 ) -> tuple[StyledLine, list[StyledLine]]:
     """Return the table header and one line for each change."""
-    head = header_line(columns_that_fit(_COLUMNS, width, least=44), width)
+    head = header_line(columns_that_fit(_COLUMNS, width, min_width=44), width)
     return head, [_change_line(row, width, zone) for row in rows]
 
 
@@ -116,7 +116,7 @@ def diff_lines(diff: Sequence[str], width: int) -> list[StyledLine]:
         role = next((it for starts, it in _DIFF_ROLES if text.startswith(starts)), TextRole.PLAIN)
         parts = chop_cells(clean(text.expandtabs(4)), max(8, width - 2)) or [""]
         lines += [
-            StyledLine("", (TextSpan(f"↪ {part}" if place else part, role),))
-            for place, part in enumerate(parts)
+            StyledLine("", (TextSpan(f"↪ {part}" if index else part, role),))
+            for index, part in enumerate(parts)
         ]
     return lines or paragraph("no diff was recorded for this change", width, TextRole.DIM)

@@ -56,17 +56,17 @@ def environment_lines(state: ScreenState, width: int) -> tuple[StyledLine, list[
 
 def run_lines(row: DeployRow | None, width: int, zone: tzinfo | None) -> list[StyledLine]:
     """Return the status lines of an environment's latest deployment and of each of its stacks."""
-    said = (
+    status_lines = (
         [
             StyledLine("said", (TextSpan(text, TextRole.DIM),))
-            for text in _wrap_clean(row.said, width)
+            for text in _wrap_clean(row.output, width)
         ]
         if row
         else []
     )
     if row is None or not row.phase:
         nothing = "no run yet; press a to apply" if row is not None else "choose an environment"
-        return said or [StyledLine("", (TextSpan(nothing, TextRole.DIM),))]
+        return status_lines or [StyledLine("", (TextSpan(nothing, TextRole.DIM),))]
     working = TextSpan(" in progress", TextRole.ACCENT) if row.busy else TextSpan("")
     role = TextRole.BROKEN if deploy_failed(row) else TextRole.STRONG
     when = clock(row.began_ms, zone)
@@ -80,7 +80,7 @@ def run_lines(row: DeployRow | None, width: int, zone: tzinfo | None) -> list[St
         StyledLine("why", (TextSpan(text, TextRole.WARN),))
         for text in _wrap_clean(row.reason, width)
     ]
-    return lines + said + list_lines(row.stacks, width)
+    return lines + status_lines + list_lines(row.stacks, width)
 
 
 def list_lines(entries: Iterable[str], width: int, nothing: str = "") -> list[StyledLine]:

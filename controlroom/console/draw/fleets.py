@@ -25,7 +25,7 @@ _ROLES = {
     FleetUrgency.UNREACHED: TextRole.WARN,
     FleetUrgency.OPEN: TextRole.WARN,
     FleetUrgency.WARNED: TextRole.WARN,
-    FleetUrgency.LOOKED_FOR: TextRole.DIM,
+    FleetUrgency.CONNECTING: TextRole.DIM,
     FleetUrgency.CALM: TextRole.OK,
 }
 MAX_NAME_WIDTH = 28
@@ -51,7 +51,7 @@ def fleets_lines(
             Column("agents", 6, 2, right=True),
         ),
         width,
-        least=24,
+        min_width=24,
     )
     return header_line(columns, width), [
         table_line(row.key, _cells(row, now_ms, zone), columns, width) for row in rows
@@ -59,17 +59,17 @@ def fleets_lines(
 
 
 def _cells(row: FleetRow, now_ms: int, zone: tzinfo | None) -> dict[str, TextSpan]:
-    calm = row.standing is FleetUrgency.CALM
+    calm = row.urgency is FleetUrgency.CALM
     return {
-        "status": TextSpan(URGENCY_LABELS[row.standing], _ROLES[row.standing]),
+        "status": TextSpan(URGENCY_LABELS[row.urgency], _ROLES[row.urgency]),
         "fleet": TextSpan(clean(row.name), TextRole.PLAIN if calm else TextRole.STRONG),
         "since": TextSpan(_format_time(row.since_ms, now_ms, zone) if row.since_ms else ""),
-        "action needed": TextSpan(clean(row.asked), TextRole.WARN),
+        "action needed": TextSpan(clean(row.action_needed), TextRole.WARN),
         "summary": TextSpan(clean(row.what), TextRole.DIM if calm else TextRole.PLAIN),
         "more": TextSpan(f"+{row.more}" if row.more else "", TextRole.WARN),
         "unhealthy": TextSpan(
-            f"{row.ailing}/{row.services}" if row.services else "",
-            TextRole.WARN if row.ailing else TextRole.DIM,
+            f"{row.unhealthy}/{row.services}" if row.services else "",
+            TextRole.WARN if row.unhealthy else TextRole.DIM,
         ),
         "agents": TextSpan(
             f"{row.ready}/{row.agents}" if row.agents else "",
@@ -100,25 +100,25 @@ def other_fleets_line(name: str, others: Sequence[FleetRow], width: int) -> Styl
 
     It has the fleet's name, the problems of the other fleets and the key that returns to the fleet list.
     """
-    found = [row for row in others if row.standing < FleetUrgency.WARNED]
-    told = [TextSpan(f" {clean(name)}", TextRole.STRONG)]
-    told += [TextSpan("   elsewhere:"), *_status_counts(found)] if found else []
-    if found and found[0].standing < FleetUrgency.OPEN:
+    found = [row for row in others if row.urgency < FleetUrgency.WARNED]
+    spans = [TextSpan(f" {clean(name)}", TextRole.STRONG)]
+    spans += [TextSpan("   elsewhere:"), *_status_counts(found)] if found else []
+    if found and found[0].urgency < FleetUrgency.OPEN:
         worst = f"   {clean(found[0].name)}: {clean(found[0].what)}"
-        room = width - cell_width(told) - len(_KEYS) - 4
-        told += (
+        room = width - cell_width(spans) - len(_KEYS) - 4
+        spans += (
             [TextSpan(fit_to_width(worst, min(room, len(worst))), TextRole.DIM)]
             if room > len(_KEYS)
             else []
         )
-    gap = max(1, width - cell_width(told) - len(_KEYS) - 1)
-    return StyledLine("fleet", (*told, TextSpan(" " * gap), TextSpan(_KEYS, TextRole.DIM)))
+    gap = max(1, width - cell_width(spans) - len(_KEYS) - 1)
+    return StyledLine("fleet", (*spans, TextSpan(" " * gap), TextSpan(_KEYS, TextRole.DIM)))
 
 
 def _status_counts(rows: Sequence[FleetRow]) -> list[TextSpan]:
     """Return the symbol, number of fleets and label for each fleet status in ``rows``."""
     spans = []
-    for standing, count in sorted(Counter(row.standing for row in rows).items()):
-        glyph, _, words = URGENCY_LABELS[standing].partition(" ")
-        spans.append(TextSpan(f"   {glyph} {count} {words}", _ROLES[standing]))
+    for urgency, count in sorted(Counter(row.urgency for row in rows).items()):
+        glyph, _, words = URGENCY_LABELS[urgency].partition(" ")
+        spans.append(TextSpan(f"   {glyph} {count} {words}", _ROLES[urgency]))
     return spans

@@ -46,7 +46,7 @@ def past_lines(
     rows: Sequence[PastIncident], width: int, zone: tzinfo | None = None
 ) -> tuple[StyledLine, list[StyledLine]]:
     """Return the table header and one line per incident."""
-    columns = columns_that_fit(_COLUMNS, width, least=20 if width < 100 else 50)
+    columns = columns_that_fit(_COLUMNS, width, min_width=20 if width < 100 else 50)
     return header_line(columns, width), [
         table_line(row.key, _cells(row, zone), columns, width) for row in rows
     ]
@@ -137,8 +137,8 @@ def brief_lines(details: IncidentDetails, width: int) -> list[StyledLine]:
     )
     lines = paragraph(brief.headline, width, TextRole.STRONG)
     for label, texts in facts:
-        for place, text in enumerate(filter(None, texts)):
-            lead = TextSpan(("" if place else label).ljust(9), TextRole.DIM)
+        for index, text in enumerate(filter(None, texts)):
+            lead = TextSpan(("" if index else label).ljust(9), TextRole.DIM)
             lines += paragraph(text, width, lead=lead)
     return lines
 
@@ -165,15 +165,15 @@ def scrub_lines(
     """Return the playback bar with its key hints, plus a line about the live incident, if any."""
     glyph = "▶" if playback.playing else "‖"
     at = clock(playback.shown.at_ms, zone)
-    told = f" {glyph} PAST  {at}  {playback.place + 1}/{playback.last + 1}  "
-    keys = next((it for it in _KEYS if len(told) + len(it) + 20 <= width), "")
-    size = max(4, min(60, width - len(told) - len(keys) - 3))
-    here = round((size - 1) * playback.place / max(1, playback.last))
+    label = f" {glyph} PAST  {at}  {playback.index + 1}/{playback.last + 1}  "
+    keys = next((it for it in _KEYS if len(label) + len(it) + 20 <= width), "")
+    size = max(4, min(60, width - len(label) - len(keys) - 3))
+    here = round((size - 1) * playback.index / max(1, playback.last))
     bar = "━" * here + "●" + "─" * (size - 1 - here)
     lines = [
         StyledLine(
             "scrub",
-            (TextSpan(told, TextRole.ACCENT), TextSpan(bar), TextSpan(f"  {keys}", TextRole.DIM)),
+            (TextSpan(label, TextRole.ACCENT), TextSpan(bar), TextSpan(f"  {keys}", TextRole.DIM)),
         )
     ]
     now = now_span(store)

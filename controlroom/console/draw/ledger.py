@@ -38,27 +38,27 @@ def ledger_lines(
 
     Consecutive entries with only routine operations, such as time ticks, are collapsed into one line.
     """
-    columns = columns_that_fit(_COLUMNS, width, least=24)
+    columns = columns_that_fit(_COLUMNS, width, min_width=24)
     lines = []
     for brings_news, found in groupby(rows, _is_notable):
         batches = list(found)
         if brings_news:
-            told = [(row, TextSpan(_operations(row.operations))) for row in batches]
+            summaries = [(row, TextSpan(_operations(row.operations))) for row in batches]
         else:
             count = f"{len(batches)} entries" if len(batches) > 1 else "1 entry"
-            told = [(batches[0], TextSpan(f"{count}, routine only", TextRole.DIM))]
-        lines += [_line(row, said, columns, width, zone) for row, said in told]
+            summaries = [(batches[0], TextSpan(f"{count}, routine only", TextRole.DIM))]
+        lines += [_line(row, summary, columns, width, zone) for row, summary in summaries]
     return header_line(columns, width), lines
 
 
 def _line(
-    row: LedgerRow, said: TextSpan, columns: Sequence[Column], width: int, zone: tzinfo | None
+    row: LedgerRow, summary: TextSpan, columns: Sequence[Column], width: int, zone: tzinfo | None
 ) -> StyledLine:
     cells = {
         "batch": TextSpan(f"#{row.sequence_number}"),
         "time": TextSpan(clock(row.at_ms, zone), TextRole.DIM),
         "view": TextSpan(str(row.view), TextRole.DIM),
-        "operations": said,
+        "operations": summary,
         "chain": TextSpan(clean(row.chain), TextRole.DIM),
     }
     return table_line(str(row.sequence_number), cells, columns, width)
@@ -82,9 +82,9 @@ def _operations(operations: tuple[str, ...]) -> str:
     for operation in operations:
         author, tag = parse_operation(operation)
         authors.setdefault(clean(event_label(tag)), []).append(clean(author_label(author)))
-    said = []
+    parts = []
     for tag, whose in authors.items():
         counted = Counter(whose)
         times = f" ×{counted.total()}" if counted.total() > 1 else ""
-        said.append(f"{tag}{times} by {', '.join(counted)}")
-    return "; ".join(said)
+        parts.append(f"{tag}{times} by {', '.join(counted)}")
+    return "; ".join(parts)

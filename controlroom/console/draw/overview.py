@@ -45,7 +45,7 @@ _TRENDS = (" ", "  ", "   ")
 def _service_columns(state: ScreenState, width: int, has_notes: bool) -> tuple[Column, ...]:
     labels = (it.label for it in state.services.values())
     name = min(MAX_NAME_WIDTH, max(len("service"), *map(len, labels), 0))
-    node = max((len(row.place) for row in state.services.values()), default=0)
+    node = max((len(row.node_name) for row in state.services.values()), default=0)
     nodes = [Column("node", min(16, max(node, len(ENGINE))), 1)] if node else []
     note = max(16, width // 5) if has_notes else 0
     spare = width - name - note - 36 - sum(it.width + 1 for it in nodes)
@@ -63,7 +63,7 @@ def _service_columns(state: ScreenState, width: int, has_notes: bool) -> tuple[C
         *([Column("status", 0, 8)] if has_notes else []),
     ]
     shown = [it for it in columns if state.trends or it.title not in _TRENDS]
-    return tuple(columns_that_fit(shown, width, least=note))
+    return tuple(columns_that_fit(shown, width, min_width=note))
 
 
 def services_in_order(state: ScreenState) -> list[ServiceRow]:
@@ -80,9 +80,9 @@ def service_lines(
     columns = _service_columns(state, width, has_notes)
     lines = [
         _service_line(row, state, row.name in suspects, columns, width)
-        if visible is None or place in visible
+        if visible is None or index in visible
         else StyledLine(row.name, ())
-        for place, row in enumerate(services_in_order(state))
+        for index, row in enumerate(services_in_order(state))
     ]
     return header_line(columns, width), lines
 
@@ -112,7 +112,7 @@ def _service_line(
         if errors is None
         else TextSpan(percent(errors), error_role if errors else TextRole.DIM),
         "latency": TextSpan(format_milliseconds(latency_ms)) if latency_ms else _NOTHING,
-        "node": TextSpan(clean(row.place) or ENGINE, TextRole.DIM),
+        "node": TextSpan(clean(row.node_name) or ENGINE, TextRole.DIM),
         "status": TextSpan(f"◆ {note or 'likely cause'}", TextRole.BROKEN)
         if is_suspect
         else TextSpan(note, TextRole.DIM),
@@ -140,7 +140,7 @@ def incident_lines(state: ScreenState, width: int) -> list[StyledLine]:
             Column("age", 11, 3, right=True),
         ),
         width,
-        least=44,
+        min_width=44,
     )
     return [
         table_line(
@@ -210,7 +210,7 @@ def _item(key: str, health: Health, text: str, advice: str, width: int) -> list[
         *(TextSpan(it) for it in wrap_exact(text, width - 2)),
         *(TextSpan(it, TextRole.DIM) for it in wrap_exact(advice, width - 2) if advice),
     ]
-    return [StyledLine(key, (marks[place > 0], it)) for place, it in enumerate(spans)]
+    return [StyledLine(key, (marks[index > 0], it)) for index, it in enumerate(spans)]
 
 
 def warning_lines(state: ScreenState, width: int) -> list[StyledLine]:

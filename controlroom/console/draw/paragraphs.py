@@ -21,8 +21,8 @@ def paragraph(
         return []
     indent = TextSpan(" " * cell_len(lead.text))
     return [
-        StyledLine(key, (indent if place else lead, TextSpan(part, role)))
-        for place, part in enumerate(wrapped(clean(text), width - len(indent.text)))
+        StyledLine(key, (indent if index else lead, TextSpan(part, role)))
+        for index, part in enumerate(wrapped(clean(text), width - len(indent.text)))
     ]
 
 

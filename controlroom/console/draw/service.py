@@ -36,7 +36,7 @@ from controlroom.shared.log_tail import LogTail, TailLine
 from engine.core.quantities import format_milliseconds, pluralize
 from engine.stream.changes import with_short_paths
 from engine.stream.findings import ShownFinding
-from engine.stream.log_repeats import folded
+from engine.stream.log_repeats import collapse_repeats
 from engine.stream.queries import Diagnostics, RouteTraffic, ServiceDetails
 from engine.stream.service_status import service_traffic
 from engine.stream.state import NO_DATA, Health, LinkRow, ScreenState, ServiceRow
@@ -79,8 +79,8 @@ def status_line(row: ServiceRow, width: int) -> StyledLine:
         row.worked_on,
         row.release and f"release {row.release}",
         row.role,
-        f"on {row.place}" if row.place and not row.service else "",
-        "monitored only" if row.mended_by == "" else row.mended_by,
+        f"on {row.node_name}" if row.node_name and not row.service else "",
+        "monitored only" if row.managed_by == "" else row.managed_by,
     )
     health = health_span(row.health)
     rest = clean("".join(f" · {fact}" for fact in facts if fact))
@@ -233,15 +233,15 @@ def _log_line(line: TailLine, zone: tzinfo | None) -> StyledLine:
 def log_lines(tail: LogTail, contains: str, width: int, zone: tzinfo | None) -> list[StyledLine]:
     """Return the log's lines with repeats folded, and a notice wherever lines were skipped."""
     lines = []
-    starts = [place for place, it in enumerate(tail.lines) if it.skipped_before or not place]
+    starts = [index for index, it in enumerate(tail.lines) if it.skipped_before or not index]
     for start, end in pairwise((*starts, len(tail.lines))):
         part = tail.lines[start:end]
         if part[0].skipped_before:
             notice = f"── {pluralize(part[0].skipped_before, 'line')} skipped ──"
             lines.append(StyledLine("", (TextSpan(notice, TextRole.WARN),)))
         lines += (
-            _log_line(part[place]._replace(entry=entry), zone)
-            for place, entry in folded(it.entry for it in part)
+            _log_line(part[index]._replace(entry=entry), zone)
+            for index, entry in collapse_repeats(it.entry for it in part)
         )
     nothing = f"no recent line contains “{contains}”" if contains else "no recent log lines"
     return lines or paragraph(tail.empty_reason or nothing, width, TextRole.DIM)
@@ -254,8 +254,8 @@ def diagnostic_lines(answer: Diagnostics, width: int) -> list[StyledLine]:
         body = text.lstrip(" ")
         indent = " " * min(len(text) - len(body), width // 4)
         lines += (
-            StyledLine(str(number), (TextSpan(f"{indent}{'  ' if place else ''}{part}"),))
-            for place, part in enumerate(wrap_exact(clean(body), width - len(indent) - 2))
+            StyledLine(str(number), (TextSpan(f"{indent}{'  ' if index else ''}{part}"),))
+            for index, part in enumerate(wrap_exact(clean(body), width - len(indent) - 2))
         )
     return lines or paragraph("the answer is empty", width, TextRole.DIM)
 

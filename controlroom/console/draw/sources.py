@@ -41,5 +41,5 @@ def _source(row: SourceRow, zone: tzinfo | None) -> str:
 
 def _service(row: ServiceRow) -> str:
     seen = f"monitored by {row.seen_by}" if row.seen_by else "no current telemetry"
-    mended = f"restarted through {row.mended_by}" if row.mended_by else "monitoring only"
-    return f"{GLYPHS[row.health]} {clean(row.label)}  {seen}; {mended}"
+    management = f"restarted through {row.managed_by}" if row.managed_by else "monitoring only"
+    return f"{GLYPHS[row.health]} {clean(row.label)}  {seen}; {management}"

@@ -81,17 +81,17 @@ def top_line(
     """
     state = store.shown
     incidents = _incident_segments(state, selected or state.incident, with_headline)
-    told = [*incidents, *_impact_segments(state, zone), *_swarm(state)]
+    segments = [*incidents, *_impact_segments(state, zone), *_swarm(state)]
     if state.warnings:
         count = f"▲ {pluralize(len(state.warnings), 'warning')}"
-        told.append(_Segment(3, TextSpan(count, TextRole.WARN)))
+        segments.append(_Segment(3, TextSpan(count, TextRole.WARN)))
     if state.swarm is not None and state.swarm.frozen:
-        told.append(_Segment(_ALWAYS, TextSpan("❄ frozen", TextRole.WARN), right=True))
+        segments.append(_Segment(_ALWAYS, TextSpan("❄ frozen", TextRole.WARN), right=True))
     if store.gaps:
-        told.append(_Segment(0, TextSpan(f"▲ {store.gaps} skipped", TextRole.WARN), right=True))
+        segments.append(_Segment(0, TextSpan(f"▲ {store.gaps} skipped", TextRole.WARN), right=True))
     if store.status(now_ns) in (LinkStatus.STALE, LinkStatus.WAITING):
-        told = [piece.dimmed() for piece in told]
-    pieces = [*told, _Segment(_ALWAYS, _age(store, now_ns), right=True)]
+        segments = [piece.dimmed() for piece in segments]
+    pieces = [*segments, _Segment(_ALWAYS, _age(store, now_ns), right=True)]
     for piece in sorted(pieces, key=lambda piece: piece.rank):
         if piece.rank < _ALWAYS and _total_width([it.brief() for it in pieces], 2) > width:
             pieces.remove(piece)
@@ -207,30 +207,32 @@ def banner_lines(
 ) -> list[StyledLine]:
     """Return at most ``limit`` lines of banners that need the user's attention, most urgent first."""
     state = store.shown
-    said = [*_connection_banners(store, now_ns, zone), *_pause_banners(store)]
+    banners = [*_connection_banners(store, now_ns, zone), *_pause_banners(store)]
     if state.swarm is not None and state.swarm.frozen:
-        said.append(("❄ FROZEN  all automation is stopped; press space to unfreeze", TextRole.WARN))
+        banners.append(
+            ("❄ FROZEN  all automation is stopped; press space to unfreeze", TextRole.WARN)
+        )
     notices = [f"▲ {clean(notice)}" for notice in fleet_notices(state)]
-    said += [(it, TextRole.WARN) for it in notices]
+    banners += [(it, TextRole.WARN) for it in notices]
     if state.drill is not None and state.drill.running:
-        said.append((f"◇ drill: {clean(state.drill.text)}".rstrip(": "), TextRole.ACCENT))
+        banners.append((f"◇ drill: {clean(state.drill.text)}".rstrip(": "), TextRole.ACCENT))
     elif state.drill is not None and state.drill.text:
         mark, role = ("✓", TextRole.OK) if state.drill.passed else ("✖", TextRole.BROKEN)
-        said.append((f"{mark} {clean(state.drill.text)}", role))
-    asked = _question(store, width)
-    room = max(1, limit - len(asked))
-    more = f" (and {len(said) - room} more notices)" if len(said) > room else ""
-    del said[room:]
+        banners.append((f"{mark} {clean(state.drill.text)}", role))
+    question_lines = _question(store, width)
+    room = max(1, limit - len(question_lines))
+    more = f" (and {len(banners) - room} more notices)" if len(banners) > room else ""
+    del banners[room:]
     lines: list[StyledLine] = []
-    for number, (text, role) in enumerate(said):
-        spare = room - len(lines) - (len(said) - number)
+    for number, (text, role) in enumerate(banners):
+        spare = room - len(lines) - (len(banners) - number)
         suffix = more if number == room - 1 else ""
         if not spare and text in notices:  # A notice begins with what has happened.
             parts = [cut_at_word(text, width - 2, suffix)]
         else:
             parts = wrap_and_elide(text + suffix, width - 2, 2 if spare else 1)
         lines += [StyledLine(f"banner{number}", (TextSpan(f" {it}", role),)) for it in parts]
-    return [*lines, *asked]
+    return [*lines, *question_lines]
 
 
 def _question(store: ScreenStore, width: int) -> list[StyledLine]:
@@ -242,7 +244,7 @@ def _question(store: ScreenStore, width: int) -> list[StyledLine]:
     if row is None:
         return []
     keys = "i yes, x no, o another" if row.service else "i choose a service, x ignore"
-    text = f"? {row.text}  {keys if store.answers_names else row.order}"
+    text = f"? {row.text}  {keys if store.answers_names else row.command}"
     text += f"  ({row.why})" if row.why else ""
     return [
         StyledLine("question", (TextSpan(f" {part}", TextRole.ACCENT),))

@@ -51,7 +51,7 @@ def site_lines(state: ScreenState, width: int) -> tuple[StyledLine, list[StyledL
         *_FIGURES,
         Column("status", 0, 8),
     )
-    columns = columns_that_fit(wanted, width, least=13)
+    columns = columns_that_fit(wanted, width, min_width=13)
     lines = []
     for site in sites:
         status = site_status(state, site)

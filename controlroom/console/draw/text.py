@@ -113,18 +113,18 @@ def note_line(text: str) -> StyledLine:
     return StyledLine("", (TextSpan(clean(text), TextRole.DIM),))
 
 
-def wrap_and_elide(text: str, width: int, most: int) -> list[str]:
+def wrap_and_elide(text: str, width: int, max_lines: int) -> list[str]:
     """Wrap ``text`` to at most the given number of lines.
 
     Text that is too long is cut in the middle, because an error's reason is usually at the end.
     """
-    lines, room = wrapped(text, width), width * most
-    while len(lines) > most and room > width // 2:
+    lines, room = wrapped(text, width), width * max_lines
+    while len(lines) > max_lines and room > width // 2:
         room -= max(1, width // 8)
         head = room // 3
         shorter = f"{text[:head].rstrip()} … {text[len(text) - room + head :].lstrip()}"
         lines = wrapped(shorter, width)
-    return lines[:most]
+    return lines[:max_lines]
 
 
 def cut_at_word(text: str, width: int, suffix: str = "") -> str:
@@ -153,17 +153,17 @@ class Column(NamedTuple):
     right: bool = False
 
 
-def columns_that_fit(columns: Sequence[Column], width: int, least: int = 10) -> list[Column]:
+def columns_that_fit(columns: Sequence[Column], width: int, min_width: int = 10) -> list[Column]:
     """Return the columns that fit into ``width``, dropping the least important ones first.
 
     Args:
         columns: The columns in display order.
         width: Line width in cells.
-        least: Minimum width in cells of a flexible column (one with width 0).
+        min_width: Minimum width in cells of a flexible column (one with width 0).
     """
     kept = list(columns)
     while len(kept) > 1:
-        taken = sum((column.width or least) + 1 for column in kept) - 1
+        taken = sum((column.width or min_width) + 1 for column in kept) - 1
         loosest = min(kept, key=lambda column: column.rank)
         if taken <= width or loosest.rank >= 9:
             break
@@ -184,8 +184,8 @@ def table_line(
     fixed = sum(column.width for column in columns) + len(columns) - 1
     spare, last = max(0, width - fixed), len(columns) - 1
     spans = [
-        _fitted(cells.get(it.title, _EMPTY), it.width or spare, it.right, " " * (place < last))
-        for place, it in enumerate(columns)
+        _fitted(cells.get(it.title, _EMPTY), it.width or spare, it.right, " " * (index < last))
+        for index, it in enumerate(columns)
     ]
     return StyledLine(key, tuple(spans))
 

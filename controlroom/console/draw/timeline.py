@@ -108,11 +108,11 @@ def key_of(entry: TimelineEntry) -> str:
 
 def entry_text(entry: TimelineEntry, zone: tzinfo | None = None) -> str:
     """Return a timeline entry's full text on one line, for the clipboard and the detail view."""
-    said = (
+    prefix = (
         f"{clock(entry.at_ms, zone)} #{entry.sequence_number} {event_label(entry.kind)} by "
         f"{author_label(entry.who)}"
     )
-    return clean(f"{said}: {event_text(entry)}")
+    return clean(f"{prefix}: {event_text(entry)}")
 
 
 @lru_cache(maxsize=1024)
@@ -130,8 +130,8 @@ def _entry_lines(entry: TimelineEntry, width: int, zone: tzinfo | None) -> tuple
             TextSpan(fit_to_width(who, 16), TextRole.DIM),
         )
     else:
-        said = f"{kind} by {who}" if who else kind
-        text = f"{who}: {text}" if entry.kind == "assessed" else f"{said}: {text}"
+        prefix = f"{kind} by {who}" if who else kind
+        text = f"{who}: {text}" if entry.kind == "assessed" else f"{prefix}: {text}"
     indent = sum(len(span.text) for span in lead)
     lines = wrapped(text, width - indent)
     key = key_of(entry)

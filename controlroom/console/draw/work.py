@@ -29,7 +29,7 @@ def work_lines(state: ScreenState, width: int) -> tuple[StyledLine, list[StyledL
         ),
         Column("status", 0, 8),
     )
-    columns, lines = columns_that_fit(wanted, width, least=13), list[StyledLine]()
+    columns, lines = columns_that_fit(wanted, width, min_width=13), list[StyledLine]()
     for row in rows:
         cells = {
             "name": TextSpan(clean(row.label)),

@@ -170,7 +170,7 @@ class ChangesView(View):
                 "The agents vote on the undo, and it is recorded like any other action.",
             ],
             f"undo of change {row.id[:8]}",
-            lambda by, now_ms: by.order(lambda it: RevertRequested(it, digest), now_ms),
+            lambda by, now_ms: by.sign_command(lambda it: RevertRequested(it, digest), now_ms),
             lambda live: _stale_reason(row, known, live),
         )
 

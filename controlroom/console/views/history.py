@@ -210,8 +210,10 @@ class HistoryView(View):
         if not query.has_ledger:
             details = await self.context.queries.incident(IncidentQuery(query.key))
             return brief_lines(details, query.width)
-        story = await self._in_ledger(lambda past: past.story(query.key, query.width))
-        return [StyledLine("", (TextSpan(clean(line)),)) for line in story.split("\n")]
+        postmortem_text = await self._in_ledger(
+            lambda past: past.postmortem_text(query.key, query.width)
+        )
+        return [StyledLine("", (TextSpan(clean(line)),)) for line in postmortem_text.split("\n")]
 
     async def _replay(self, key: str) -> None:
         self._progress = "opening the replay …"

@@ -123,8 +123,8 @@ class IncidentView(View):
         lines = incident_lines(state, width)
         keys = [it.key for it in lines]
         is_needed = shown is not None and shown.key in keys and len(keys) > 1
-        most = 1 if self.size.height < 18 else MAX_LISTED_INCIDENTS
-        height = min(len(lines), most) + 1 if is_needed else 0
+        max_rows = 1 if self.size.height < 18 else MAX_LISTED_INCIDENTS
+        height = min(len(lines), max_rows) + 1 if is_needed else 0
         self._list.set_height(height)
         self._list.set_title(
             f"{len(lines)} open incidents  {self.context.keys['next-incident']} next"

@@ -73,7 +73,7 @@ class SoftwareCanvas(QWidget):
     def __init__(self, parent: QWidget, buffers: Buffers, drawing: RenderSettings) -> None:
         super().__init__(parent)
         self.setAttribute(Qt.WidgetAttribute.WA_OpaquePaintEvent)
-        self._most_pixels = drawing.most_pixels
+        self._max_pixels = drawing.max_pixels
         self._studio = OffscreenRenderer(buffers, 1, 1, drawing.samples, plain=drawing.plain)
         self.renderer, self.stage = self._studio.renderer, self._studio.stage
         self._image = QImage()
@@ -86,7 +86,7 @@ class SoftwareCanvas(QWidget):
 
     def show_frame(self, eye: SceneCamera) -> None:
         """Render the 3D scene as seen from the given camera."""
-        size = drawn_size(self.size() * self.devicePixelRatioF(), self._most_pixels)
+        size = drawn_size(self.size() * self.devicePixelRatioF(), self._max_pixels)
         self._studio.resize(size.width(), size.height())
         pixels = self._studio.pixels(eye)
         height, width, depth = pixels.shape
@@ -113,11 +113,11 @@ class SoftwareCanvas(QWidget):
         self._studio.close()
 
 
-def drawn_size(wanted: QSize, most_pixels: int) -> QSize:
+def drawn_size(wanted: QSize, max_pixels: int) -> QSize:
     """Scale an image size down to a maximum number of pixels, keeping its aspect ratio.
 
     A maximum of 0 means no limit.
     """
     pixels = max(1, wanted.width() * wanted.height())
-    share = min(1.0, sqrt(most_pixels / pixels)) if most_pixels else 1.0
+    share = min(1.0, sqrt(max_pixels / pixels)) if max_pixels else 1.0
     return QSize(max(1, int(share * wanted.width())), max(1, int(share * wanted.height())))

@@ -32,19 +32,19 @@ class WindowCommandSender(QObject):
 
     def __init__(
         self,
-        ground: QWidget,
+        container: QWidget,
         session: Session,
         hand: OperatorCommandSigner,
         send: Callable[[SignedCommand], None],
-        say: ToastCallback,
+        show_message: ToastCallback,
     ) -> None:
         """Store the parent widget for dialogs and the callback that delivers commands to the engine."""
-        super().__init__(ground)
-        self._ground = ground
+        super().__init__(container)
+        self._container = container
         self._session = session
         self._hand = hand
         self._send = send
-        self.say = say
+        self.show_message = show_message
         """Callback that shows a message to the user."""
         self.question: ConfirmDialog | None = None
 
@@ -71,14 +71,14 @@ class WindowCommandSender(QObject):
                     lambda by, it, now: by.take_over(it, now),
                 )
             case "freeze":
-                self._turn(frozen=command_rules.is_frozen(live))
+                self._confirm_freeze_change(frozen=command_rules.is_frozen(live))
             case "acknowledge" if command_rules.can_take_over(live) and live.incident is not None:
                 incident = IncidentKey(live.incident.key)
                 self.leave("acknowledgement", lambda by, now: by.acknowledge(incident, now))
             case "note" if live.incident is not None:
                 self._note(IncidentKey(live.incident.key))
             case _:
-                self.say(
+                self.show_message(
                     f"{'reject' if action == 'refuse' else action}: this command is not "
                     "available now",
                     False,
@@ -87,7 +87,7 @@ class WindowCommandSender(QObject):
     def may_order(self) -> bool:
         """Check whether commands can be sent. They cannot during a replay, and an error is then shown."""
         if not self._session.live:
-            self.say(REPLAY_MESSAGE, False)
+            self.show_message(REPLAY_MESSAGE, False)
         return self._session.live
 
     def check(self) -> None:
@@ -95,13 +95,13 @@ class WindowCommandSender(QObject):
         if self.question is not None:
             self.question.check(self._session.store.live)
 
-    def tell(self, reply: CommandReply) -> None:
+    def show_reply(self, reply: CommandReply) -> None:
         """Show the engine's reply to the user."""
-        self.say(*self._hand.told(reply))
+        self.show_message(*self._hand.summarize_reply(reply))
 
     # --- confirmation dialogs ---------------------------------------------------------------------
 
-    def _about_plan(self, title: str, what: str, order: PlanCommandBuilder) -> None:
+    def _about_plan(self, title: str, what: str, build_command: PlanCommandBuilder) -> None:
         """Ask the user to confirm a command about the displayed plan, such as an approval, then send it.
 
         The dialog is invalidated if the incident or the plan changes in the meantime.
@@ -112,10 +112,10 @@ class WindowCommandSender(QObject):
             return
         shown = DisplayedPlan.of(row)
         if reason := command_rules.stale_reason(shown, store.live):
-            self.say(f"{what}: {reason}; go back to live first", False)
+            self.show_message(f"{what}: {reason}; go back to live first", False)
             return
         question = ConfirmDialog(
-            self._ground,
+            self._container,
             title,
             (command_rules.describe_undo if what == "undo" else command_rules.describe_plan)(row),
             lambda live: command_rules.stale_reason(shown, live),
@@ -123,18 +123,18 @@ class WindowCommandSender(QObject):
         self.ask(
             question,
             what,
-            lambda by, now_ms: order(
+            lambda by, now_ms: build_command(
                 by, command_rules.at_current_version(shown, store.live), now_ms
             ),
         )
 
-    def _turn(self, *, frozen: bool) -> None:
+    def _confirm_freeze_change(self, *, frozen: bool) -> None:
         title = "Unfreeze automation?" if frozen else "Freeze all automation?"
         about = (
             "The agents can run fixes again, as far as the policy allows." if frozen else IF_FROZEN
         )
         question = ConfirmDialog(
-            self._ground,
+            self._container,
             title,
             [about],
             lambda live: (
@@ -144,9 +144,9 @@ class WindowCommandSender(QObject):
             ),
         )
         what = "unfreeze" if frozen else "freeze"
-        self.ask(question, what, lambda by, now: by.thaw(now) if frozen else by.freeze(now))
+        self.ask(question, what, lambda by, now: by.unfreeze(now) if frozen else by.freeze(now))
 
-    def ask(self, question: ConfirmDialog, what: str, order: CommandBuilder) -> None:
+    def ask(self, question: ConfirmDialog, what: str, build_command: CommandBuilder) -> None:
         """Open the given confirmation dialog, and build and send a command if the user confirms.
 
         Nothing is sent if the dialog has become outdated. The command's description is used in
@@ -162,9 +162,9 @@ class WindowCommandSender(QObject):
             # press.
             reason = question.void_reason
             if reason:
-                self.say(f"{what} not sent: {reason}", False)
+                self.show_message(f"{what} not sent: {reason}", False)
             else:
-                self.leave(what, order)
+                self.leave(what, build_command)
 
         question.answered.connect(answered)
         self.open(question)
@@ -176,20 +176,20 @@ class WindowCommandSender(QObject):
 
     def _note(self, incident: IncidentKey) -> None:
         title, about = "Add a note to the incident", f"A note triggers no action. {incident}"
-        line = TextInputDialog(self._ground, title, about, MAX_TEXT)
+        line = TextInputDialog(self._container, title, about, MAX_TEXT)
         line.written.connect(
             lambda words: self.leave("note", lambda by, now: by.note(incident, words, now))
         )
         self.open(line)
 
-    def leave(self, what: str, order: CommandBuilder) -> None:
+    def leave(self, what: str, build_command: CommandBuilder) -> None:
         """Build a command with the given function, sign it and send it to the engine.
 
         The command's description is used in messages to the user.
         """
         try:
-            command = self._hand.sign(what, order, self._session.store.epoch)
+            command = self._hand.sign(what, build_command, self._session.store.epoch)
         except (EngineUnavailable, ValueError) as error:
-            self.say(f"{what} not sent: {error}", False)
+            self.show_message(f"{what} not sent: {error}", False)
             return
         self._send(command)

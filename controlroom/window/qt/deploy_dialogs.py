@@ -27,29 +27,31 @@ class DeployDialogs:
     They open over the given parent widget, and pass confirmed commands to a sender that signs and sends them.
     """
 
-    def __init__(self, hand: WindowCommandSender, ground: QWidget, store: ScreenStore) -> None:
+    def __init__(self, hand: WindowCommandSender, container: QWidget, store: ScreenStore) -> None:
         self._hand = hand
-        self._ground = ground
+        self._container = container
         self._store = store
 
-    def order(self, environment: str, wanted: DeployVerb) -> None:
+    def send_command(self, environment: str, wanted: DeployVerb) -> None:
         """Send a deployment command for an environment. Risky commands need a confirmation first."""
         if not self._hand.may_order():
             return
         row = environment_row(self._store.live, environment)
         verb = effective_verb(row, wanted)
         if (reason := deploy_blocker(row, verb)) or row is None:
-            self._hand.say(f"{verb.value}: {reason}", False)
+            self._hand.show_message(f"{verb.value}: {reason}", False)
             return
         title = f"{verb.value.capitalize()} {row.environment}?"
         if needs_typed_name(row, verb):
             about = "\n".join(describe_deploy(row, verb))
-            line = TextInputDialog(self._ground, f"{title} Type its name.", about, MAX_NAME_CHARS)
+            line = TextInputDialog(
+                self._container, f"{title} Type its name.", about, MAX_NAME_CHARS
+            )
             line.written.connect(lambda typed: self._named(row, verb, typed))
             self._hand.open(line)
         elif needs_confirmation(verb):
             question = ConfirmDialog(
-                self._ground,
+                self._container,
                 title,
                 describe_deploy(row, verb),
                 lambda live: deploy_stale_reason(row, verb, live),
@@ -62,11 +64,13 @@ class DeployDialogs:
         if typed == row.environment:
             self._leave(row, verb, typed)
         else:
-            self._hand.say(f"{verb.value} not sent: {typed!r} is not the environment's name", False)
+            self._hand.show_message(
+                f"{verb.value} not sent: {typed!r} is not the environment's name", False
+            )
 
     def _leave(self, row: DeployRow, verb: DeployVerb, typed: str) -> None:
         if reason := deploy_stale_reason(row, verb, self._store.live):
-            self._hand.say(f"{verb.value} not sent: {reason}", False)
+            self._hand.show_message(f"{verb.value} not sent: {reason}", False)
         else:
             self._hand.leave(*self._signed(row, verb, typed))
 

@@ -43,9 +43,9 @@ class DeployDrawer(QFrame):
         self._rows.setContentsMargins(INSET, INSET, INSET, INSET)
         self._rows.setSpacing(6)
         self._environments = [self._button() for _ in range(_MAX_ENVIRONMENTS)]
-        for place, button in enumerate(self._environments):
+        for index, button in enumerate(self._environments):
             button.setCheckable(True)
-            button.clicked.connect(lambda _=False, place=place: self._choose(place))
+            button.clicked.connect(lambda _=False, index=index: self._choose(index))
             self._rows.addWidget(button)
         self._card = CardPanel(self, DRAWER_WIDTH - 2 * INSET - 12)
         scroll = QScrollArea(self)
@@ -67,7 +67,7 @@ class DeployDrawer(QFrame):
         self._why.setWordWrap(True)
         self._rows.addWidget(self._why)
         self._names: list[str] = []
-        self._said: tuple[object, ...] = ()
+        self._render_key: tuple[object, ...] = ()
 
     def button(self, verb: DeployVerb) -> QPushButton:
         """Return the button for the given deployment command."""
@@ -83,19 +83,19 @@ class DeployDrawer(QFrame):
 
     def show_state(self, state: ScreenState) -> None:
         """Display the status of the environments. Returns early if nothing has changed."""
-        said = (state.deploys, self.chosen)
-        if said == self._said:
+        render_key = (state.deploys, self.chosen)
+        if render_key == self._render_key:
             return
-        self._said = said
+        self._render_key = render_key
         found = environment_rows(state)[:_MAX_ENVIRONMENTS]
         self._names = [row.environment for row in found]
         if self._names and self.chosen not in self._names:
             self.chosen = self._names[0]
-        for place, button in enumerate(self._environments):
-            button.setVisible(place < len(found))
-            if place < len(found):
-                button.setText(environment_label(found[place]))
-                button.setChecked(found[place].environment == self.chosen)
+        for index, button in enumerate(self._environments):
+            button.setVisible(index < len(found))
+            if index < len(found):
+                button.setText(environment_label(found[index]))
+                button.setChecked(found[index].environment == self.chosen)
         row = environment_row(state, self.chosen)
         self._card.show_card(deploy_card(row))
         self._card.show()
@@ -112,6 +112,6 @@ class DeployDrawer(QFrame):
         button.setFocusPolicy(Qt.FocusPolicy.NoFocus)
         return button
 
-    def _choose(self, place: int) -> None:
-        self.chosen = self._names[place]
-        self._said = ()
+    def _choose(self, index: int) -> None:
+        self.chosen = self._names[index]
+        self._render_key = ()

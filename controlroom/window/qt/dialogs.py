@@ -36,9 +36,9 @@ class OverlayDialog(QFrame):
         self.rows = QVBoxLayout(self)
         self.rows.setContentsMargins(22, 18, 22, 18)
         self.rows.setSpacing(7)
-        self.say(title, "title")
+        self.add_text(title, "title")
 
-    def say(self, words: str, name: str = "") -> QLabel:
+    def add_text(self, words: str, name: str = "") -> QLabel:
         """Add a line of text to the dialog."""
         label = QLabel(self)
         label.setObjectName(name)
@@ -93,9 +93,9 @@ class ConfirmDialog(OverlayDialog):
         self._is_void = void
         self.void_reason = ""
         for line in about:
-            self.say(line, "mono" if "  " in line else "")
-        self._said = self.say("", "void")
-        self._said.hide()
+            self.add_text(line, "mono" if "  " in line else "")
+        self._outdated_label = self.add_text("", "void")
+        self._outdated_label.hide()
         buttons = QHBoxLayout()
         self.no = QPushButton("no   Enter", self)
         self.yes = QPushButton("yes   Y", self)
@@ -111,15 +111,15 @@ class ConfirmDialog(OverlayDialog):
         reason = self._is_void(live) if self._is_void is not None else ""
         if reason and not self.void_reason:
             self.void_reason = reason
-            self._said.setText(f"✖ OUTDATED  {reason}. Press any key to close.")
-            self._said.show()
+            self._outdated_label.setText(f"✖ OUTDATED  {reason}. Press any key to close.")
+            self._outdated_label.show()
             self.yes.setEnabled(False)
             self.adjustSize()
 
     def _answer(self, *, yes: bool) -> None:
-        said = yes and not self.void_reason
+        is_confirmed = yes and not self.void_reason
         self.leave()
-        self.answered.emit(said)
+        self.answered.emit(is_confirmed)
 
     def keyPressEvent(self, event: QKeyEvent) -> None:
         """Confirm on Y and decline on Enter or Escape. Auto-repeated keys are ignored."""
@@ -147,7 +147,7 @@ class OptionListDialog(OverlayDialog):
             button.setFocusPolicy(Qt.FocusPolicy.NoFocus)
             button.clicked.connect(lambda _=False, name=name: self._choose(name))
             self.rows.addWidget(button)
-        self.say("Press a digit to select   Enter or Esc cancels", "dim")
+        self.add_text("Press a digit to select   Enter or Esc cancels", "dim")
 
     def _choose(self, name: str) -> None:
         self.leave()
@@ -155,10 +155,10 @@ class OptionListDialog(OverlayDialog):
 
     def keyPressEvent(self, event: QKeyEvent) -> None:
         """Select the option that belongs to the pressed digit."""
-        place = event.key() - Qt.Key.Key_1
-        if 0 <= place < len(self._names):
+        index = event.key() - Qt.Key.Key_1
+        if 0 <= index < len(self._names):
             event.accept()
-            self._choose(self._names[place])
+            self._choose(self._names[index])
         else:
             super().keyPressEvent(event)
 
@@ -168,14 +168,14 @@ class TextInputDialog(OverlayDialog):
 
     written = Signal(str)
 
-    def __init__(self, parent: QWidget, title: str, about: str, most: int) -> None:
+    def __init__(self, parent: QWidget, title: str, about: str, max_length: int) -> None:
         super().__init__(parent, title)
-        self.say(about, "dim")
+        self.add_text(about, "dim")
         self.edit = QLineEdit(self)
-        self.edit.setMaxLength(most)
+        self.edit.setMaxLength(max_length)
         self.edit.returnPressed.connect(self._done)
         self.rows.addWidget(self.edit)
-        self.say("Enter sends   Esc cancels", "dim")
+        self.add_text("Enter sends   Esc cancels", "dim")
         self.setFocusProxy(self.edit)
 
     def _done(self) -> None:
@@ -201,14 +201,14 @@ class KeyHelp(OverlayDialog):
         grid = QGridLayout()
         grid.setHorizontalSpacing(14)
         grid.setVerticalSpacing(3)
-        for place, (group, lines) in enumerate(groups):
-            column, row = 2 * (place % 2), 20 * (place // 2)
+        for index, (group, lines) in enumerate(groups):
+            column, row = 2 * (index % 2), 20 * (index // 2)
             self._cell(grid, group.upper(), "dim", row, column + 1)
             for number, (keys, words) in enumerate(lines, 1):
                 self._cell(grid, keys, "mono", row + number, column)
                 self._cell(grid, words, "", row + number, column + 1)
         self.rows.addLayout(grid)
-        self.say(
+        self.add_text(
             "Mouse: drag to rotate, Shift+drag to pan, scroll to zoom, click to inspect, "
             "double-click to fly to an object. Set your own keys in the [window] table "
             "of keys.toml.",

@@ -79,11 +79,11 @@ class Drawer(QFrame):
         self._hint.setWordWrap(True)
         layout.addWidget(self._hint)
         self._buttons: dict[str, QPushButton] = {}
-        for order in command_buttons(ScreenState(), keys, replayed=replayed):
-            button = QPushButton(order.words, self)
+        for command_button in command_buttons(ScreenState(), keys, replayed=replayed):
+            button = QPushButton(command_button.words, self)
             button.setFocusPolicy(Qt.FocusPolicy.NoFocus)
             button.setEnabled(False)
-            action = order.action
+            action = command_button.action
             button.clicked.connect(lambda _=False, action=action: self.ordered.emit(action))
             self._buttons[action] = button
             layout.addWidget(button)
@@ -117,7 +117,7 @@ class Drawer(QFrame):
         if wanted == self._shown:
             return
         self._shown = list(wanted)
-        for order in wanted:
-            button = self._buttons[order.action]
-            button.setText(order.words)
-            button.setEnabled(order.allowed)
+        for command_button in wanted:
+            button = self._buttons[command_button.action]
+            button.setText(command_button.words)
+            button.setEnabled(command_button.allowed)

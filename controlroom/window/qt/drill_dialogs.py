@@ -17,9 +17,9 @@ class DrillDialogs:
     and sends it.
     """
 
-    def __init__(self, hand: WindowCommandSender, ground: QWidget, store: ScreenStore) -> None:
+    def __init__(self, hand: WindowCommandSender, container: QWidget, store: ScreenStore) -> None:
         self._hand = hand
-        self._ground = ground
+        self._container = container
         self._store = store
 
     def offer(self) -> None:
@@ -28,11 +28,11 @@ class DrillDialogs:
             return
         live = self._store.live
         if reason := drills.drill_blocker(live):
-            self._hand.say(f"drill: {reason}", False)
+            self._hand.show_message(f"drill: {reason}", False)
             return
         found = {offer.name: offer for offer in drills.available_drills(live)}
         box = OptionListDialog(
-            self._ground,
+            self._container,
             "Start a drill?",
             [(offer.name, offer.summary) for offer in found.values()],
         )
@@ -43,6 +43,6 @@ class DrillDialogs:
         seed = drills.seed_of(time.time_ns() // 1_000_000)
         about = drills.describe_drill(offer, seed, self._store.live)
         question = ConfirmDialog(
-            self._ground, drills.CONFIRMATION_TITLE, about, drills.drill_blocker
+            self._container, drills.CONFIRMATION_TITLE, about, drills.drill_blocker
         )
         self._hand.ask(question, "drill", lambda by, now_ms: by.drill(offer.name, seed, now_ms))

@@ -29,9 +29,9 @@ STOP_TIMEOUT_S = 3.0
 class Feed:
     """Runs an engine connection in a daemon thread and queues its events until ``take`` is called."""
 
-    def __init__(self, place: EngineLocator | RemoteEngine) -> None:
+    def __init__(self, engine: EngineLocator | RemoteEngine) -> None:
         """Prepare the connection to the given engine. Call ``start`` to connect."""
-        self._place = place
+        self._locator = engine
         self._snapshots: deque[StateReceived] = deque(maxlen=MAX_PENDING_SNAPSHOTS)
         self._others: deque[LinkEvent] = deque(maxlen=MAX_PENDING_EVENTS)
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -94,7 +94,7 @@ class Feed:
 
     async def _follow(self) -> None:
         self._loop = asyncio.get_running_loop()
-        self._link = self._place.link(self._happened, SUBSCRIPTION)
+        self._link = self._locator.link(self._happened, SUBSCRIPTION)
         self._work = asyncio.ensure_future(self._link.run())
         self._ready.set()
         with contextlib.suppress(asyncio.CancelledError):

@@ -42,7 +42,7 @@ class FleetsWindow(QMainWindow):
         self._rows: Sequence[FleetRow] = ()
         """The latest rows, written by the polling thread and drawn by the GUI thread."""
         self._stop = threading.Event()
-        self._looking = threading.Thread(target=self._look, name="fleets", daemon=True)
+        self._poll_thread = threading.Thread(target=self._poll_fleets, name="fleets", daemon=True)
         self.list = QTreeWidget(self)
         self.list.setRootIsDecorated(False)
         self.list.setHeaderLabels(TITLES)
@@ -55,7 +55,7 @@ class FleetsWindow(QMainWindow):
 
     def begin(self) -> None:
         """Start polling the fleets and show the window."""
-        self._looking.start()
+        self._poll_thread.start()
         self._timer.start(REFRESH_MS)
         self.show()
 
@@ -63,8 +63,8 @@ class FleetsWindow(QMainWindow):
         """Stop polling. The 3D windows opened from this list stay open."""
         self._timer.stop()
         self._stop.set()
-        if self._looking.is_alive():
-            self._looking.join(STOP_TIMEOUT_S)
+        if self._poll_thread.is_alive():
+            self._poll_thread.join(STOP_TIMEOUT_S)
         super().closeEvent(event)
 
     def paint(self) -> None:
@@ -79,10 +79,10 @@ class FleetsWindow(QMainWindow):
         for row in rows:
             since = f"{datetime.fromtimestamp(row.since_ms / 1_000):%m-%d %H:%M}"  # noqa: DTZ006 -- the viewer's clock
             cells = [
-                URGENCY_LABELS[row.standing],
+                URGENCY_LABELS[row.urgency],
                 row.name,
                 since if row.since_ms else "",
-                row.asked,
+                row.action_needed,
                 row.what,
             ]
             item = QTreeWidgetItem(self.list, cells)
@@ -95,7 +95,7 @@ class FleetsWindow(QMainWindow):
         if fleet is not None:
             self._open_fleet(fleet)
 
-    def _look(self) -> None:
+    def _poll_fleets(self) -> None:
         asyncio.run(self._follow())
 
     async def _follow(self) -> None:

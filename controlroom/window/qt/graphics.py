@@ -28,7 +28,7 @@ class RenderSettings(NamedTuple):
     """Antialiasing samples per pixel. 0 disables antialiasing."""
     plain: bool
     """Whether to omit expensive, purely decorative effects."""
-    most_pixels: int
+    max_pixels: int
     """Maximum number of pixels in the rendered scene, or 0 for the window's full resolution."""
 
 
@@ -41,9 +41,9 @@ def choose_render_settings(quality: str, renderer: str) -> RenderSettings:
     """
     software = not renderer or any(name in renderer.lower() for name in SOFTWARE_RENDERERS)
     if quality == "high" or (quality == "auto" and not software):
-        return RenderSettings(software, SMOOTH_SAMPLES, plain=False, most_pixels=0)
+        return RenderSettings(software, SMOOTH_SAMPLES, plain=False, max_pixels=0)
     return RenderSettings(
-        software, 0, plain=True, most_pixels=MAX_SOFTWARE_PIXELS if software else 0
+        software, 0, plain=True, max_pixels=MAX_SOFTWARE_PIXELS if software else 0
     )
 
 

@@ -28,7 +28,7 @@ class Toast(QLabel):
         self._leaving.timeout.connect(self.hide)
         self.hide()
 
-    def say(self, words: str, *, good: bool = True) -> None:
+    def show_message(self, words: str, *, good: bool = True) -> None:
         """Show a success or error message for a few seconds."""
         self.setText(f"{'✓' if good else '✖'}  {words}")
         self.setWordWrap(False)
@@ -58,7 +58,7 @@ class CaptionStrip(QWidget):
         self._pixmap = QPixmap()
         self.hide()
 
-    def say(self, caption: Caption) -> None:
+    def show_caption(self, caption: Caption) -> None:
         """Display ``caption``."""
         if caption != self.caption:
             self.caption = caption
@@ -116,11 +116,11 @@ def paint_caption(painter: QPainter, caption: Caption | None, width: int) -> Non
     painter.drawRoundedRect(QRectF(width / 2 - 22, 0, 44, 3), 1.5, 1.5)
     for words, chosen, colour, base in rows:
         measure = QFontMetricsF(chosen)
-        said = measure.elidedText(words, Qt.TextElideMode.ElideRight, box.width() - 48)
+        elided = measure.elidedText(words, Qt.TextElideMode.ElideRight, box.width() - 48)
         painter.setFont(chosen)
         painter.setPen(qcolor(colour))
-        x = (width - measure.horizontalAdvance(said)) / 2
-        painter.drawText(QPointF(x, base), said)
+        x = (width - measure.horizontalAdvance(elided)) / 2
+        painter.drawText(QPointF(x, base), elided)
 
 
 def waiting_card(reason: str, retry_s: int, address: str) -> Card:

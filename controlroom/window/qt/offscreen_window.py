@@ -63,11 +63,11 @@ class OffscreenWindow:
         self._app = application()
         self._session = session
         self._image = QImage(width, height, QImage.Format.Format_RGB888)
-        self._ground = QWidget()
-        self._ground.setStyleSheet(SHEET)
-        self._ground.resize(width, height)
-        drawer = Drawer(self._ground, {}, replayed=not session.live)
-        self.panels = Panels(self._ground, session, drawer, TransportBar(self._ground, UTC))
+        self._container = QWidget()
+        self._container.setStyleSheet(SHEET)
+        self._container.resize(width, height)
+        drawer = Drawer(self._container, {}, replayed=not session.live)
+        self.panels = Panels(self._container, session, drawer, TransportBar(self._container, UTC))
         self.panels.presenting = presenting
         self._free = self.panels.lay_out()
         self._labels = LabelPainter()
@@ -118,13 +118,13 @@ class OffscreenWindow:
 
     def write_panels(self, painter: QPainter) -> None:
         """Paint the panels with the content of their last refresh."""
-        self._ground.render(painter, QPoint(), QRegion(), QWidget.RenderFlag.DrawChildren)
+        self._container.render(painter, QPoint(), QRegion(), QWidget.RenderFlag.DrawChildren)
 
     def close(self) -> None:
         """Release all rendering resources."""
         self.studio.close()
-        self._ground.close()
-        self._ground.deleteLater()
+        self._container.close()
+        self._container.deleteLater()
 
 
 def _box(it: QRect) -> tuple[float, float, float, float]:

@@ -47,23 +47,23 @@ class Panels:
     """
 
     def __init__(
-        self, ground: QWidget, session: Session, drawer: Drawer, bar: TransportBar
+        self, container: QWidget, session: Session, drawer: Drawer, bar: TransportBar
     ) -> None:
-        self._ground = ground
+        self._container = container
         self._session = session
         self.drawer = drawer
         self.bar = bar
-        self.incident = CardPanel(ground, INCIDENT_WIDTH)
-        self.council = CardPanel(ground, AGENTS_WIDTH)
-        self.legend = CardPanel(ground, LEGEND_WIDTH)
-        self.notices = CardPanel(ground, NOTICE_WIDTH)
-        self.caption = CaptionStrip(ground)
+        self.incident = CardPanel(container, INCIDENT_WIDTH)
+        self.agents_panel = CardPanel(container, AGENTS_WIDTH)
+        self.legend = CardPanel(container, LEGEND_WIDTH)
+        self.notices = CardPanel(container, NOTICE_WIDTH)
+        self.caption = CaptionStrip(container)
         self.presenting = False
         self._presenter = Presenter()
         self.legend_wanted = False
-        self.deploys = DeployDrawer(ground, replayed=not session.live)
+        self.deploys = DeployDrawer(container, replayed=not session.live)
         self._parts = (
-            self._say_incident, self._say_council, self._say_notices, self._say_drawers, self._say_passage,
+            self._refresh_incident, self._refresh_agents, self._refresh_notices, self._refresh_drawers, self._refresh_transport_bar,
         )  # fmt: skip
         self._next = 0
         self._refreshed_s = 0.0
@@ -73,14 +73,14 @@ class Panels:
 
     def lay_out(self) -> QRect:
         """Position all panels for the current window size, and return the area left for the scene."""
-        width, height = self._ground.width(), self._ground.height()
+        width, height = self._container.width(), self._container.height()
         free = self._free
         bottom = height - HEIGHT - 12
         for each in (self.drawer, self.deploys):
             each.setGeometry(width - DRAWER_WIDTH, 0, DRAWER_WIDTH, height)
         self.bar.setGeometry(EDGE, bottom, free - 2 * EDGE, HEIGHT)
         self.incident.move(EDGE, EDGE)
-        self.council.move(free - AGENTS_WIDTH - EDGE, EDGE)
+        self.agents_panel.move(free - AGENTS_WIDTH - EDGE, EDGE)
         self.legend.move(EDGE, bottom - 12 - self.legend.height())
         self.notices.move(self._notice_box.topLeft())
         self.caption.setGeometry(0, bottom - CAPTION_HEIGHT - 4, free, CAPTION_HEIGHT)
@@ -101,14 +101,14 @@ class Panels:
 
     def covered(self) -> list[QRect]:
         """Return the rectangles that panels cover, which labels must avoid."""
-        shown = (self.incident, self.council, self.legend, self.notices)
+        shown = (self.incident, self.agents_panel, self.legend, self.notices)
         found = [panel.geometry() for panel in shown if not panel.isHidden()]
         return found if self.caption.isHidden() else [*found, self.caption.covered]
 
     @property
     def painted(self) -> int:
         """Total number of repaints of the panels and the transport bar."""
-        panels = (self.incident, self.council, self.legend, self.notices)
+        panels = (self.incident, self.agents_panel, self.legend, self.notices)
         return sum(panel.painted for panel in panels) + self.bar.painted
 
     def refresh(self, frame: SceneFrame, now_s: float) -> None:
@@ -131,7 +131,7 @@ class Panels:
             if self._next == 0:
                 self.lay_out()
 
-    def _say_drawers(self, frame: SceneFrame, _now_s: float) -> None:
+    def _refresh_drawers(self, frame: SceneFrame, _now_s: float) -> None:
         store = self._session.store
         self.drawer.allow(store.live)
         if self.drawer.isVisible():
@@ -142,7 +142,7 @@ class Panels:
         if self.deploys.isVisible():
             self.deploys.show_state(store.live)
 
-    def _say_passage(self, frame: SceneFrame, now_s: float) -> None:
+    def _refresh_transport_bar(self, frame: SceneFrame, now_s: float) -> None:
         timeline = self._session.timeline
         shown = self._session.transport.shown(now_s)
         last_s = max(timeline.last_s, shown.t_s) if self._session.live else timeline.last_s
@@ -156,13 +156,13 @@ class Panels:
     def _free(self) -> int:
         """The window's width minus the width of an open drawer."""
         opened = self.drawer.isVisible() or self.deploys.isVisible()
-        return self._ground.width() - (DRAWER_WIDTH if opened else 0)
+        return self._container.width() - (DRAWER_WIDTH if opened else 0)
 
     @property
     def _notice_box(self) -> QRect:
         """The place of the notices: between the panels, or below the incident if that is too narrow."""
         left = EDGE if self.incident.isHidden() else EDGE + INCIDENT_WIDTH + 12
-        right = self._free - EDGE - (0 if self.council.isHidden() else AGENTS_WIDTH + 12)
+        right = self._free - EDGE - (0 if self.agents_panel.isHidden() else AGENTS_WIDTH + 12)
         if right - left < MIN_NOTICE_WIDTH and not self.incident.isHidden():
             return QRect(EDGE, self.incident.geometry().bottom() + 12, INCIDENT_WIDTH, 1)
         width = min(NOTICE_WIDTH, max(MIN_NOTICE_WIDTH, right - left))
@@ -172,10 +172,10 @@ class Panels:
     def _is_wide(self) -> bool:
         return self._free >= NARROW
 
-    def _say_incident(self, frame: SceneFrame, now_s: float) -> None:
+    def _refresh_incident(self, frame: SceneFrame, now_s: float) -> None:
         self.caption.setVisible(self.presenting)
         if self.presenting:
-            self._tell(frame, now_s)
+            self._show_caption(frame, now_s)
         is_in_drawer = (
             self.drawer.isVisible() and frame.state.incident and not self._session.choice.thing
         )
@@ -183,29 +183,34 @@ class Panels:
         self._session.orbit.shift = (SITES_SHIFT if frame.state.sites else SHIFT) if shown else 0.0
         self._show(self.incident, incident_card(frame.state) if shown else None)
 
-    def _say_council(self, frame: SceneFrame, _now_s: float) -> None:
+    def _refresh_agents(self, frame: SceneFrame, _now_s: float) -> None:
         shown = self._is_wide and not self.presenting
-        self._show(self.council, agents_card(frame) if shown else None)
+        self._show(self.agents_panel, agents_card(frame) if shown else None)
 
-    def _say_notices(self, frame: SceneFrame, now_s: float) -> None:
+    def _refresh_notices(self, frame: SceneFrame, now_s: float) -> None:
         legend = self.legend_wanted and self._is_wide and not self.presenting
         self._show(self.legend, legend_card(frame) if legend else None)
         self._show(self.notices, self._notice(frame, now_s), self._notice_box.width())
 
-    def _tell(self, frame: SceneFrame, now_s: float) -> None:
+    def _show_caption(self, frame: SceneFrame, now_s: float) -> None:
         """Show the current caption of presentation mode.
 
         Also point the camera at what the caption describes, and slow playback so that it can be read.
         """
         session = self._session
         transport = session.transport
-        said = self._presenter.step(now_s, frame.t_s, cues(session.timeline.marks()), frame.state)
-        if said.caption != self.caption.caption:
+        caption_status = self._presenter.step(
+            now_s, frame.t_s, cues(session.timeline.marks()), frame.state
+        )
+        if caption_status.caption != self.caption.caption:
             session.look_at(
-                said.caption.looks_at, now_s, self._ground.width(), self._ground.height()
+                caption_status.caption.camera_target,
+                now_s,
+                self._container.width(),
+                self._container.height(),
             )
-        self.caption.say(said.caption)
-        speed = pace(said, frame.state, live=session.live)
+        self.caption.show_caption(caption_status.caption)
+        speed = pace(caption_status, frame.state, live=session.live)
         if transport.mode is Mode.PLAYING or (transport.mode is Mode.FOLLOWING and speed < 1):
             transport.pace(speed, now_s)
 

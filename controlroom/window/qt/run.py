@@ -30,7 +30,7 @@ SIGNALS_MS = 200
 class WindowOptions(msgspec.Struct, frozen=True):
     """The window's command-line options."""
 
-    place: EngineLocator | RemoteEngine | None = None
+    locator: EngineLocator | RemoteEngine | None = None
     """The engine to connect to, or None for a recording."""
     recording: StreamRecording | None = None
     keys: Mapping[str, str] = {}
@@ -54,16 +54,16 @@ def run_window(wanted: WindowOptions) -> int:
     window = open_window(wanted)
     signal.signal(signal.SIGINT, lambda *_: window.close())
     signal.signal(signal.SIGTERM, lambda *_: window.close())
-    looking = QTimer()
+    poll_timer = QTimer()
 
-    def look() -> None:
+    def poll() -> None:
         # A signal may have closed the window before the event loop started, which the loop would
         # not notice.
         if window.is_closed:
             app.quit()
 
-    looking.timeout.connect(look)
-    looking.start(SIGNALS_MS)
+    poll_timer.timeout.connect(poll)
+    poll_timer.start(SIGNALS_MS)
     if wanted.announcing:
         _announce(window)
     window.begin()
@@ -71,7 +71,7 @@ def run_window(wanted: WindowOptions) -> int:
         window.present(on=True)
     freeze_gc()
     code = app.exec()
-    looking.stop()
+    poll_timer.stop()
     return code
 
 
@@ -113,11 +113,11 @@ def open_window(wanted: WindowOptions) -> ControlRoomWindow:
     """Create the window without showing it."""
     session = Session(wanted.recording, still=wanted.still)
     feed: Feed | None = None
-    place: StreamSource
+    source: StreamSource
     if wanted.recording is not None:
-        place = RecordingSource(wanted.recording, time.monotonic_ns)
+        source = RecordingSource(wanted.recording, time.monotonic_ns)
     else:
-        place = wanted.place or EngineLocator()
-        feed = Feed(place)
+        source = wanted.locator or EngineLocator()
+        feed = Feed(source)
     how = choose_render_settings(wanted.quality, wanted.renderer or renderer_name())
-    return ControlRoomWindow(session, place, feed, drawing=how, keys=wanted.keys)
+    return ControlRoomWindow(session, source, feed, drawing=how, keys=wanted.keys)

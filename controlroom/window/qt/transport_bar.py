@@ -85,12 +85,12 @@ class TransportBar(QWidget):
         """Number of repaints so far."""
         self._zone = zone
         self._passage: TransportBarState | None = None
-        self._said: tuple[object, ...] = ()
+        self._render_key: tuple[object, ...] = ()
 
     def show_passage(self, passage: TransportBarState) -> None:
         """Display the given playback state. Repaints only if something visible has changed."""
         self._passage = passage
-        said = (
+        render_key = (
             passage.shown.mode,
             passage.shown.speed,
             passage.shown.skipping,
@@ -100,8 +100,8 @@ class TransportBar(QWidget):
             round(passage.last_s - passage.first_s),
             self.width(),
         )
-        if said != self._said:
-            self._said = said
+        if render_key != self._render_key:
+            self._render_key = render_key
             self.painted += 1
             self._picture = None
             self._render()
@@ -152,21 +152,21 @@ class TransportBar(QWidget):
     def _paint(self, painter: QPainter) -> None:
         """Paint the playback mode, the track, the event marks and the clock."""
         passage = self._passage
-        painter.drawPixmap(0, 0, self._ground())
+        painter.drawPixmap(0, 0, self._background())
         painter.setRenderHint(QPainter.RenderHint.Antialiasing)
         if passage is not None:
             glyph, word, colour = self._word(passage)
-            self._say(painter, 16, glyph, colour, size=BODY + 2)
-            self._say(painter, 38, word, colour, bold=True)
+            self._draw_text(painter, 16, glyph, colour, size=BODY + 2)
+            self._draw_text(painter, 38, word, colour, bold=True)
             self._paint_track(painter, passage)
             right = self.width() - _RIGHT + 18
-            self._say(painter, right, self._clock(), INK, mono=True)
+            self._draw_text(painter, right, self._clock(), INK, mono=True)
             speed = f"{passage.shown.speed:g}×"
-            self._say(painter, right + 98, speed, DIM, mono=True)
+            self._draw_text(painter, right + 98, speed, DIM, mono=True)
             if passage.shown.skipping:
-                self._say(painter, right + 140, "skips", DIM, size=SMALL)
+                self._draw_text(painter, right + 140, "skips", DIM, size=SMALL)
 
-    def _ground(self) -> QPixmap:
+    def _background(self) -> QPixmap:
         """Return the bar's background, cached per size because antialiasing it takes 2 ms."""
         ratio = self.devicePixelRatioF()
         wanted = QSize(round(self.width() * ratio), round(HEIGHT * ratio))
@@ -209,12 +209,12 @@ class TransportBar(QWidget):
         painter.drawRoundedRect(QRectF(at - 2, middle - 11, 4, 22), 2, 2)
 
     @staticmethod
-    def _paint_mark(painter: QPainter, look: tuple[Colour, str], x: float, y: float) -> None:
+    def _paint_mark(painter: QPainter, style: tuple[Colour, str], x: float, y: float) -> None:
         """Paint an event's marker on the playback bar.
 
         Each kind of event has its own shape, so that colour is not the only cue.
         """
-        colour, glyph = look
+        colour, glyph = style
         painter.setPen(Qt.PenStyle.NoPen)
         painter.setBrush(qcolor(colour))
         size = 2.0 if glyph == "·" else 5.0
@@ -244,7 +244,7 @@ class TransportBar(QWidget):
             case _:
                 painter.drawEllipse(QPointF(x, y), size, size)
 
-    def _say(
+    def _draw_text(
         self, painter: QPainter, x: float, words: str, colour: Colour,
         *, size: int = BODY, mono: bool = False, bold: bool = False,
     ) -> None:  # fmt: skip

@@ -52,7 +52,7 @@ class ControlRoomWindow(QMainWindow):
     def __init__(
         self,
         session: Session,
-        place: StreamSource,
+        source: StreamSource,
         feed: Feed | None = None,
         *,
         drawing: RenderSettings,
@@ -71,20 +71,22 @@ class ControlRoomWindow(QMainWindow):
         self._closed = False
         own = {action.id: (keys or {}).get(action.id, action.keys) for action in ACTIONS}
         first = {name: found.split(" ")[0] for name, found in own.items()}
-        self.ground = QWidget(self)
-        self.ground.setObjectName("ground")
-        self.setCentralWidget(self.ground)
-        self.view = SceneView(self.ground, session.scene.buffers, self._make_frame, drawing)
-        self.labels = LabelLayer(self.ground)
-        drawer = Drawer(self.ground, first, replayed=not session.live)
-        self.panels = Panels(self.ground, session, drawer, TransportBar(self.ground, zone))
-        self.toast = Toast(self.ground)
-        self.search = QLineEdit(self.ground)
+        self.container = QWidget(self)
+        self.container.setObjectName("ground")
+        self.setCentralWidget(self.container)
+        self.view = SceneView(self.container, session.scene.buffers, self._make_frame, drawing)
+        self.labels = LabelLayer(self.container)
+        drawer = Drawer(self.container, first, replayed=not session.live)
+        self.panels = Panels(self.container, session, drawer, TransportBar(self.container, zone))
+        self.toast = Toast(self.container)
+        self.search = QLineEdit(self.container)
         self.search.setPlaceholderText("find an agent, a service or a link")
         self.search.hide()
         self.box: OverlayDialog | None = None
-        hand = OperatorCommandSigner(place, lambda: time.time_ns() // 1_000_000)
-        self.commanding = WindowCommandSender(self.ground, session, hand, self._send, self._say)
+        hand = OperatorCommandSigner(source, lambda: time.time_ns() // 1_000_000)
+        self.commanding = WindowCommandSender(
+            self.container, session, hand, self._send, self._show_message
+        )
         self._shortcuts = self._bind(own)
         self._own = own
         self._connect()
@@ -95,7 +97,7 @@ class ControlRoomWindow(QMainWindow):
         view.clicked.connect(self._clicked)
         view.visited.connect(self._visited)
         view.hovered.connect(self._hovered)
-        view.turned.connect(lambda x, y: self.session.orbit.turn(x, y, self._clock_s()))
+        view.turned.connect(lambda x, y: self.session.orbit.rotate(x, y, self._clock_s()))
         view.panned.connect(
             lambda x, y: self.session.orbit.pan(x, y, self.view.height(), self._clock_s())
         )
@@ -143,7 +145,7 @@ class ControlRoomWindow(QMainWindow):
         is_busy, self._state = frame.state is not self._state, frame.state
         chore = self._chores.due(now_s, self.session.orbit.pose(now_s), is_busy=is_busy)
         if chore.refreshes_panels:
-            self._hear()
+            self._show_pending_toasts()
             self.panels.refresh_next(frame, now_s)
         if chore.places_labels:
             self.labels.show_labels(labels(frame, eye), eye, self.panels.covered())
@@ -153,18 +155,18 @@ class ControlRoomWindow(QMainWindow):
         """Refresh all panels and show pending messages."""
         frame = self.session.last_frame
         if frame is not None and not self._closed:
-            self._hear()
+            self._show_pending_toasts()
             self.panels.refresh(frame, self._clock_s())
 
-    def _hear(self) -> None:
+    def _show_pending_toasts(self) -> None:
         """Show pending command replies, drill results and connection errors as toasts."""
         for reply in self.session.store.replies():
-            self.commanding.tell(reply)
-        for said in self.session.store.news():
-            self._say(f"drill finished: {said.text}", said.good)
+            self.commanding.show_reply(reply)
+        for drill_result in self.session.store.news():
+            self._show_message(f"drill finished: {drill_result.text}", drill_result.good)
         self.commanding.check()
         if self._feed is not None and self._feed.failure:
-            self._say(f"the connection to the engine failed: {self._feed.failure}", False)
+            self._show_message(f"the connection to the engine failed: {self._feed.failure}", False)
             self._feed.failure = ""
 
     def resizeEvent(self, event: QResizeEvent) -> None:
@@ -194,11 +196,11 @@ class ControlRoomWindow(QMainWindow):
     def do(self, action: str) -> None:
         """Run the action of a key or button. ``actions.ACTIONS`` lists the action IDs."""
         name = action.replace("-", "_")
-        deed: Callable[[], None] | None = getattr(self, f"_do_{name}", None)
-        if deed is None:
+        handler: Callable[[], None] | None = getattr(self, f"_do_{name}", None)
+        if handler is None:
             self.commanding.give(action)
         else:
-            deed()
+            handler()
         self.refresh()
 
     def _over(self, box: OverlayDialog) -> None:
@@ -252,17 +254,21 @@ class ControlRoomWindow(QMainWindow):
     def _do_skip_quiet(self) -> None:
         transport = self.session.transport
         transport.skip_quiet = not transport.skip_quiet
-        self._say(f"idle periods are {'skipped' if transport.skip_quiet else 'played'}", True)
+        self._show_message(
+            f"idle periods are {'skipped' if transport.skip_quiet else 'played'}", True
+        )
 
     # --- camera and selection ---------------------------------------------------------------------
 
     def _do_overview(self) -> None:
         self.session.choose("")
         frame = self.session.last_frame
-        reach = 5.2
+        scene_radius = 5.2
         if frame is not None and len(frame.agents):
-            reach = max(reach, float(abs(frame.agents[:, :2]).max()))
-        self.session.orbit.home(self.view.width(), self.view.height(), self._clock_s(), reach)
+            scene_radius = max(scene_radius, float(abs(frame.agents[:, :2]).max()))
+        self.session.orbit.home(
+            self.view.width(), self.view.height(), self._clock_s(), scene_radius
+        )
 
     def _do_next_agent(self) -> None:
         self._visit(self.session.next_agent(1))
@@ -274,14 +280,14 @@ class ControlRoomWindow(QMainWindow):
         frame = self.session.last_frame
         it = frame.episode if frame is not None else None
         if it is None or not it.service:
-            self._say("no service is failing", True)
+            self._show_message("no service is failing", True)
         else:
             self._visit(f"service:{it.service}")
 
     def _visit(self, thing: str) -> None:
-        place = self.session.place_of(thing)
-        if place is not None:
-            self.session.visit(PickedObject(thing, place), self._clock_s())
+        position = self.session.position_of(thing)
+        if position is not None:
+            self.session.visit(PickedObject(thing, position), self._clock_s())
             self._open_drawer(wanted=True)
 
     def _visit_first(self) -> None:
@@ -310,16 +316,16 @@ class ControlRoomWindow(QMainWindow):
         self.session.orbit.zoom(-1, self._clock_s())
 
     def _do_turn_left(self) -> None:
-        self.session.orbit.turn(-STEP_RAD_PX, 0, self._clock_s())
+        self.session.orbit.rotate(-STEP_RAD_PX, 0, self._clock_s())
 
     def _do_turn_right(self) -> None:
-        self.session.orbit.turn(STEP_RAD_PX, 0, self._clock_s())
+        self.session.orbit.rotate(STEP_RAD_PX, 0, self._clock_s())
 
     def _do_turn_up(self) -> None:
-        self.session.orbit.turn(0, STEP_RAD_PX, self._clock_s())
+        self.session.orbit.rotate(0, STEP_RAD_PX, self._clock_s())
 
     def _do_turn_down(self) -> None:
-        self.session.orbit.turn(0, -STEP_RAD_PX, self._clock_s())
+        self.session.orbit.rotate(0, -STEP_RAD_PX, self._clock_s())
 
     # --- mouse input ------------------------------------------------------------------------------
 
@@ -367,7 +373,7 @@ class ControlRoomWindow(QMainWindow):
         self.panels.legend_wanted = not self.panels.legend_wanted
 
     def _do_drill(self) -> None:
-        DrillDialogs(self.commanding, self.ground, self.session.store).offer()
+        DrillDialogs(self.commanding, self.container, self.session.store).offer()
 
     def _do_presentation(self) -> None:
         self.present(on=not self.panels.presenting)
@@ -386,7 +392,7 @@ class ControlRoomWindow(QMainWindow):
     def _do_reduced_motion(self) -> None:
         still = not self.session.scene.still
         self.session.scene.still = self.session.orbit.still = still
-        self._say("reduced motion on" if still else "reduced motion off", True)
+        self._show_message("reduced motion on" if still else "reduced motion off", True)
 
     def _do_full_screen(self) -> None:
         if self.isFullScreen():
@@ -398,14 +404,14 @@ class ControlRoomWindow(QMainWindow):
         name = f"incident-commander-{datetime.now().astimezone():%Y%m%d-%H%M%S}.png"
         path = Path.cwd() / name
         saved = self.grab().save(str(path))
-        self._say(f"saved {path}" if saved else f"cannot write {path}", saved)
+        self._show_message(f"saved {path}" if saved else f"cannot write {path}", saved)
 
     def _do_copy(self) -> None:
         card = self.panels.drawer.card
         words = card_text(card) if card is not None else ""
         if words:
             QGuiApplication.clipboard().setText(words)
-            self._say("copied", True)
+            self._show_message("copied", True)
 
     def _do_keys(self) -> None:
         groups = [
@@ -419,19 +425,19 @@ class ControlRoomWindow(QMainWindow):
             )
             for group in GROUPS
         ]
-        box = KeyHelp(self.ground, groups)
+        box = KeyHelp(self.container, groups)
         self._over(box)
         box.open()
 
     def _do_quit(self) -> None:
         self.close()
 
-    def _say(self, words: str, good: bool) -> None:
-        self.toast.say(words, good=good)
+    def _show_message(self, words: str, good: bool) -> None:
+        self.toast.show_message(words, good=good)
 
     def _deploy(self, environment: str, verb: str) -> None:
-        hand = DeployDialogs(self.commanding, self.ground, self.session.store)
-        hand.order(environment, DeployVerb(verb))
+        hand = DeployDialogs(self.commanding, self.container, self.session.store)
+        hand.send_command(environment, DeployVerb(verb))
 
     def _send(self, command: SignedCommand) -> None:
         if self._feed is not None:

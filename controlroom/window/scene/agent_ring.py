@@ -16,7 +16,7 @@ from controlroom.window.scene.palette import ROLES, UNKNOWN_ROLE
 HEIGHT = 3.5
 """Height of the ring of agents above the centre of the scene."""
 RADIUS = 4.7
-OUTSIDE = 1.22
+QUARANTINE_RADIUS_FACTOR = 1.22
 """Distance of a quarantined agent from the centre, as a multiple of its seat's radius."""
 RAISED = 1.1
 """Height of a quarantined agent above its seat."""
@@ -40,7 +40,7 @@ class Seats(NamedTuple):
 
     ids: tuple[str, ...]
     roles: tuple[str, ...]
-    place: Numbers
+    seat_index: Numbers
     """Index of each agent's seat, counted along the ring."""
     angle: Floats
     """Angle of each seat in radians, before the ring is rotated."""
@@ -60,7 +60,7 @@ class Seats(NamedTuple):
         return len(self.ids) <= MAX_INDIVIDUAL_AGENTS
 
 
-def _role_place(role: str) -> int:
+def _role_index(role: str) -> int:
     return _ROLE_ORDER.index(role) if role in _ROLE_ORDER else len(_ROLE_ORDER)
 
 
@@ -72,7 +72,7 @@ def seats(agents: Sequence[tuple[str, str]], hosts: Sequence[str] = ()) -> Seats
     ids = tuple(agent for agent, _ in agents)
     roles = tuple(role for _, role in agents)
     n = len(ids)
-    order = sorted(range(n), key=lambda i: (_role_place(roles[i]), i))
+    order = sorted(range(n), key=lambda i: (_role_index(roles[i]), i))
     names = list(dict.fromkeys(roles[i] for i in order))
     groups = tuple(
         (role, np.array([i for i in order if roles[i] == role], np.int64)) for role in names
@@ -80,18 +80,18 @@ def seats(agents: Sequence[tuple[str, str]], hosts: Sequence[str] = ()) -> Seats
     is_by_host = n <= MAX_INDIVIDUAL_AGENTS and len(set(hosts)) > 1
     if is_by_host:
         order.sort(key=lambda i: hosts[i])
-    place = np.zeros(n, np.int64)
-    place[order] = np.arange(n)
-    angle, radius, rise = _places(n, place, groups)
+    slots = np.zeros(n, np.int64)
+    slots[order] = np.arange(n)
+    angle, radius, rise = _seat_positions(n, slots, groups)
     if is_by_host:
         known = sorted(set(hosts))
-        steps = place + HOST_GAP * np.array([known.index(it) for it in hosts])
+        steps = slots + HOST_GAP * np.array([known.index(it) for it in hosts])
         angle = np.pi / 2 + steps * 2 * np.pi / (n + HOST_GAP * len(known))
-    looks = [ROLES.get(role, UNKNOWN_ROLE) for role in roles]
+    styles = [ROLES.get(role, UNKNOWN_ROLE) for role in roles]
     return Seats(
-        ids, roles, place, angle, radius, rise, _size(n),
-        np.array([look.colour for look in looks], np.uint8).reshape(-1, 3),
-        np.array([look.shape for look in looks], np.uint8),
+        ids, roles, slots, angle, radius, rise, _size(n),
+        np.array([style.colour for style in styles], np.uint8).reshape(-1, 3),
+        np.array([style.shape for style in styles], np.uint8),
         groups, {agent: i for i, agent in enumerate(ids)},
     )  # fmt: skip
 
@@ -100,13 +100,13 @@ def _size(n: int) -> float:
     return float(np.clip(1.22 / max(1, n) ** 0.5, 0.13, 0.5))
 
 
-def _places(
-    n: int, place: Numbers, groups: tuple[tuple[str, Numbers], ...]
+def _seat_positions(
+    n: int, slots: Numbers, groups: tuple[tuple[str, Numbers], ...]
 ) -> tuple[Floats, Floats, Floats]:
     """Return the angle, radius and height offset of each agent's position on the ring."""
     rise = np.zeros(n)
     radius = np.full(n, RADIUS + min(1.2, 0.02 * max(0, n - 8)))
-    angle = np.pi / 2 + place * 2 * np.pi / max(1, n)
+    angle = np.pi / 2 + slots * 2 * np.pi / max(1, n)
     if n <= 2 * TIER:
         return angle, radius, rise
     sector = 2 * np.pi / len(groups)
@@ -123,7 +123,7 @@ def _places(
 class RingAnimation:
     """History of leader changes and agent quarantines, used to animate the ring of agents."""
 
-    TURN_S = 1.6
+    ROTATION_S = 1.6
     LEAVE_S = 1.4
 
     def __init__(self) -> None:
@@ -132,19 +132,19 @@ class RingAnimation:
         self._quarantines: dict[str, list[tuple[float, float]]] = {}
         """The start and the end of each agent's quarantines, oldest first."""
 
-    def note(self, t_s: float, primary: str, convicted: Sequence[str]) -> None:
+    def note(self, t_s: float, primary: str, quarantined: Sequence[str]) -> None:
         """Record the consensus leader and the quarantined agents at the time ``t_s``.
 
         Calls need not be in time order.
         """
-        for agent in convicted:
+        for agent in quarantined:
             periods = self._quarantines.setdefault(agent, [])
             if not periods or t_s >= periods[-1][1]:
                 periods.append((t_s, np.inf))
                 del periods[:-_MAX_VIEWS]
         for agent, periods in self._quarantines.items():
             since, until = periods[-1]
-            if agent in convicted:
+            if agent in quarantined:
                 periods[-1] = (min(since, t_s), until)
             elif since < t_s < until:  # The agent has been replaced.
                 periods[-1] = (since, t_s)
@@ -158,7 +158,7 @@ class RingAnimation:
             self._views.insert(at, (t_s, primary))
             del self._views[:-_MAX_VIEWS]
 
-    def turn(self, plan: Seats, t_s: float, *, still: bool) -> float:
+    def rotation_at(self, plan: Seats, t_s: float, *, still: bool) -> float:
         """Return the rotation of the ring of agents in radians at the given time.
 
         After a leader change the ring turns the shorter way round. In reduced-motion mode it jumps instead.
@@ -171,15 +171,15 @@ class RingAnimation:
         if len(past) < 2 or still:
             return goal
         start = _head(plan, past[-2][1])
-        way = (goal - start + np.pi) % (2 * np.pi) - np.pi
-        return float(start + way * smooth((t_s - since) / self.TURN_S))
+        angle_delta = (goal - start + np.pi) % (2 * np.pi) - np.pi
+        return float(start + angle_delta * smooth((t_s - since) / self.ROTATION_S))
 
     def turning(self, t_s: float) -> bool:
         """Check whether the ring of agents is rotating at ``t_s`` because the consensus leader changed."""
         past = [since for since, _ in self._views if since <= t_s]
-        return len(past) > 1 and t_s - past[-1] < self.TURN_S
+        return len(past) > 1 and t_s - past[-1] < self.ROTATION_S
 
-    def outside(self, plan: Seats, t_s: float, *, still: bool) -> Floats:
+    def quarantine_progress(self, plan: Seats, t_s: float, *, still: bool) -> Floats:
         """Return each agent's progress in moving out of the ring after being quarantined.
 
         0 means that the agent is on the ring, and 1 that it is fully outside.
@@ -203,18 +203,18 @@ def smooth(u: float) -> float:
     return u * u * (3 - 2 * u)
 
 
-def agent_positions(plan: Seats, turn: float, outside: Floats) -> Floats:
+def agent_positions(plan: Seats, rotation: float, quarantine_progress: Floats) -> Floats:
     """Return the positions of all agents, with shape ``(n, 3)``.
 
     Args:
         plan: The seat layout.
-        turn: The ring's rotation in radians.
-        outside: How far each agent has moved out of the ring, from 0 to 1.
+        rotation: The ring's rotation in radians.
+        quarantine_progress: How far each agent has moved out of the ring, from 0 to 1.
     """
-    angle = plan.angle + turn
-    radius = plan.radius * (1 + (OUTSIDE - 1) * outside)
+    angle = plan.angle + rotation
+    radius = plan.radius * (1 + (QUARANTINE_RADIUS_FACTOR - 1) * quarantine_progress)
     out = np.empty((len(plan.ids), 3), np.float32)
     out[:, 0] = radius * np.cos(angle)
     out[:, 1] = radius * np.sin(angle)
-    out[:, 2] = HEIGHT + plan.rise + RAISED * outside
+    out[:, 2] = HEIGHT + plan.rise + RAISED * quarantine_progress
     return out

@@ -7,7 +7,7 @@ import numpy as np
 from controlroom.window.scene.buffers import Arcs, Floats, RibbonBuffer
 from controlroom.window.scene.palette import Colour
 
-TURN = 2 * np.pi
+FULL_CIRCLE = 2 * np.pi
 TOP = np.pi / 2
 GAP = 0.07
 """Gap between two segments of a gauge, as a fraction of one segment."""
@@ -49,17 +49,17 @@ class Bands:
         *,
         facing: bool = False,
         dashes: int = 0,
-        turn: float = 0.0,
+        rotation: float = 0.0,
     ) -> None:
         """Add a full ring, solid or dashed, to the shapes drawn in this frame."""
         if not dashes:
             for part in range(4):
-                span = (turn + part * TURN / 4, turn + (part + 1) * TURN / 4)
+                span = (rotation + part * FULL_CIRCLE / 4, rotation + (part + 1) * FULL_CIRCLE / 4)
                 self.arc(centre, radius, span, colour, opacity, facing=facing)
             return
-        step = TURN / dashes
+        step = FULL_CIRCLE / dashes
         for dash in range(dashes):
-            begin = turn + dash * step
+            begin = rotation + dash * step
             self.arc(centre, radius, (begin, begin + 0.58 * step), colour, opacity, facing=facing)
 
     def gauge(
@@ -86,7 +86,7 @@ class Bands:
         """
         if of <= 0:
             return
-        step = TURN / of
+        step = FULL_CIRCLE / of
         gap = GAP * step if of <= 64 else 0.0
         at = 0
         for count, colour, seen in parts:
@@ -107,16 +107,16 @@ class Bands:
         if mark:
             width = radius[1] - radius[0]
             angle = TOP - mark * step
-            reach = (radius[0] - 0.55 * width, radius[1] + 0.75 * width)
+            radii = (radius[0] - 0.55 * width, radius[1] + 0.75 * width)
             half = 0.035 if of <= 64 else 0.03
-            self.arc(centre, reach, (angle - half, angle + half), ink, opacity, facing=True)
+            self.arc(centre, radii, (angle - half, angle + half), ink, opacity, facing=True)
 
     def _long(
         self, centre: Floats, radius: tuple[float, float], span: tuple[float, float],
         colour: Colour, opacity: float,
     ) -> None:  # fmt: skip
         """Add an arc of any length to this frame's shapes, split into pieces short enough to look round."""
-        pieces = max(1, round(abs(span[1] - span[0]) / (TURN / 6)))
+        pieces = max(1, round(abs(span[1] - span[0]) / (FULL_CIRCLE / 6)))
         ends = np.linspace(span[0], span[1], pieces + 1)
         for begin, end in pairwise(ends.tolist()):
             self.arc(centre, radius, (begin, end), colour, opacity, facing=True)

@@ -31,7 +31,7 @@ class PointBuffer:
         """Number of points in this frame that exceeded the capacity."""
         self.version = 0
         """Counter that increases with every change, so that readers can skip unchanged buffers."""
-        self.places: Floats = np.zeros((capacity, 3), np.float32)
+        self.positions: Floats = np.zeros((capacity, 3), np.float32)
         self.colours: Bytes = np.zeros((capacity, 4), np.uint8)
         """Red, green, blue, opacity."""
         self.sizes: Floats = np.zeros(capacity, np.float32)
@@ -45,7 +45,7 @@ class PointBuffer:
 
     def put(
         self,
-        places: Floats,
+        positions: Floats,
         colours: Bytes,
         sizes: Floats | float,
         shapes: Bytes | int = 0,
@@ -53,26 +53,26 @@ class PointBuffer:
     ) -> None:
         """Append points to this frame's drawing buffer. Points beyond its capacity are dropped and counted."""
         room = self.capacity - self.count
-        wanted = len(places)
+        wanted = len(positions)
         if wanted > room:
             self.dropped += wanted - room
-            places, colours = places[:room], colours[:room] if colours.ndim == 2 else colours
+            positions, colours = positions[:room], colours[:room] if colours.ndim == 2 else colours
             sizes = sizes[:room] if isinstance(sizes, np.ndarray) else sizes
             shapes = shapes[:room] if isinstance(shapes, np.ndarray) else shapes
             directions = directions[:room] if isinstance(directions, np.ndarray) else directions
-        rows = slice(self.count, self.count + len(places))
-        self.places[rows] = places
+        rows = slice(self.count, self.count + len(positions))
+        self.positions[rows] = positions
         self.colours[rows] = colours
         self.sizes[rows] = sizes
         self.shapes[rows] = shapes
         self.directions[rows] = directions
-        self.count += len(places)
+        self.count += len(positions)
 
     def extend(self, other: PointBuffer) -> None:
         """Append the points of another buffer."""
         if other.count:
             rows = slice(other.count)
-            columns = other.places[rows], other.colours[rows], other.sizes[rows]
+            columns = other.positions[rows], other.colours[rows], other.sizes[rows]
             self.put(*columns, other.shapes[rows], other.directions[rows])
 
     def end(self) -> None:
@@ -114,7 +114,7 @@ class RibbonBuffer:
         self.dropped = 0
         self.version = 0
         corners = capacity * (self.PARTS + 1) * 2
-        self.places: Floats = np.zeros((corners, 3), np.float32)
+        self.positions: Floats = np.zeros((corners, 3), np.float32)
         self.colours: Bytes = np.zeros((corners, 4), np.uint8)
         steps = np.linspace(0.0, 1.0, self.PARTS + 1, dtype=np.float32)
         self._steps = steps
@@ -158,7 +158,7 @@ class RibbonBuffer:
         each = (self.PARTS + 1) * 2
         rows = slice(self.count * each, (self.count + wanted) * each)
         both = np.stack([inner, outer], axis=2) + arcs.centres[:, None, None]
-        self.places[rows] = both.reshape(-1, 3)
+        self.positions[rows] = both.reshape(-1, 3)
         self.colours[rows] = np.repeat(arcs.colours, each, axis=0)
         self.count += wanted
 
@@ -180,7 +180,7 @@ class CurveBuffer:
         self.count = 0
         self.dropped = 0
         self.version = 0
-        self.places: Floats = np.zeros((capacity * self.POINTS, 3), np.float32)
+        self.positions: Floats = np.zeros((capacity * self.POINTS, 3), np.float32)
         self.colours: Bytes = np.zeros((capacity * self.POINTS, 4), np.uint8)
         self._last = 0
 
@@ -203,7 +203,7 @@ class CurveBuffer:
             self.dropped += len(curves) - room
             curves, colours = curves[:room], colours[:room]
         rows = slice(self.count * self.POINTS, (self.count + len(curves)) * self.POINTS)
-        self.places[rows] = curves.reshape(-1, 3)
+        self.positions[rows] = curves.reshape(-1, 3)
         shape = (len(curves), self.POINTS, 4)
         self.colours[rows] = np.broadcast_to(colours, shape).reshape(-1, 4)
         self.count += len(curves)
@@ -227,8 +227,8 @@ def shaded(colours: Bytes, opacities: Floats) -> Bytes:
     return out
 
 
-def lifted(place: Floats, by: float) -> Floats:
+def lifted(position: Floats, by: float) -> Floats:
     """Return the given 3D point raised by the given height, as an array of shape ``(1, 3)``."""
-    out = np.array(place, np.float32).reshape(1, 3)
+    out = np.array(position, np.float32).reshape(1, 3)
     out[0, 2] += by
     return out

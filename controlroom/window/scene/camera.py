@@ -14,7 +14,7 @@ ANGLE_DEG = 32.0
 class SceneCamera(NamedTuple):
     """A camera's position, orientation, projection matrix and image size."""
 
-    place: Floats
+    position: Floats
     goal: Floats
     right: Floats
     up: Floats
@@ -23,14 +23,14 @@ class SceneCamera(NamedTuple):
     width: int
     height: int
 
-    def project(self, places: Floats) -> tuple[Floats, Floats]:
+    def project(self, positions: Floats) -> tuple[Floats, Floats]:
         """Project 3D scene points, an array of shape ``(m, 3)``, onto the image.
 
         Returns:
             The pixel coordinates from the top left, of shape ``(m, 2)``, and each point's depth in
             scene units. A depth of 0 or less is behind the camera.
         """
-        points = np.concatenate([places, np.ones((len(places), 1))], axis=1)
+        points = np.concatenate([positions, np.ones((len(positions), 1))], axis=1)
         clip = points @ self.view_projection.T
         depth = clip[:, 3]
         safe = np.where(np.abs(depth) < 1e-6, 1e-6, depth)
@@ -47,13 +47,13 @@ class SceneCamera(NamedTuple):
 
 
 def camera_looking_at(
-    place: tuple[float, float, float],
+    position: tuple[float, float, float],
     goal: tuple[float, float, float],
     width: int,
     height: int,
 ) -> SceneCamera:
     """Return a camera at the given position that looks at the given target, with the Z axis up."""
-    where, towards = np.array(place, float), np.array(goal, float)
+    where, towards = np.array(position, float), np.array(goal, float)
     # The cross product is written out, because numpy's costs more than the rest of this function.
     fx, fy, fz = _unit(*(towards - where).tolist())
     rx, ry, rz = _unit(fy, -fx, 0.0)
@@ -63,9 +63,9 @@ def camera_looking_at(
     view[0, :3], view[1, :3], view[2, :3] = right, up, -forward
     view[:3, 3] = -view[:3, :3] @ where
     near, far = 0.1, 200.0
-    reach = 1.0 / np.tan(np.radians(ANGLE_DEG) / 2)
+    focal_length = 1.0 / np.tan(np.radians(ANGLE_DEG) / 2)
     projection = np.zeros((4, 4))
-    projection[0, 0], projection[1, 1] = reach * height / width, reach
+    projection[0, 0], projection[1, 1] = focal_length * height / width, focal_length
     projection[2, 2] = (far + near) / (near - far)
     projection[2, 3] = 2 * far * near / (near - far)
     projection[3, 2] = -1.0
@@ -77,9 +77,9 @@ def _unit(x: float, y: float, z: float) -> tuple[float, float, float]:
     return x / length, y / length, z / length
 
 
-def overview(width: int, height: int, reach: float = 5.2) -> SceneCamera:
+def overview(width: int, height: int, scene_radius: float = 5.2) -> SceneCamera:
     """Return a camera that shows the whole scene, given the radius of the ring of agents."""
-    away = max(1.0, reach / 6.2) * max(1.0, 1.62 / (width / height))
+    away = max(1.0, scene_radius / 6.2) * max(1.0, 1.62 / (width / height))
     return camera_looking_at(
         (1.0 * away, -19.6 * away, 12.6 * away), (-0.4, -0.2, 0.6), width, height
     )

@@ -43,8 +43,8 @@ CROSS = 6
 CONFLICT_SHAPE = 3
 """Index of the head shape (a cube) of the second of two conflicting messages from one agent."""
 
-_COLOURS: Bytes = np.array([look.colour for look in KIND_STYLES], np.uint8)
-_SHAPES: Bytes = np.array([look.shape for look in KIND_STYLES], np.uint8)
+_COLOURS: Bytes = np.array([style.colour for style in KIND_STYLES], np.uint8)
+_SHAPES: Bytes = np.array([style.shape for style in KIND_STYLES], np.uint8)
 _SIZES = {
     "pre-prepare": 0.17,
     "prepare": 0.13,
@@ -60,7 +60,7 @@ _LANES: Floats = np.array([_BENDS.get(name, 0.03) for name in KIND_NAMES], np.fl
 """Sideways bend of the path by message kind, as a fraction of its length, to separate the phases."""
 _CONFLICT_LANES: Floats = np.array([0.0, 0.17, -0.17], np.float32)
 """Extra sideways bend that sends a Byzantine agent's two conflicting messages to opposite sides."""
-_REACH: Floats = np.array([1.0, BOUNCE, LOST], np.float32)
+_PATH_FRACTION: Floats = np.array([1.0, BOUNCE, LOST], np.float32)
 """Fraction of the flight path that a message travels, indexed by ``MessageFate``."""
 _STATUS = KIND_NAMES.index("status")
 
@@ -89,12 +89,12 @@ class FlightPaths(NamedTuple):
 def flight_paths(rows: MessageRows, at: Floats) -> FlightPaths:
     """Return the curves along which consensus messages fly, given the positions of the agents."""
     start, stop = at[rows.sender], at[rows.receiver]
-    way = stop - start
-    length = np.sqrt(np.einsum("ij,ij->i", way, way))
+    displacement = stop - start
+    length = np.sqrt(np.einsum("ij,ij->i", displacement, displacement))
     lane = _LANES[rows.kind] + _CONFLICT_LANES[rows.twin]
     middle = (start + stop) * np.float32(0.5)
-    middle[:, 0] -= lane * way[:, 1]
-    middle[:, 1] += lane * way[:, 0]
+    middle[:, 0] -= lane * displacement[:, 1]
+    middle[:, 1] += lane * displacement[:, 0]
     middle[:, 2] += np.float32(0.12) * length + np.float32(0.25)
     return FlightPaths(start, middle, stop)
 
@@ -130,32 +130,32 @@ def draw(
     seen = opacity(rows, t_s) if dim is None else opacity(rows, t_s) * dim
     colours = _colours(rows)
     refused = rows.fate != MessageFate.TAKEN
-    place = path.at(u)
+    positions = path.at(u)
     if not still:
         after = np.clip((t_s - rows.arrive_s) / FALLS_S, 0.0, 1.0)
-        place[:, 2] -= np.where(refused, 2.4 * after * after, 0.0)
+        positions[:, 2] -= np.where(refused, 2.4 * after * after, 0.0)
     sizes = np.float32(scale) * _HEADS[rows.kind]
-    length = next(k for most, k in TAILS if count <= most)
+    length = next(k for max_count, k in TAILS if count <= max_count)
     # Blending is additive, so dim each comet in a burst to avoid saturating to white.
     crowd = min(1.0, max(MIN_BRIGHTNESS, (MAX_FULL_BRIGHTNESS_COMETS / count) ** 0.6))
-    _tails(rows, path, u, place, seen * crowd, colours, sizes, splats, length, still=still)
+    _tails(rows, path, u, positions, seen * crowd, colours, sizes, splats, length, still=still)
     arrived = (t_s >= rows.arrive_s) & ~refused
     if count <= MAX_HEADS:
         _flashes(rows, at, arrived, seen * crowd, colours, splats, scale)
-        _late(rows, arrived, place, sizes, splats)
-        ahead = path.at(np.minimum(u + 0.02, 1.02)) - place + np.float32(1e-6)
-        _bodies(rows, ~arrived, place, ahead, t_s, (colours, sizes, seen), heads)
-    return place
+        _late(rows, arrived, positions, sizes, splats)
+        ahead = path.at(np.minimum(u + 0.02, 1.02)) - positions + np.float32(1e-6)
+        _bodies(rows, ~arrived, positions, ahead, t_s, (colours, sizes, seen), heads)
+    return positions
 
 
 def _progress(rows: MessageRows, t_s: float, *, still: bool) -> Floats:
     """Return the fraction of its flight path that each message has travelled."""
     if still:
-        return np.minimum(STILL_AT, _REACH[rows.fate])
+        return np.minimum(STILL_AT, _PATH_FRACTION[rows.fate])
     u = np.clip((t_s - rows.leave_s) / (rows.arrive_s - rows.leave_s), 0.0, 1.0)
     # Ease out, because that is easier to follow than a constant speed.
     eased = u * (1.4 - 0.4 * u)
-    return eased * _REACH[rows.fate]
+    return eased * _PATH_FRACTION[rows.fate]
 
 
 def _colours(rows: MessageRows) -> Bytes:
@@ -170,10 +170,10 @@ def _colours(rows: MessageRows) -> Bytes:
 
 
 def _bodies(
-    rows: MessageRows, chosen: Mask, place: Floats, ahead: Floats, t_s: float,
-    looks: tuple[Bytes, Floats, Floats], heads: PointBuffer,
+    rows: MessageRows, chosen: Mask, positions: Floats, ahead: Floats, t_s: float,
+    appearance: tuple[Bytes, Floats, Floats], heads: PointBuffer,
 ) -> None:  # fmt: skip
-    colours, sizes, seen = looks
+    colours, sizes, seen = appearance
     some = np.flatnonzero(chosen)
     thrown = (rows.fate[some] != MessageFate.TAKEN) & (t_s >= rows.arrive_s[some])
     shapes = np.where(rows.twin[some] == 2, CONFLICT_SHAPE, _SHAPES[rows.kind[some]])
@@ -182,30 +182,30 @@ def _bodies(
     size *= np.minimum(2.0, 1.0 + 0.25 * np.log2(np.maximum(rows.records[some], 1)))
     size *= np.where(rows.twin[some] > 0, 1.6, 1.0)
     size *= np.where(rows.fate[some] == MessageFate.MISSING, 1.25, 1.0)
-    heads.put(place[some], shaded(colours[some], np.ones(len(some))), size, shapes, ahead[some])
+    heads.put(positions[some], shaded(colours[some], np.ones(len(some))), size, shapes, ahead[some])
 
 
 def _tails(
-    rows: MessageRows, path: FlightPaths, u: Floats, place: Floats, seen: Floats, colours: Bytes, sizes: Floats,
+    rows: MessageRows, path: FlightPaths, u: Floats, positions: Floats, seen: Floats, colours: Bytes, sizes: Floats,
     splats: PointBuffer, length: int, *, still: bool,
 ) -> None:  # fmt: skip
     """Draw a glow around each flying consensus message, and a tail of fading dots behind it."""
     quiet = np.where(rows.kind == _STATUS, 0.45, 1.0) * seen
     if length == 1:
-        splats.put(place, shaded(colours, 1.6 * quiet), sizes * np.float32(0.8))
+        splats.put(positions, shaded(colours, 1.6 * quiet), sizes * np.float32(0.8))
         return
     back = (np.arange(1, length) / length).astype(np.float32)
     along = u.astype(np.float32)[:, None] - back * np.float32(0.55 if still else TAIL)
     behind = path.at(np.maximum(along, 0.0))
     opacities = quiet[:, None] * (0.36 * (1.0 - back) ** 1.6) * (along > 0.0)
     wide = sizes[:, None] * (0.62 * (1.0 - 0.72 * back))
-    splats.put(place, shaded(colours, 0.5 * quiet), sizes * np.float32(1.25))
+    splats.put(positions, shaded(colours, 0.5 * quiet), sizes * np.float32(1.25))
     tinted = np.repeat(colours, length - 1, axis=0)
     splats.put(behind.reshape(-1, 3), shaded(tinted, opacities.ravel()), wide.ravel())
 
 
 def _late(
-    rows: MessageRows, arrived: Mask, place: Floats, sizes: Floats, splats: PointBuffer
+    rows: MessageRows, arrived: Mask, positions: Floats, sizes: Floats, splats: PointBuffer
 ) -> None:
     """Draw a warning glow around consensus messages whose latency is ``LATE_MS`` or more."""
     chosen = np.flatnonzero(
@@ -213,7 +213,7 @@ def _late(
     )
     if len(chosen):
         hue = np.tile(np.array(WARN, np.uint8), (len(chosen), 1))
-        splats.put(place[chosen], shaded(hue, np.full(len(chosen), 0.5)), 2.6 * sizes[chosen])
+        splats.put(positions[chosen], shaded(hue, np.full(len(chosen), 0.5)), 2.6 * sizes[chosen])
 
 
 def _flashes(

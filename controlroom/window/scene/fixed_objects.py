@@ -62,7 +62,7 @@ def agents(
     plan: Seats,
     at: Floats,
     rows: Mapping[str, AgentRow],
-    outside: Floats,
+    quarantine_progress: Floats,
     bodies: PointBuffer,
     dim: OpacityLookup,
 ) -> AgentDecorations:
@@ -76,8 +76,8 @@ def agents(
     colours = plan.colours.astype(float)
     for i, agent in enumerate(plan.ids):
         row = rows.get(agent)
-        if outside[i] > 0:
-            colours[i] += (np.array(BAD) - colours[i]) * outside[i]
+        if quarantine_progress[i] > 0:
+            colours[i] += (np.array(BAD) - colours[i]) * quarantine_progress[i]
             _quarantine_marker(at[i], plan.size, bands, worn)
         elif row is not None and row.health is Health.BROKEN:
             colours[i] *= 0.3
@@ -90,7 +90,7 @@ def agents(
     glow = 0.16 * min(1.0, max(0.1, MAX_FULL_GLOW_AGENTS / max(1, n)))
     halos = (at, shaded(tint, glow * shown), np.full(n, 1.55 * plan.size))
     some = slice(worn.count)
-    wear = (worn.places[some], worn.colours[some], worn.sizes[some], worn.shapes[some])
+    wear = (worn.positions[some], worn.colours[some], worn.sizes[some], worn.shapes[some])
     return AgentDecorations(halos, wear, bands.keep())
 
 
@@ -116,7 +116,7 @@ def gauges(
     at: Floats,
     tally: RoundTally | None,
     quorum: int,
-    outside: Floats,
+    quarantine_progress: Floats,
     bands: Bands,
     dim: OpacityLookup,
 ) -> None:
@@ -132,7 +132,7 @@ def gauges(
         return
     scale = plan.size / GAUGE_BODY
     for i, agent in enumerate(plan.ids):
-        if outside[i] > 0:
+        if quarantine_progress[i] > 0:
             continue
         prepares = int(tally.prepares[i]) if tally else 0
         commits = int(tally.commits[i]) if tally else 0
@@ -188,7 +188,7 @@ def services(
         dashes = {Health.OK: 0, Health.WARN: 12, Health.BROKEN: 6, Health.UNKNOWN: 24}[health]
         wide = 0.055 if health is Health.OK else 0.13
         radius = plan.size * 1.18
-        foot = plan.places[i] + np.array((0.0, 0.0, 0.03), np.float32)
+        foot = plan.positions[i] + np.array((0.0, 0.0, 0.03), np.float32)
         bands.ring(
             foot,
             (radius, radius + wide),
@@ -197,10 +197,10 @@ def services(
             dashes=dashes,
         )
         if health is Health.BROKEN:
-            top = lifted(plan.places[i], (SERVICE_HEIGHT + 0.62) * plan.size)
+            top = lifted(plan.positions[i], (SERVICE_HEIGHT + 0.62) * plan.size)
             heads.put(top, rgba(BAD, shown)[None], 0.26, CROSS)
     bodies.put(
-        plan.places,
+        plan.positions,
         colours,
         plan.size,
         np.array(
@@ -247,25 +247,31 @@ _STEEL = (150, 168, 200)
 
 
 def draw_ring(
-    plan: Seats, turn: float, outside: Floats, at: Floats, lines: CurveBuffer, bands: Bands
+    plan: Seats,
+    rotation: float,
+    quarantine_progress: Floats,
+    at: Floats,
+    lines: CurveBuffer,
+    bands: Bands,
 ) -> None:
     """Draw the ring on which the agents sit.
 
     A dashed line connects each quarantined agent, drawn outside the ring, to its former position.
     """
-    reach = float(plan.radius.min()) if len(plan.ids) else 0.0
-    if not reach:
+    ring_radius = float(plan.radius.min()) if len(plan.ids) else 0.0
+    if not ring_radius:
         return
     points = CurveBuffer.POINTS
     parts = np.linspace(0, 2 * np.pi, 8 * (points - 1) + 1)
     rows = np.arange(8)[:, None] * (points - 1) + np.arange(points)
-    angles = parts[rows] + turn
+    angles = parts[rows] + rotation
     ring = np.stack(
-        [reach * np.cos(angles), reach * np.sin(angles), np.full_like(angles, HEIGHT)], axis=-1
+        [ring_radius * np.cos(angles), ring_radius * np.sin(angles), np.full_like(angles, HEIGHT)],
+        axis=-1,
     )
     lines.put(ring, rgba(LINE, 0.75)[None, None].repeat(8, axis=0))
-    for i in np.flatnonzero(outside > 0.02):
-        angle = plan.angle[i] + turn
+    for i in np.flatnonzero(quarantine_progress > 0.02):
+        angle = plan.angle[i] + rotation
         seat = np.array(
             (plan.radius[i] * np.cos(angle), plan.radius[i] * np.sin(angle), HEIGHT + plan.rise[i])
         )

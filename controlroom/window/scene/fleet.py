@@ -38,7 +38,7 @@ class FleetLayout(NamedTuple):
     """The positions of the services and of the links between them."""
 
     names: tuple[str, ...]
-    places: Floats
+    positions: Floats
     """The centre of each service's base, with shape ``(m, 3)``."""
     size: float
     links: tuple[tuple[str, str], ...]
@@ -47,8 +47,8 @@ class FleetLayout(NamedTuple):
     curves: Floats
     """The path of each link, slightly above the floor, with shape ``(k, points, 3)``."""
     row_of: Mapping[str, int]
-    folded_services: int
-    folded_links: int
+    omitted_services: int
+    omitted_links: int
     hosts: tuple[HostArea, ...] = ()
     """Empty for a fleet on one host."""
 
@@ -71,12 +71,15 @@ def lay_out_fleet(
     known = [call for call in calls if call[0] in index and call[1] in index]
     shown = tuple(known[:MAX_LINKS])
     size = float(np.clip(3.0 / max(1.0, len(names)) ** 0.6, 0.24, 0.72))
-    places, areas = _places(names, shown, _layers(names, shown)), tuple[HostArea, ...]()
+    positions, areas = (
+        _layered_positions(names, shown, _layers(names, shown)),
+        tuple[HostArea, ...](),
+    )
     if hosts:
-        places, areas, size = _places_by_host(names, shown, hosts, size)
+        positions, areas, size = _positions_by_host(names, shown, hosts, size)
     ends = np.array([(index[a], index[b]) for a, b in shown], np.int64).reshape(-1, 2)
     return FleetLayout(
-        names, places, size, shown, ends, _curves(places, ends, points), index,
+        names, positions, size, shown, ends, _curves(positions, ends, points), index,
         len(everyone) - len(names), len(calls) - len(shown), areas,
     )  # fmt: skip
 
@@ -99,7 +102,7 @@ def _layers(names: Sequence[str], links: Sequence[tuple[str, str]]) -> dict[str,
     return {name: min(depth, 6) for name, depth in layer.items()}
 
 
-def _places(
+def _layered_positions(
     names: Sequence[str], links: Sequence[tuple[str, str]], layer: Mapping[str, int]
 ) -> Floats:
     """Return the position of each service, in columns by call depth from left to right.
@@ -128,7 +131,7 @@ def _places(
     return out
 
 
-def _places_by_host(
+def _positions_by_host(
     names: Sequence[str],
     links: Sequence[tuple[str, str]],
     hosts: Mapping[str, Sequence[str]],
@@ -148,20 +151,20 @@ def _places_by_host(
         depth[host] = min((layer[it] for it in reached), default=max(layer.values(), default=0))
     columns = sorted(set(depth.values()))
     between = [(group_of[a], group_of[b]) for a, b in links if group_of[a] != group_of[b]]
-    centres = _places(groups, between, {it: columns.index(depth[it]) for it in groups})
+    centres = _layered_positions(groups, between, {it: columns.index(depth[it]) for it in groups})
     centres[:, 1] = HOST_DEPTH * (centres[:, 1] + FORWARD) - FORWARD
     gaps = np.linalg.norm(centres[:, None] - centres[None], axis=-1)
     radius = min(HOST_RADIUS, 0.47 * float(gaps[gaps > 0].min(initial=np.inf)))
-    places = centres[[groups.index(group_of[it]) for it in names]]
+    positions = centres[[groups.index(group_of[it]) for it in names]]
     for own in members.values():
         size = min(size, radius * min(0.27, 0.48 * np.sin(np.pi / max(2, len(own)))))
         for i, name in enumerate(own if own[1:] else ()):
             angle = np.pi + 2 * np.pi * i / len(own)
-            places[names.index(name), :2] += (
+            positions[names.index(name), :2] += (
                 0.62 * radius * np.array((np.cos(angle), np.sin(angle)))
             )
     areas = (HostArea(it.partition(":")[2], centres[i], radius) for i, it in enumerate(members))
-    return places, tuple(areas), float(size)
+    return positions, tuple(areas), float(size)
 
 
 def _spread(i: int, of: int) -> float:
@@ -177,11 +180,11 @@ def _middle(name: str, links: Sequence[tuple[str, str]], across: Mapping[str, fl
     return sum(near) / len(near) if near else across[name]
 
 
-def _curves(places: Floats, ends: Numbers, points: int) -> Floats:
+def _curves(positions: Floats, ends: Numbers, points: int) -> Floats:
     """Return a shallow arc for each link, bent sideways so that opposite directions do not overlap."""
     if not len(ends):
         return np.zeros((0, points, 3), np.float32)
-    start, stop = places[ends[:, 0]], places[ends[:, 1]]
+    start, stop = positions[ends[:, 0]], positions[ends[:, 1]]
     along = stop - start
     side = np.stack([-along[:, 1], along[:, 0], np.zeros(len(ends), np.float32)], axis=1)
     middle = (start + stop) / 2 + 0.06 * side

@@ -13,7 +13,7 @@ from engine.core.quantities import pluralize
 from engine.stream.state import Health, NodeRole, ScreenState
 
 
-class HostLook(NamedTuple):
+class HostAppearance(NamedTuple):
     """How a host's state is shown."""
 
     glyph: str = ""
@@ -31,25 +31,25 @@ def services_by_host(state: ScreenState) -> dict[str, tuple[str, ...]]:
     return found if len(found) > 1 else {}
 
 
-def host_look(state: ScreenState, name: str) -> HostLook:
+def host_appearance(state: ScreenState, name: str) -> HostAppearance:
     """Return the look of a host. One that sends nothing never looks healthy."""
     node, usage = state.nodes.get(name), state.hosts.get(name)
     if node is not None and not node.reachable:
-        return HostLook(HEALTH[Health.BROKEN].glyph, "unreachable", BAD, 10)
+        return HostAppearance(HEALTH[Health.BROKEN].glyph, "unreachable", BAD, 10)
     if usage is None or usage.health is Health.OK:
-        return HostLook()
+        return HostAppearance()
     status = HEALTH[usage.health]
     words = usage.note if usage.health is Health.UNKNOWN else status.word
-    return HostLook(status.glyph, words, status.colour, 24)
+    return HostAppearance(status.glyph, words, status.colour, 24)
 
 
 def draw_hosts(plan: FleetLayout, state: ScreenState, bands: Bands) -> None:
     """Draw a disc with a ring under the services of each host. The ring is dashed unless all is well."""
     for it in plan.hosts:
-        look = host_look(state, it.name)
-        colour, width = (look.colour, 0.1) if look.dashes else (LINE, 0.04)
+        appearance = host_appearance(state, it.name)
+        colour, width = (appearance.colour, 0.1) if appearance.dashes else (LINE, 0.04)
         bands.ring(it.centre, (0.0, it.radius), colour, 0.1)
-        bands.ring(it.centre, (it.radius, it.radius + width), colour, 0.9, dashes=look.dashes)
+        bands.ring(it.centre, (it.radius, it.radius + width), colour, 0.9, dashes=appearance.dashes)
 
 
 def host_labels(plan: FleetLayout, state: ScreenState, eye: SceneCamera) -> list[Label]:
@@ -57,8 +57,8 @@ def host_labels(plan: FleetLayout, state: ScreenState, eye: SceneCamera) -> list
     away = np.array((-eye.right[1], eye.right[0], 0.0))
     middle, found = np.array((0.0, -FORWARD, 0.0)), []
     for it in plan.hosts:
-        look = host_look(state, it.name)
-        agents = sum((row.place or NodeRole.ENGINE) == it.name for row in state.agents.values())
+        appearance = host_appearance(state, it.name)
+        agents = sum((row.node_name or NodeRole.ENGINE) == it.name for row in state.agents.values())
         counted = pluralize(agents, "agent") if agents else ""
         is_near = float(np.dot(it.centre - middle, away)) < -0.5 * it.radius
         x, y, z = map(float, it.centre + it.radius * (-away if is_near else away))
@@ -67,10 +67,13 @@ def host_labels(plan: FleetLayout, state: ScreenState, eye: SceneCamera) -> list
                 f"host:{it.name}",
                 (x, y, z),
                 " · ".join(
-                    filter(None, (f"{look.glyph} host {it.name}".strip(), look.words, counted))
+                    filter(
+                        None,
+                        (f"{appearance.glyph} host {it.name}".strip(), appearance.words, counted),
+                    )
                 ),
                 "",
-                look.colour if look.dashes else DIM,
+                appearance.colour if appearance.dashes else DIM,
                 2,
                 (LabelSide.BELOW if is_near else LabelSide.ABOVE, LabelSide.RIGHT, LabelSide.LEFT),
             )

@@ -57,11 +57,11 @@ def draw(
         agents: Returns an agent's position.
         brush: The output buffers and options.
     """
-    place = services(it.service)
+    position = services(it.service)
     strength = _strength(it, t_s)
-    if place is not None and strength > 0.0:
-        _beam(place, it, t_s, strength, brush)
-        _shocks(place, it, t_s, strength, brush)
+    if position is not None and strength > 0.0:
+        _beam(position, it, t_s, strength, brush)
+        _shocks(position, it, t_s, strength, brush)
     for word in it.words:
         at = agents(word.who)
         if at is not None and 0.0 <= t_s - word.at_s < PULSE_S:
@@ -88,23 +88,25 @@ def _hue(it: IncidentTiming, t_s: float) -> Colour:
     return OK if it.recovered and t_s >= it.closed_s else BAD
 
 
-def _beam(place: Floats, it: IncidentTiming, t_s: float, strength: float, brush: Brush) -> None:
+def _beam(position: Floats, it: IncidentTiming, t_s: float, strength: float, brush: Brush) -> None:
     """Draw a beam from the service up to the agents, wider at its base and rippling upwards."""
     u = np.linspace(0.0, 1.0, _BEAM)
-    places = place + (CENTRE - place) * u[:, None]
+    positions = position + (CENTRE - position) * u[:, None]
     ripple = 1.0 if brush.still else 0.8 + 0.2 * np.sin(TWO_PI * (3.0 * u - 0.9 * t_s))
     opacities = strength * ripple * (0.3 - 0.2 * u)
     colour = np.tile(np.array(_hue(it, t_s), np.uint8), (_BEAM, 1))
-    brush.splats.put(places, shaded(colour, opacities), 0.3 - 0.16 * u)
+    brush.splats.put(positions, shaded(colour, opacities), 0.3 - 0.16 * u)
 
 
 TWO_PI = 2 * np.pi
 
 
-def _shocks(place: Floats, it: IncidentTiming, t_s: float, strength: float, brush: Brush) -> None:
+def _shocks(
+    position: Floats, it: IncidentTiming, t_s: float, strength: float, brush: Brush
+) -> None:
     """Draw rings that spread outwards on the floor from the failing service."""
     hue = _hue(it, t_s)
-    floor = place - np.array((0.0, 0.0, 0.2))
+    floor = position - np.array((0.0, 0.0, 0.2))
     for k in range(3):
         u = (k + 1) / 4 if brush.still else ((t_s - it.opened_s) / 2.7 + k / 3) % 1.0
         radius = 0.9 + 2.2 * u
@@ -144,32 +146,36 @@ def _certificate(it: IncidentTiming, t_s: float, agents: PositionLookup, brush: 
     signed = max(landed, it.quorum) if t_s >= it.sealed_s else landed
     if not signed or t_s >= it.acted_s + FALL_S or t_s >= it.closed_s:
         return
-    place = _seal_place(it, t_s, brush)
+    position = _seal_position(it, t_s, brush)
     whole = t_s >= it.sealed_s
     rest = max(0, it.members - signed)
     parts = [(signed, GOLD, 1.0), (rest, DIM, 0.25)]
-    brush.bands.gauge(place, (SEAL - 0.13, SEAL + 0.03), it.members, parts, mark=it.quorum, ink=INK)
-    brush.heads.put(
-        place[None], rgba(GOLD if whole else DIM, 0.95)[None], 0.3 if whole else 0.2, PLATE
+    brush.bands.gauge(
+        position, (SEAL - 0.13, SEAL + 0.03), it.members, parts, mark=it.quorum, ink=INK
     )
-    brush.splats.put(place[None], rgba(GOLD, 0.32 if whole else 0.14)[None], 0.6)
+    brush.heads.put(
+        position[None], rgba(GOLD if whole else DIM, 0.95)[None], 0.3 if whole else 0.2, PLATE
+    )
+    brush.splats.put(position[None], rgba(GOLD, 0.32 if whole else 0.14)[None], 0.6)
 
 
 def _flying_signature(at: Floats, u: float, brush: Brush) -> None:
     eased = 0.55 if brush.still else smooth(u)
     back = np.maximum(eased - np.arange(10) * 0.025, 0.0)[:, None]
-    way = at + (CENTRE - at) * back + np.array((0, 0, 0.7)) * (4 * back * (1 - back))
+    trail = at + (CENTRE - at) * back + np.array((0, 0, 0.7)) * (4 * back * (1 - back))
     gold = np.tile(np.array(GOLD, np.uint8), (10, 1))
-    brush.splats.put(way, shaded(gold, 0.3 * (1 - np.arange(10) / 10)), 0.13 - 0.01 * np.arange(10))
-    brush.heads.put(way[:1], rgba(GOLD, 1.0)[None], 0.17, PLATE)
+    brush.splats.put(
+        trail, shaded(gold, 0.3 * (1 - np.arange(10) / 10)), 0.13 - 0.01 * np.arange(10)
+    )
+    brush.heads.put(trail[:1], rgba(GOLD, 1.0)[None], 0.17, PLATE)
 
 
-def _seal_place(it: IncidentTiming, t_s: float, brush: Brush) -> Floats:
+def _seal_position(it: IncidentTiming, t_s: float, brush: Brush) -> Floats:
     u = smooth((t_s - it.sealed_s) / CARRY_S)
     if brush.still:
         u = float(u >= 0.5)
-    place: Floats = CENTRE + (ACTUATOR - CENTRE) * u
-    return place
+    position: Floats = CENTRE + (ACTUATOR - CENTRE) * u
+    return position
 
 
 def _action(target: Floats, it: IncidentTiming, t_s: float, brush: Brush) -> None:
@@ -181,12 +187,12 @@ def _action(target: Floats, it: IncidentTiming, t_s: float, brush: Brush) -> Non
     if u < 1.0:
         eased = 0.6 if brush.still else smooth(u)
         back = np.maximum(eased - np.arange(18) * 0.02, 0.0)[:, None]
-        way = ACTUATOR + (target - ACTUATOR) * back
+        trail = ACTUATOR + (target - ACTUATOR) * back
         gold = np.tile(np.array(GOLD, np.uint8), (18, 1))
         brush.splats.put(
-            way, shaded(gold, 0.55 * (1 - np.arange(18) / 18)), 0.26 - 0.012 * np.arange(18)
+            trail, shaded(gold, 0.55 * (1 - np.arange(18) / 18)), 0.26 - 0.012 * np.arange(18)
         )
-        brush.heads.put(way[:1], rgba(GOLD, 1.0)[None], 0.26, CUBE, (target - ACTUATOR)[None])
+        brush.heads.put(trail[:1], rgba(GOLD, 1.0)[None], 0.26, CUBE, (target - ACTUATOR)[None])
         return
     after = (t_s - it.struck_s) / STRIKE_S
     if it.outcome != DONE:

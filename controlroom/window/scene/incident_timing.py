@@ -148,12 +148,12 @@ def _outcome(state: ScreenState, shift: float, decided_s: float) -> str:
 
     The result is ``done`` if no step was reported as ``not-done`` or ``unknown``.
     """
-    said = {
+    outcomes = {
         entry.outcome
         for entry in state.timeline
         if entry.kind == "acted" and entry.at_ms / 1000 + shift >= decided_s
     }
-    return next((worst for worst in (NOT_DONE, UNKNOWN) if worst in said), DONE)
+    return next((worst for worst in (NOT_DONE, UNKNOWN) if worst in outcomes), DONE)
 
 
 def _suspect(state: ScreenState) -> str:

@@ -48,7 +48,7 @@ class Label(NamedTuple):
     sides: tuple[LabelSide, ...]
     """The allowed positions relative to the anchor, in order of preference."""
     sub_colour: Colour = DIM
-    reach: float = 0.0
+    anchor_distance: float = 0.0
     """Distance between the anchor and the label, in scene units."""
 
 
@@ -88,8 +88,8 @@ def place_labels(
     for label, point, far, pixels in zip(
         everything, at.tolist(), depth.tolist(), scale.tolist(), strict=True
     ):
-        if label.reach and far > 0.2:
-            body = _body(point, BODY * label.reach * pixels)
+        if label.anchor_distance and far > 0.2:
+            body = _body(point, BODY * label.anchor_distance * pixels)
             (taken if label.priority <= URGENT else bodies).append(body)
     for label, point, far, pixels in zip(
         everything, at.tolist(), depth.tolist(), scale.tolist(), strict=True
@@ -101,7 +101,7 @@ def place_labels(
         if not _is_free((point[0], point[1], point[0], point[1]), hidden):
             # The label of a hidden object would be mistaken for that of another object.
             continue
-        boxes = _boxes(label, point, label.reach * pixels, measure(label), eye.width)
+        boxes = _boxes(label, point, label.anchor_distance * pixels, measure(label), eye.width)
         free = [box for box in boxes if _is_free(box, taken)]
         # Prefer a position that covers no object, but cover one rather than omit the label.
         box = next((it for it in free if _is_free(it, bodies)), None)
@@ -119,12 +119,12 @@ def place_labels(
 
 
 def _boxes(
-    label: Label, at: list[float], reach: float, size: tuple[float, float], width: int
+    label: Label, at: list[float], radius_px: float, size: tuple[float, float], width: int
 ) -> list[PixelRect]:
     """Return the candidate rectangles for a label, in order of preference."""
     found: list[PixelRect] = []
     for side in label.sides:
-        box = _beside(side, at[0], at[1], reach, size)
+        box = _beside(side, at[0], at[1], radius_px, size)
         if side in (LabelSide.LEFT, LabelSide.RIGHT):
             # Shift labels back inside the view, because a clipped word is useless.
             over = min(0.0, box[0] - EDGE_PX) + max(0.0, box[2] - width + EDGE_PX)
@@ -143,20 +143,20 @@ def _shifted(label: Label, boxes: list[PixelRect]) -> Iterator[PixelRect]:
 
 
 def _beside(
-    side: LabelSide, x: float, y: float, reach: float, size: tuple[float, float]
+    side: LabelSide, x: float, y: float, radius_px: float, size: tuple[float, float]
 ) -> PixelRect:
     """Return the rectangle of a label on the given ``side`` of its anchor."""
     width, height = size
-    reach += GAP_PX
+    radius_px += GAP_PX
     match side:
         case LabelSide.ABOVE:
-            left, top = x - width / 2, y - reach - height
+            left, top = x - width / 2, y - radius_px - height
         case LabelSide.BELOW:
-            left, top = x - width / 2, y + reach
+            left, top = x - width / 2, y + radius_px
         case LabelSide.LEFT:
-            left, top = x - reach - width, y - height / 2
+            left, top = x - radius_px - width, y - height / 2
         case LabelSide.RIGHT:
-            left, top = x + reach, y - height / 2
+            left, top = x + radius_px, y - height / 2
         case _:
             assert_never(side)
     return left, top, left + width, top + height

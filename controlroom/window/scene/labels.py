@@ -69,7 +69,7 @@ def labels(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
         *_agent_labels(frame, eye),
         *_contradictions(frame),
         *_incident(frame),
-        *host_labels(frame.ground, frame.state, eye),
+        *host_labels(frame.fleet_layout, frame.state, eye),
         *_services(frame),
         *_notes(frame),
     ]
@@ -84,41 +84,43 @@ def _agent_labels(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
     if not plan.one_by_one:
         return [*_roles(frame, eye), *_nearby_agent_labels(frame, eye)]
     found = []
-    reach = GAUGES[1][1] * plan.size / GAUGE_BODY + 0.1
+    label_radius = GAUGES[1][1] * plan.size / GAUGE_BODY + 0.1
     for i, agent in enumerate(plan.ids):
         row = frame.state.agents.get(agent)
-        look = ROLES.get(plan.roles[i], UNKNOWN_ROLE)
+        style = ROLES.get(plan.roles[i], UNKNOWN_ROLE)
         sub, colour = _agent_subtitle(frame, i, row)
-        urgent = frame.outside[i] > 0 or (row is not None and row.health is Health.BROKEN)
+        urgent = frame.quarantine_progress[i] > 0 or (
+            row is not None and row.health is Health.BROKEN
+        )
         anchor, sides = _tuple(frame.agents[i]), _outwards(frame.agents[i], eye)
-        host = row.place or (NodeRole.ENGINE if frame.ground.hosts else "") if row else ""
+        host = row.node_name or (NodeRole.ENGINE if frame.fleet_layout.hosts else "") if row else ""
         at = f" · {host}" if host else ""
-        title = f"{look.glyph} {agent}{at}"
+        title = f"{style.glyph} {agent}{at}"
         found.append(
             Label(
                 f"agent:{agent}",
                 anchor,
                 title,
                 sub,
-                look.colour,
+                style.colour,
                 1 if urgent else 4,
                 sides,
                 colour,
-                reach,
+                label_radius,
             )
         )
     return found
 
 
-def _outwards(place: Floats, eye: SceneCamera) -> tuple[LabelSide, ...]:
+def _outwards(position: Floats, eye: SceneCamera) -> tuple[LabelSide, ...]:
     """Return the sides of an agent on which to try placing its label, best first.
 
     Sides that face away from the ring come first, so that the label does not cover the vote gauges.
     """
-    across = float(np.dot(place, eye.right))
+    across = float(np.dot(position, eye.right))
     if abs(across) < CENTRAL:
         return (LabelSide.ABOVE, LabelSide.RIGHT, LabelSide.LEFT)
-    near = float(np.dot(place[:2], (eye.place - eye.goal)[:2])) > 0
+    near = float(np.dot(position[:2], (eye.position - eye.goal)[:2])) > 0
     second = (LabelSide.BELOW, LabelSide.ABOVE) if near else (LabelSide.ABOVE, LabelSide.BELOW)
     out, back = (
         (LabelSide.RIGHT, LabelSide.LEFT) if across > 0 else (LabelSide.LEFT, LabelSide.RIGHT)
@@ -128,7 +130,7 @@ def _outwards(place: Floats, eye: SceneCamera) -> tuple[LabelSide, ...]:
 
 def _agent_subtitle(frame: SceneFrame, i: int, row: AgentRow | None) -> tuple[str, Colour]:
     swarm, tally = frame.state.swarm, frame.tally
-    if frame.outside[i] > 0:
+    if frame.quarantine_progress[i] > 0:
         budget = f" · fault budget {swarm.budget}" if swarm is not None else ""
         return f"✖ quarantined{budget}", BAD
     if row is None:
@@ -155,25 +157,29 @@ def _roles(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
     found = []
     swarm, tally = frame.state.swarm, frame.tally
     for role, members in frame.seats.groups:
-        look = ROLES.get(role, UNKNOWN_ROLE)
-        well = frame.well.get(role, 0)
-        words = [f"✓ {well} ok" if well == len(members) else f"! {len(members) - well} unhealthy"]
+        style = ROLES.get(role, UNKNOWN_ROLE)
+        healthy_count = frame.healthy_by_role.get(role, 0)
+        words = [
+            f"✓ {healthy_count} ok"
+            if healthy_count == len(members)
+            else f"! {len(members) - healthy_count} unhealthy"
+        ]
         if tally is not None and swarm is not None:
             words.append(f"{int((tally.commits[members] >= swarm.quorum).sum())} committed")
         middle = frame.agents[members].mean(axis=0)
         edge = np.hypot(*frame.agents[members, :2].T).max() / max(0.1, np.hypot(*middle[:2]))
         anchor = (middle[0] * edge, middle[1] * edge, frame.agents[members, 2].max() + 0.3)
-        near = float(np.dot(middle[:2], (eye.place - eye.goal)[:2])) > 0
+        near = float(np.dot(middle[:2], (eye.position - eye.goal)[:2])) > 0
         central = abs(float(np.dot(middle, eye.right))) < CENTRAL
         sides = (LabelSide.BELOW, LabelSide.ABOVE) if near and central else _outwards(middle, eye)
-        title = f"{look.glyph} {role} × {len(members)}"
+        title = f"{style.glyph} {role} × {len(members)}"
         found.append(
             Label(
                 f"role:{role}",
                 _tuple(anchor),
                 title,
                 " · ".join(words),
-                look.colour,
+                style.colour,
                 2,
                 sides,
                 DIM,
@@ -212,15 +218,15 @@ def _contradictions(frame: SceneFrame) -> list[Label]:
     """
     rows = frame.messages
     found: dict[int, Label] = {}
-    for place in np.flatnonzero(rows.twin > 0).tolist():
-        sender = int(rows.sender[place])
+    for index in np.flatnonzero(rows.twin > 0).tolist():
+        sender = int(rows.sender[index])
         if sender in found or not len(frame.heads):
             continue
         key = (
             sender,
-            int(rows.kind[place]),
-            int(rows.view[place]),
-            int(rows.sequence_number[place]),
+            int(rows.kind[index]),
+            int(rows.view[index]),
+            int(rows.sequence_number[index]),
         )
         pair = frame.contradictions.get(key)
         if pair is None:
@@ -240,15 +246,15 @@ def _contradictions(frame: SceneFrame) -> list[Label]:
 
 def _services(frame: SceneFrame) -> list[Label]:
     found = []
-    floor = frame.ground
+    floor = frame.fleet_layout
     # A label below a service would cover the next one in a crowded column.
-    ahead = floor.places[:, None, :2] - floor.places[None, :, :2]
+    ahead = floor.positions[:, None, :2] - floor.positions[None, :, :2]
     is_crowded = ((abs(ahead[..., 0]) < 1.0) & (abs(ahead[..., 1]) < CROWDED)).sum(axis=1) > 1
     for i, name in enumerate(floor.names):
         row = frame.state.services.get(name)
-        anchor, reach = _tuple(floor.places[i]), 0.82 * floor.size
+        anchor, label_radius = _tuple(floor.positions[i]), 0.82 * floor.size
         if kind_and_name(name)[0] != "service":
-            found.append(_map_label(frame, name, anchor, reach))
+            found.append(_map_label(frame, name, anchor, label_radius))
             continue
         if row is None:
             found.append(
@@ -261,15 +267,15 @@ def _services(frame: SceneFrame) -> list[Label]:
                     7,
                     (LabelSide.BELOW,),
                     DIM,
-                    reach,
+                    label_radius,
                 )
             )
             continue
         status = HEALTH[row.health]
-        well = row.health is Health.OK
+        is_healthy = row.health is Health.OK
         # The ring in which the service stands names its host.
-        title = (row.service or name) if well else f"{status.glyph} {row.label}"
-        colour = INK if well else status.colour
+        title = (row.service or name) if is_healthy else f"{status.glyph} {row.label}"
+        colour = INK if is_healthy else status.colour
         sub = _service_subtitle(row)
         beside = is_crowded[i] and not floor.hosts
         found.append(
@@ -279,10 +285,10 @@ def _services(frame: SceneFrame) -> list[Label]:
                 title,
                 sub,
                 colour,
-                6 if well else 3,
+                6 if is_healthy else 3,
                 (*_BESIDE, *_UPRIGHT) if beside else (*_UPRIGHT, *_BESIDE),
                 DIM,
-                1.4 * reach if beside else reach,
+                1.4 * label_radius if beside else label_radius,
             )
         )
     return [_on_path(frame, it) for it in found] if frame.path.hops else found
@@ -307,23 +313,23 @@ def _on_path(frame: SceneFrame, label: Label) -> Label:
 
 
 def _map_label(
-    frame: SceneFrame, key: str, anchor: tuple[float, float, float], reach: float
+    frame: SceneFrame, key: str, anchor: tuple[float, float, float], label_radius: float
 ) -> Label:
     """Return the label of a site or an external dependency."""
     kind, name = kind_and_name(key)
     status = status_of(frame.state, kind, name)
-    look, is_down = HEALTH[status.health], status.health is Health.BROKEN
+    health_style, is_down = HEALTH[status.health], status.health is Health.BROKEN
     is_plain = kind == "site" and status.health is Health.OK and not status.mute_label
     return Label(
         f"service:{key}",
         anchor,
-        f"{look.glyph} {_short(name)}",
+        f"{health_style.glyph} {_short(name)}",
         "" if is_plain else " · ".join(filter(None, (kind, status.word, status.mute_label))),
-        look.colour if is_down else INK,
+        health_style.colour if is_down else INK,
         2 if is_down else 6,
         (LabelSide.LEFT, LabelSide.RIGHT) if kind == "site" else (LabelSide.BELOW, LabelSide.ABOVE),
         DIM,
-        1.5 * reach,
+        1.5 * label_radius,
     )
 
 
@@ -345,7 +351,7 @@ def _service_subtitle(row: ServiceRow) -> str:
 def _incident(frame: SceneFrame) -> list[Label]:
     it, t_s, row = frame.episode, frame.t_s, frame.state.incident
     frozen = frame.state.swarm is not None and frame.state.swarm.frozen
-    place = _tuple(ACTUATOR)
+    position = _tuple(ACTUATOR)
     words, colour = ("‖ frozen: no fix runs", WARN) if frozen else ("idle", DIM)
     found: list[Label] = []
     if it is not None and row is not None:
@@ -389,8 +395,8 @@ def _incident(frame: SceneFrame) -> list[Label]:
                 )
             )
         is_recent = 0 <= t_s - it.closed_s < RESOLVED_SHOWN_S
-        if it.recovered and is_recent and it.service in frame.ground.row_of:
-            at = lifted(frame.ground.places[frame.ground.row_of[it.service]], 1.2)[0]
+        if it.recovered and is_recent and it.service in frame.fleet_layout.row_of:
+            at = lifted(frame.fleet_layout.positions[frame.fleet_layout.row_of[it.service]], 1.2)[0]
             found.append(
                 Label(
                     "incident",
@@ -405,7 +411,7 @@ def _incident(frame: SceneFrame) -> list[Label]:
     found.append(
         Label(
             "actuator",
-            place,
+            position,
             "actuator",
             words,
             DIM,
@@ -426,12 +432,12 @@ def _acted(it: IncidentTiming) -> tuple[str, Colour]:
     return "✓ acted", GOLD
 
 
-def _short(text: str, most: int = 40) -> str:
+def _short(text: str, max_chars: int = 40) -> str:
     """Return ``text``, or if it is too long its first clause or its first words."""
-    if len(text) <= most:
+    if len(text) <= max_chars:
         return text
     clause = re.split(r", | \(|; ", text)[0]
-    return clause if len(clause) <= most else text[:most].rsplit(" ", 1)[0] + " …"
+    return clause if len(clause) <= max_chars else text[:max_chars].rsplit(" ", 1)[0] + " …"
 
 
 def _notes(frame: SceneFrame) -> list[Label]:
@@ -443,15 +449,15 @@ def _refused(frame: SceneFrame) -> list[Label]:
     """Return a label for each reason why consensus messages were rejected, with their count."""
     rows = frame.messages
     found: dict[str, list[int]] = {}
-    for place in np.flatnonzero(
+    for index in np.flatnonzero(
         (rows.fate == MessageFate.REFUSED) & (frame.t_s >= rows.arrive_s)
     ).tolist():
-        why = frame.reasons.get(int(rows.number[place]), "refused")
+        why = frame.reasons.get(int(rows.number[index]), "refused")
         if why != _ROUTINE_REJECTION:
-            found.setdefault(why, []).append(place)
+            found.setdefault(why, []).append(index)
     return [
-        _note(frame, places[0], f"✖ {why}{_times(places)}", "", BAD)
-        for why, places in list(found.items())[:_MAX_NOTES]
+        _note(frame, indexes[0], f"✖ {why}{_times(indexes)}", "", BAD)
+        for why, indexes in list(found.items())[:_MAX_NOTES]
     ]
 
 
@@ -459,14 +465,14 @@ def _missing(frame: SceneFrame) -> list[Label]:
     """Return a label for each agent that missed a consensus message that other agents received."""
     rows = frame.messages
     found: dict[int, list[int]] = {}
-    for place in np.flatnonzero(rows.fate == MessageFate.MISSING).tolist():
-        found.setdefault(int(rows.receiver[place]), []).append(place)
+    for index in np.flatnonzero(rows.fate == MessageFate.MISSING).tolist():
+        found.setdefault(int(rows.receiver[index]), []).append(index)
     return [
         _note(
-            frame, places[0], f"? no record of arrival{_times(places)}",
+            frame, indexes[0], f"? no record of arrival{_times(indexes)}",
             f"{frame.seats.ids[receiver]} has no record of it", DIM,
         )
-        for receiver, places in list(found.items())[:_MAX_NOTES]
+        for receiver, indexes in list(found.items())[:_MAX_NOTES]
     ]  # fmt: skip
 
 
@@ -477,23 +483,23 @@ def _late(frame: SceneFrame) -> list[Label]:
     )
     return [
         _note(
-            frame, place,
-            f"◷ {KIND_NAMES[int(rows.kind[place])]}, {rows.flight_ms[place] / 1000:.1f} s in transit",
+            frame, index,
+            f"◷ {KIND_NAMES[int(rows.kind[index])]}, {rows.flight_ms[index] / 1000:.1f} s in transit",
             "", WARN,
         )
-        for place in np.flatnonzero(late)[:_MAX_NOTES].tolist()
+        for index in np.flatnonzero(late)[:_MAX_NOTES].tolist()
     ]  # fmt: skip
 
 
-def _times(places: list[int]) -> str:
-    return f" × {len(places)}" if len(places) > 1 else ""
+def _times(indexes: list[int]) -> str:
+    return f" × {len(indexes)}" if len(indexes) > 1 else ""
 
 
-def _note(frame: SceneFrame, place: int, title: str, sub: str, colour: Colour) -> Label:
-    number = int(frame.messages.number[place])
+def _note(frame: SceneFrame, index: int, title: str, sub: str, colour: Colour) -> Label:
+    number = int(frame.messages.number[index])
     return Label(
         f"message:{number}",
-        _tuple(frame.heads[place]),
+        _tuple(frame.heads[index]),
         title,
         sub,
         colour,
@@ -504,5 +510,5 @@ def _note(frame: SceneFrame, place: int, title: str, sub: str, colour: Colour) -
     )
 
 
-def _tuple(place: Floats | tuple[float, ...]) -> tuple[float, float, float]:
-    return float(place[0]), float(place[1]), float(place[2])
+def _tuple(position: Floats | tuple[float, ...]) -> tuple[float, float, float]:
+    return float(position[0]), float(position[1]), float(position[2])

@@ -15,7 +15,7 @@ from controlroom.window.scene.buffers import CurveBuffer, Floats, PointBuffer, R
 from controlroom.window.scene.camera import SceneCamera
 from controlroom.window.scene.failing_path import NO_PATH, FailingPath, failing_path
 from controlroom.window.scene.fleet import FleetLayout, lay_out_fleet
-from controlroom.window.scene.hosts import draw_hosts, host_look, services_by_host
+from controlroom.window.scene.hosts import draw_hosts, host_appearance, services_by_host
 from controlroom.window.scene.map_objects import FloorRows, floor_rows
 from controlroom.window.scene.votes import RoundTally
 from engine.stream.state import Health, ScreenState
@@ -67,7 +67,7 @@ class FleetLayer:
         self._bands = Bands()
         self._changed, self._rebuilt = ChangeDetector(), ChangeDetector()
         self._names: tuple[object, ...] = ()
-        self._looks: tuple[object, ...] = ()
+        self._appearances: tuple[object, ...] = ()
         self.plan: FleetLayout = _EMPTY_LAYOUT
         self.beads = traffic.beads(_EMPTY_LAYOUT, {}, np.zeros(0))
 
@@ -100,11 +100,11 @@ class FleetLayer:
         self._links.end()
         # Most states change only the traffic, which the bodies and their rings do not show.
         healths = [it.health for it in rows.bodies.values()]
-        hosts = [host_look(state, it.name) for it in plan.hosts]
-        looks = (self._names, healths, hosts, self.path, focus)
-        if looks == self._looks:
+        hosts = [host_appearance(state, it.name) for it in plan.hosts]
+        appearances = (self._names, healths, hosts, self.path, focus)
+        if appearances == self._appearances:
             return
-        self._looks = looks
+        self._appearances = appearances
         for buffer in (self._bodies, self._floor, self._crosses, self._glow):
             buffer.begin()
         traffic.draw_path(plan, self.path.links, self._glow, self._crosses, dim)
@@ -138,8 +138,8 @@ class RingPositions(NamedTuple):
     plan: Seats
     at: Floats
     """The position of each agent."""
-    outside: Floats
-    turn: float
+    quarantine_progress: Floats
+    rotation: float
 
 
 class AgentLayer:
@@ -158,24 +158,31 @@ class AgentLayer:
         self._gauges: ArcTable = self._bands.keep()
         self._rings: ArcTable = self._bands.keep()
         self._armed, self._reported = ChangeDetector(), ChangeDetector()
-        self._looks: list[tuple[str, Health, bool]] = []
+        self._appearances: list[tuple[str, Health, bool]] = []
         """What is drawn of the agents' rows. It stays the same object while that is unchanged."""
 
     def follow(self, sitting: RingPositions, state: ScreenState, focus: frozenset[str]) -> None:
         """Rebuild the agents' geometry if their positions, their state or the highlighted objects changed."""
-        plan, at, outside, turn = sitting
+        plan, at, quarantine_progress, rotation = sitting
         if self._reported.by(state.agents):
-            looks = [(it.id, it.health, it.primary) for it in state.agents.values()]
-            self._looks = self._looks if looks == self._looks else looks
-        if not self._seated.by(plan, at, self._looks, focus):
+            appearances = [(it.id, it.health, it.primary) for it in state.agents.values()]
+            self._appearances = (
+                self._appearances if appearances == self._appearances else appearances
+            )
+        if not self._seated.by(plan, at, self._appearances, focus):
             return
         self._bodies.begin()
         self._kept = fixed_objects.agents(
-            plan, at, state.agents, outside, self._bodies, lambda name: dim_of(focus, name)
+            plan,
+            at,
+            state.agents,
+            quarantine_progress,
+            self._bodies,
+            lambda name: dim_of(focus, name),
         )
         self._bodies.end()
         self._ring.begin()
-        fixed_objects.draw_ring(plan, turn, outside, at, self._ring, self._bands)
+        fixed_objects.draw_ring(plan, rotation, quarantine_progress, at, self._ring, self._bands)
         self._ring.end()
         self._around = self._bands.keep()
 
@@ -183,10 +190,16 @@ class AgentLayer:
         self, sitting: RingPositions, tally: RoundTally | None, quorum: int, focus: frozenset[str]
     ) -> None:
         """Rebuild the vote gauges if their inputs have changed."""
-        plan, at, outside, _ = sitting
+        plan, at, quarantine_progress, _ = sitting
         if self._counted.by(plan, at, tally, float(quorum), focus):
             fixed_objects.gauges(
-                plan, at, tally, quorum, outside, self._bands, lambda name: dim_of(focus, name)
+                plan,
+                at,
+                tally,
+                quorum,
+                quarantine_progress,
+                self._bands,
+                lambda name: dim_of(focus, name),
             )
             self._gauges = self._bands.keep()
 
@@ -202,8 +215,8 @@ class AgentLayer:
 
     def face(self, eye: SceneCamera) -> None:
         """Turn the gauges and rings to face the camera, if they or the camera have changed."""
-        looks = tuple(eye.right.tolist() + eye.up.tolist())
-        if self._faced.by(self._kept, self._around, self._gauges, self._rings, *looks):
+        camera_axes = tuple(eye.right.tolist() + eye.up.tolist())
+        if self._faced.by(self._kept, self._around, self._gauges, self._rings, *camera_axes):
             self._ribbons.begin()
             if self._kept is not None:
                 self._bands.add(self._kept.bands)

@@ -141,13 +141,13 @@ class MessageTable:
         self._last = np.full(CAPACITY // CHUNK, -np.inf)
         self._starts: OrderedDict[object, float] = OrderedDict()
         self._phases: OrderedDict[_Phase, int] = OrderedDict()
-        self._said: OrderedDict[tuple[int, int, int, int], _SenderPhase] = OrderedDict()
+        self._sender_phases: OrderedDict[tuple[int, int, int, int], _SenderPhase] = OrderedDict()
         self._bundles: dict[tuple[object, ...], int] = {}
         self.taken = 0
         """Number of records received."""
-        self.folded = 0
+        self.aggregated = 0
         """Number of records that were aggregated into another record's row."""
-        self.strangers = 0
+        self.unknown_agent_records = 0
         """Number of records that name an unknown agent."""
         self.forgotten = 0
         """Number of records whose rows were dropped because the table was full."""
@@ -177,7 +177,7 @@ class MessageTable:
             for sent in records
             if sent.event.sender in self._index and sent.event.receiver in self._index
         ]
-        self.strangers += len(records) - len(known)
+        self.unknown_agent_records += len(records) - len(known)
         if not known:
             return
         self._begin_rounds(known)
@@ -185,8 +185,8 @@ class MessageTable:
         sent_s = np.array([sent.sent_s for sent in known])
         received_s = np.array([sent.received_s for sent in known])
         leave, arrive = flights(start, sent_s, received_s)
-        for place, sent in enumerate(known):
-            self._put(sent, leave[place] + self._late_s, arrive[place] + self._late_s)
+        for index, sent in enumerate(known):
+            self._put(sent, leave[index] + self._late_s, arrive[index] + self._late_s)
         if self._missing is not None:
             self._seek(self._missing, known)
 
@@ -196,8 +196,8 @@ class MessageTable:
         If the message turns out to have arrived after all, its row is hidden.
         """
         for sent in known:
-            saying = missing.heard(sent)
-            row = self._lacking.pop((saying, sent.event.receiver), None) if saying else None
+            broadcast = missing.record_delivery(sent)
+            row = self._lacking.pop((broadcast, sent.event.receiver), None) if broadcast else None
             if row is not None:
                 self._columns["leave_s"][row] = np.inf
         for lack in missing.overdue():
@@ -208,7 +208,7 @@ class MessageTable:
         event, number = lack.first.event, -len(self.lacks) - 1
         leave = lack.first.sent_s + self._late_s + NOTICED_S
         values = (
-            number, self._index[lack.saying.sender], self._index[lack.receiver],
+            number, self._index[lack.broadcast.sender], self._index[lack.receiver],
             _KIND.get(event.kind, _OTHER), event.view, event.sequence_number,
             int.from_bytes(event.digest[:8].ljust(8, b"\0"), "big", signed=True),
             leave, leave + LOST_S, 0.0, MessageFate.MISSING, 0, 0,
@@ -217,7 +217,7 @@ class MessageTable:
             self._columns[name][row] = value
         self._span(row, leave, leave + LOST_S + FALLS_S)
         self.lacks[number] = lack
-        self._lacking[lack.saying, lack.receiver] = row
+        self._lacking[lack.broadcast, lack.receiver] = row
 
     def _begin_rounds(self, known: Sequence[TimedMessage]) -> None:
         """Record the start time of each new consensus round: the send time of its earliest message.
@@ -244,10 +244,18 @@ class MessageTable:
         digest = int.from_bytes(event.digest[:8].ljust(8, b"\0"), "big", signed=True)
         # A rejected message is no evidence against its sender: it may be another agent's forwarded
         # vote.
-        place = (sender, kind, event.view, event.sequence_number)
-        said = None if event.refused else self._heard(event.kind, place, digest)
-        twin = 0 if said is None or not said.twins else 1 + (digest != said.digest)
-        if not twin and fate is MessageFate.TAKEN and self._fold(sent, sender, receiver, arrive):
+        phase_key = (sender, kind, event.view, event.sequence_number)
+        sender_phase = None if event.refused else self._record_digest(event.kind, phase_key, digest)
+        twin = (
+            0
+            if sender_phase is None or not sender_phase.twins
+            else 1 + (digest != sender_phase.digest)
+        )
+        if (
+            not twin
+            and fate is MessageFate.TAKEN
+            and self._aggregate(sent, sender, receiver, arrive)
+        ):
             return
         row = self._room()
         values = (
@@ -256,8 +264,8 @@ class MessageTable:
         )  # fmt: skip
         for name, value in zip(MessageRows._fields, values, strict=True):
             self._columns[name][row] = value
-        if said is not None:
-            said.rows.append(row)
+        if sender_phase is not None:
+            sender_phase.rows.append(row)
         if event.refused:
             self.reasons[sent.number] = event.refused
         self._span(row, leave, arrive + (FALLS_S if fate else LINGERS_S))
@@ -267,7 +275,9 @@ class MessageTable:
         self._first[chunk] = min(self._first[chunk], leave)
         self._last[chunk] = max(self._last[chunk], gone)
 
-    def _heard(self, name: str, key: tuple[int, int, int, int], digest: int) -> _SenderPhase | None:
+    def _record_digest(
+        self, name: str, key: tuple[int, int, int, int], digest: int
+    ) -> _SenderPhase | None:
         """Record the hash of a message that an agent sent in one phase of a consensus round.
 
         If the agent sends a different hash in the same phase, all its messages of that phase are
@@ -275,18 +285,18 @@ class MessageTable:
         """
         if name not in _SLOTTED:
             return None
-        said = self._said.get(key)
-        if said is None:
-            said = self._said[key] = _SenderPhase(digest)
-            if len(self._said) > MAX_ROUNDS * 8:
-                self._said.popitem(last=False)
-        elif digest != said.digest and not said.twins:
-            said.twins = True
-            self._columns["twin"][said.rows] = 1
-            self.contradictions[key] = (said.digest, digest)
-        return said
+        sender_phase = self._sender_phases.get(key)
+        if sender_phase is None:
+            sender_phase = self._sender_phases[key] = _SenderPhase(digest)
+            if len(self._sender_phases) > MAX_ROUNDS * 8:
+                self._sender_phases.popitem(last=False)
+        elif digest != sender_phase.digest and not sender_phase.twins:
+            sender_phase.twins = True
+            self._columns["twin"][sender_phase.rows] = 1
+            self.contradictions[key] = (sender_phase.digest, digest)
+        return sender_phase
 
-    def _fold(self, sent: TimedMessage, sender: int, receiver: int, arrive: float) -> bool:
+    def _aggregate(self, sent: TimedMessage, sender: int, receiver: int, arrive: float) -> bool:
         """Merge a message into a shared table row if its consensus phase has too many to draw singly.
 
         The limit is ``MAX_INDIVIDUAL_RECORDS``. Returns True if the message was merged.
@@ -304,7 +314,7 @@ class MessageTable:
         if row is None:
             self._bundles[bundle] = self._length
             return False
-        self.folded += 1
+        self.aggregated += 1
         self._columns["records"][row] += 1
         longest = max(self._columns["arrive_s"][row], arrive)
         self._columns["arrive_s"][row] = longest
@@ -330,24 +340,24 @@ class MessageTable:
         self._first[chunks:], self._last[chunks:] = np.inf, -np.inf
         self._bundles = {name: row - half for name, row in self._bundles.items() if row >= half}
         self._lacking = {name: row - half for name, row in self._lacking.items() if row >= half}
-        for said in self._said.values():
-            said.rows = [row - half for row in said.rows if row >= half]
+        for sender_phase in self._sender_phases.values():
+            sender_phase.rows = [row - half for row in sender_phase.rows if row >= half]
         while len(self.contradictions) > MAX_ROUNDS:
             del self.contradictions[next(iter(self.contradictions))]
 
     # --- queries ----------------------------------------------------------------------------------
 
-    def under_way(self, t_s: float) -> MessageRows:
+    def in_flight(self, t_s: float) -> MessageRows:
         """Return the consensus messages that are visible at ``t_s``.
 
         A message is visible in flight and during the short animation of its arrival or loss.
         """
         chunks = np.flatnonzero((self._first <= t_s) & (self._last >= t_s))
-        found = [self._chunk_under_way(int(chunk), t_s) for chunk in chunks]
+        found = [self._chunk_in_flight(int(chunk), t_s) for chunk in chunks]
         chosen = np.concatenate(found) if found else np.zeros(0, np.int64)
         return self.rows.where(chosen)
 
-    def _chunk_under_way(self, chunk: int, t_s: float) -> Numbers:
+    def _chunk_in_flight(self, chunk: int, t_s: float) -> Numbers:
         rows = slice(chunk * CHUNK, min((chunk + 1) * CHUNK, self._length))
         columns = self._columns
         gone = columns["arrive_s"][rows] + np.where(columns["fate"][rows], FALLS_S, LINGERS_S)

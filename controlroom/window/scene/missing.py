@@ -32,7 +32,7 @@ class BroadcastKey(NamedTuple):
 class MissingDelivery(NamedTuple):
     """A broadcast and one receiver that has no record of it."""
 
-    saying: BroadcastKey
+    broadcast: BroadcastKey
     receiver: str
     first: TimedMessage
     """The record of the same broadcast from another receiver."""
@@ -54,7 +54,7 @@ class MissingDeliveryDetector:
         self.given_up = 0
         """Number of broadcasts dropped because the tracker was full."""
 
-    def heard(self, sent: TimedMessage) -> BroadcastKey | None:
+    def record_delivery(self, sent: TimedMessage) -> BroadcastKey | None:
         """Record that an agent received the given consensus message.
 
         Returns the key of the broadcast to which the message belongs, or None if it was not broadcast.
@@ -65,21 +65,21 @@ class MissingDeliveryDetector:
         self._listening.add(event.receiver)
         if event.kind not in _BROADCAST_KINDS:
             return None
-        saying = BroadcastKey(event.sender, event.kind, event.view, event.sequence_number)
-        if saying in self._closed:
-            return saying
-        known = self._open.get(saying)
+        broadcast = BroadcastKey(event.sender, event.kind, event.view, event.sequence_number)
+        if broadcast in self._closed:
+            return broadcast
+        known = self._open.get(broadcast)
         if known is None:
-            self._open[saying] = (sent, {event.receiver})
+            self._open[broadcast] = (sent, {event.receiver})
         else:
             first, receivers = known
             receivers.add(event.receiver)
             if sent.sent_s < first.sent_s:
-                self._open[saying] = (sent, receivers)
+                self._open[broadcast] = (sent, receivers)
         while len(self._open) > MAX_PENDING:
             self._open.popitem(last=False)
             self.given_up += 1
-        return saying
+        return broadcast
 
     def overdue(self) -> list[MissingDelivery]:
         """Return the broadcast messages that an agent has still not received after ``WAIT_S``.
@@ -87,19 +87,19 @@ class MissingDeliveryDetector:
         Each missing delivery is returned only once.
         """
         found: list[MissingDelivery] = []
-        for saying in list(self._open):
-            first, receivers = self._open[saying]
+        for broadcast in list(self._open):
+            first, receivers = self._open[broadcast]
             if first.sent_s > self._now_s - WAIT_S:
                 break
-            del self._open[saying]
-            self._close(saying)
+            del self._open[broadcast]
+            self._close(broadcast)
             if first.sent_s < self._began_s + WARM_UP_S:
                 continue
-            lacking = (self._members & self._listening) - receivers - {saying.sender}
-            found += [MissingDelivery(saying, receiver, first) for receiver in sorted(lacking)]
+            lacking = (self._members & self._listening) - receivers - {broadcast.sender}
+            found += [MissingDelivery(broadcast, receiver, first) for receiver in sorted(lacking)]
         return found
 
-    def _close(self, saying: BroadcastKey) -> None:
-        self._closed[saying] = None
+    def _close(self, broadcast: BroadcastKey) -> None:
+        self._closed[broadcast] = None
         if len(self._closed) > MAX_PENDING:
             self._closed.popitem(last=False)

@@ -64,16 +64,16 @@ class SceneFrame(NamedTuple):
     seats: Seats
     agents: Floats
     """The position of each agent, in the order of ``seats.ids``."""
-    outside: Floats
+    quarantine_progress: Floats
     """How far each agent has moved out of the ring because of quarantine, from 0 to 1."""
-    ground: FleetLayout
+    fleet_layout: FleetLayout
     episode: IncidentTiming | None
     tally: RoundTally | None
     messages: MessageRows
     """The messages that are visible in this frame."""
     heads: Floats
     """The positions of the visible messages."""
-    well: Mapping[str, int]
+    healthy_by_role: Mapping[str, int]
     """Number of healthy agents, by role."""
     turning: bool
     """Whether a view change is being animated."""
@@ -83,7 +83,7 @@ class SceneFrame(NamedTuple):
     """The missing messages, by record number."""
     contradictions: Mapping[tuple[int, int, int, int], tuple[int, int]]
     """Two conflicting digests from one agent, keyed by sender, kind, view and sequence number."""
-    folded: dict[str, int]
+    aggregated: dict[str, int]
     """Counts of aggregated or omitted items, by description, for display in the legend."""
     path: FailingPath = NO_PATH
 
@@ -119,12 +119,12 @@ class SceneModel:
         self._waiting: list[TimedMessage] = []
         self._bands = Bands()
         self._fleet = FleetLayer(self.buffers.services, self.buffers.links, self.buffers.floor)
-        self._council = AgentLayer(self.buffers.agents, self.buffers.lines, self.buffers.gauges)
+        self._agent_layer = AgentLayer(self.buffers.agents, self.buffers.lines, self.buffers.gauges)
         self._moved = ChangeDetector()
         self._at: Floats = np.zeros((0, 3), np.float32)
         self._episode: tuple[object, IncidentTiming | None] = (None, None)
         self._tally: tuple[object, RoundTally | None] = (None, None)
-        self._well: tuple[object, Mapping[str, int]] = (None, {})
+        self._healthy_counts_cache: tuple[object, Mapping[str, int]] = (None, {})
 
     @property
     def messages(self) -> MessageTable:
@@ -141,7 +141,7 @@ class SceneModel:
     def show(self, t_s: float, state: ScreenState) -> None:
         """Update the scene's agents, consensus leader and quarantines from a state received at ``t_s``."""
         members = tuple((row.id, row.role) for row in state.agents.values())
-        hosts = tuple(row.place for row in state.agents.values())
+        hosts = tuple(row.node_name for row in state.agents.values())
         if members and (members, hosts) != self._cast:
             self._cast = (members, hosts)
             self._seats = seats(members[:MAX_AGENTS], hosts[:MAX_AGENTS])
@@ -156,7 +156,7 @@ class SceneModel:
         if state.swarm is not None and state.swarm.primary:
             self._turns.note(t_s, state.swarm.primary, quarantined_agents(state))
 
-    def hear(self, records: Sequence[TimedMessage]) -> None:
+    def ingest(self, records: Sequence[TimedMessage]) -> None:
         """Add traced consensus messages to the scene.
 
         They are buffered until a state update has named the agents.
@@ -179,35 +179,35 @@ class SceneModel:
         state = moment.state if moment is not None else ScreenState()
         it = self._incident(moment)
         plan, buffers = self._seats, self.buffers
-        at, outside, turn = self._sit(t_s)
+        at, quarantine_progress, rotation = self._sit(t_s)
         counted = self._count(t_s)
         quorum = state.swarm.quorum if state.swarm is not None else 0
         self._fleet.follow(state, self.focus)
-        sitting = RingPositions(plan, at, outside, turn)
-        self._council.follow(sitting, state, self.focus)
-        self._council.count(sitting, counted, quorum, self.focus)
+        sitting = RingPositions(plan, at, quarantine_progress, rotation)
+        self._agent_layer.follow(sitting, state, self.focus)
+        self._agent_layer.count(sitting, counted, quorum, self.focus)
         holding = fixed_objects.holds_certificate(it, t_s)
         frozen = state.swarm is not None and state.swarm.frozen
-        self._council.arm(holding=holding, frozen=frozen)
-        self._council.face(eye)
+        self._agent_layer.arm(holding=holding, frozen=frozen)
+        self._agent_layer.face(eye)
         moving = (buffers.heads, buffers.splats, buffers.ribbons)
         for buffer in moving:
             buffer.begin()
-        self._council.draw(buffers.splats, buffers.heads)
+        self._agent_layer.draw(buffers.splats, buffers.heads)
         self._fleet.draw(t_s, buffers.splats, buffers.heads, still=self.still)
         fixed_objects.actuator(holding, buffers.heads, buffers.splats)
-        rows = self._messages.under_way(t_s)
+        rows = self._messages.in_flight(t_s)
         heads = self._draw_messages(rows, at, t_s)
         if it is not None:
             brush = incident.Brush(self._bands, buffers.splats, buffers.heads, self.still)
-            incident.draw(it, t_s, self._top_of, self._place_of, brush)
+            incident.draw(it, t_s, self._top_of, self._position_of, brush)
         self._bands.draw(buffers.ribbons, eye.right, eye.up)
         for buffer in moving:
             buffer.end()
         return SceneFrame(
-            t_s, state, plan, at, outside, self._fleet.plan, it, counted, rows, heads,
+            t_s, state, plan, at, quarantine_progress, self._fleet.plan, it, counted, rows, heads,
             self._wells(state), self._turns.turning(t_s), self._messages.reasons,
-            self._messages.lacks, self._messages.contradictions, self._folded(rows, state),
+            self._messages.lacks, self._messages.contradictions, self._aggregated_counts(rows, state),
             path=self._fleet.path,
         )  # fmt: skip
 
@@ -218,11 +218,11 @@ class SceneModel:
         quarantine, and the ring's rotation.
         """
         plan = self._seats
-        outside = self._turns.outside(plan, t_s, still=self.still)
-        turn = self._turns.turn(plan, t_s, still=self.still)
-        if self._moved.by(plan, turn, float(outside.sum())):
-            self._at = agent_positions(plan, turn, outside)
-        return self._at, outside, turn
+        quarantine_progress = self._turns.quarantine_progress(plan, t_s, still=self.still)
+        rotation = self._turns.rotation_at(plan, t_s, still=self.still)
+        if self._moved.by(plan, rotation, float(quarantine_progress.sum())):
+            self._at = agent_positions(plan, rotation, quarantine_progress)
+        return self._at, quarantine_progress, rotation
 
     def _count(self, t_s: float) -> RoundTally | None:
         """Return the vote counts of the displayed consensus round, recomputed 20 times per second."""
@@ -252,10 +252,10 @@ class SceneModel:
 
     def _wells(self, state: ScreenState) -> Mapping[str, int]:
         """Return the number of healthy agents by role, computed once per state."""
-        if self._well[0] is not state:
+        if self._healthy_counts_cache[0] is not state:
             counts = Counter(row.role for row in state.agents.values() if row.health is Health.OK)
-            self._well = (state, counts)
-        return self._well[1]
+            self._healthy_counts_cache = (state, counts)
+        return self._healthy_counts_cache[1]
 
     def _draw_messages(self, rows: MessageRows, at: Floats, t_s: float) -> Floats:
         dim = None
@@ -273,17 +273,17 @@ class SceneModel:
         row = floor.row_of.get(service)
         if row is None:
             return None
-        top: Floats = lifted(floor.places[row], fixed_objects.SERVICE_HEIGHT * floor.size)[0]
+        top: Floats = lifted(floor.positions[row], fixed_objects.SERVICE_HEIGHT * floor.size)[0]
         return top
 
-    def _place_of(self, agent: str) -> Floats | None:
+    def _position_of(self, agent: str) -> Floats | None:
         row = self._seats.row_of.get(agent)
         if row is None:
             return None
-        place: Floats = self._at[row]
-        return place
+        position: Floats = self._at[row]
+        return position
 
-    def _folded(self, rows: MessageRows, state: ScreenState) -> dict[str, int]:
+    def _aggregated_counts(self, rows: MessageRows, state: ScreenState) -> dict[str, int]:
         buffers, floor = self.buffers, self._fleet.plan
         counts = {
             "messages drawn together": int(np.maximum(rows.records - 1, 0).sum()),
@@ -291,14 +291,14 @@ class SceneModel:
             if len(rows.records) > comets.MAX_HEADS
             else 0,
             "beads": self._fleet.beads.left,
-            "services": floor.folded_services,
+            "services": floor.omitted_services,
             "sites": max(0, len(state.sites) - MAX_SITES),
             "external dependencies": max(0, len(state.externals) - MAX_EXTERNALS),
-            "links": floor.folded_links,
+            "links": floor.omitted_links,
             "splats": buffers.splats.dropped,
             "heads": buffers.heads.dropped,
             "bands": sum(it.dropped for it in (buffers.ribbons, buffers.gauges, buffers.floor)),
-            "records of unknown agents": self._messages.strangers,
+            "records of unknown agents": self._messages.unknown_agent_records,
             "old records dropped": self._messages.forgotten,
         }
         return {what: count for what, count in counts.items() if count}

@@ -20,25 +20,25 @@ class PickedObject(NamedTuple):
 
     id: str
     """One of ``agent:ID``, ``service:NAME``, ``link:CALLER>CALLEE``, ``message:NUMBER``, ``actuator``."""
-    place: tuple[float, float, float]
+    position: tuple[float, float, float]
 
 
 def pick(frame: SceneFrame, eye: SceneCamera, x: float, y: float) -> PickedObject | None:
     """Return the object at pixel (``x``, ``y``), preferring solid objects, then messages, then links."""
     bodies = [f"agent:{agent}" for agent in frame.seats.ids]
-    bodies += [f"service:{name}" for name in frame.ground.names]
+    bodies += [f"service:{name}" for name in frame.fleet_layout.names]
     bodies.append("actuator")
-    places = np.concatenate([frame.agents, frame.ground.places, ACTUATOR[None]])
+    positions = np.concatenate([frame.agents, frame.fleet_layout.positions, ACTUATOR[None]])
     radii = np.concatenate(
         [
             np.full(len(frame.agents), frame.seats.size),
-            np.full(len(frame.ground.names), frame.ground.size),
+            np.full(len(frame.fleet_layout.names), frame.fleet_layout.size),
             [0.4],
         ]
     )
-    found = _nearest(places, radii, eye, x, y, SLACK_PX)
+    found = _nearest(positions, radii, eye, x, y, SLACK_PX)
     if found is not None:
-        return PickedObject(bodies[found], _tuple(places[found]))
+        return PickedObject(bodies[found], _tuple(positions[found]))
     if len(frame.heads):
         found = _nearest(frame.heads, np.zeros(len(frame.heads)), eye, x, y, MESSAGE_PX)
         if found is not None:
@@ -48,15 +48,15 @@ def pick(frame: SceneFrame, eye: SceneCamera, x: float, y: float) -> PickedObjec
 
 
 def _nearest(
-    places: Floats, radii: Floats, eye: SceneCamera, x: float, y: float, slack: float
+    positions: Floats, radii: Floats, eye: SceneCamera, x: float, y: float, slack: float
 ) -> int | None:
     """Return the index of the frontmost object at the pixel (``x``, ``y``).
 
     If no object covers the pixel, return the closest one within ``slack`` pixels, or None.
     """
-    if not len(places):
+    if not len(positions):
         return None
-    at, depth = eye.project(places)
+    at, depth = eye.project(positions)
     away = np.hypot(at[:, 0] - x, at[:, 1] - y) - radii * eye.scale(depth)
     inside = np.flatnonzero((away <= 0) & (depth > 0))
     if len(inside):
@@ -66,7 +66,7 @@ def _nearest(
 
 
 def _link(frame: SceneFrame, eye: SceneCamera, x: float, y: float) -> PickedObject | None:
-    curves = frame.ground.curves
+    curves = frame.fleet_layout.curves
     if not len(curves):
         return None
     at, depth = eye.project(curves.reshape(-1, 3))
@@ -75,7 +75,7 @@ def _link(frame: SceneFrame, eye: SceneCamera, x: float, y: float) -> PickedObje
     best = int(np.argmin(away))
     if away[best] > LINK_PX + 4.0:
         return None
-    caller, callee = frame.ground.links[best // curves.shape[1]]
+    caller, callee = frame.fleet_layout.links[best // curves.shape[1]]
     return PickedObject(f"link:{caller}>{callee}", _tuple(curves.reshape(-1, 3)[best]))
 
 
@@ -87,7 +87,7 @@ def related(frame: SceneFrame, thing: str) -> frozenset[str]:
     kind, _, name = thing.partition(":")
     found = {thing}
     if kind == "service":
-        for caller, callee in frame.ground.links:
+        for caller, callee in frame.fleet_layout.links:
             if name in (caller, callee):
                 found |= {f"link:{caller}>{callee}", f"service:{caller}", f"service:{callee}"}
     elif kind == "link":
@@ -100,10 +100,10 @@ def related(frame: SceneFrame, thing: str) -> frozenset[str]:
         found |= {f"agent:{frame.seats.ids[i]}" for i in members.tolist()}
     elif kind == "message":
         rows = frame.messages
-        for place in np.flatnonzero(rows.number == int(name)).tolist():
+        for index in np.flatnonzero(rows.number == int(name)).tolist():
             found |= {
-                f"agent:{frame.seats.ids[int(rows.sender[place])]}",
-                f"agent:{frame.seats.ids[int(rows.receiver[place])]}",
+                f"agent:{frame.seats.ids[int(rows.sender[index])]}",
+                f"agent:{frame.seats.ids[int(rows.receiver[index])]}",
             }
     return frozenset(found)
 
@@ -114,10 +114,10 @@ def search(frame: SceneFrame, words: str) -> list[str]:
     if not wanted:
         return []
     names = [f"agent:{agent}" for agent in frame.seats.ids]
-    names += [f"service:{name}" for name in frame.ground.names]
-    names += [f"link:{caller}>{callee}" for caller, callee in frame.ground.links]
+    names += [f"service:{name}" for name in frame.fleet_layout.names]
+    names += [f"link:{caller}>{callee}" for caller, callee in frame.fleet_layout.links]
     return [name for name in names if wanted in name.partition(":")[2].lower()]
 
 
-def _tuple(place: Floats) -> tuple[float, float, float]:
-    return float(place[0]), float(place[1]), float(place[2])
+def _tuple(position: Floats) -> tuple[float, float, float]:
+    return float(position[0]), float(position[1]), float(position[2])

@@ -43,13 +43,13 @@ def _transformed(
     data: vtkPolyData,
     *,
     scale: tuple[float, float, float] = (1.0, 1.0, 1.0),
-    turn: tuple[float, float, float, float] = (0.0, 1.0, 0.0, 0.0),
+    rotation: tuple[float, float, float, float] = (0.0, 1.0, 0.0, 0.0),
     by: tuple[float, float, float] = (0.0, 0.0, 0.0),
 ) -> vtkPolyData:
     """Return a copy of the mesh that is scaled, then rotated (degrees and axis), then translated."""
     transform = vtkTransform()
     transform.Translate(*by)
-    transform.RotateWXYZ(*turn)
+    transform.RotateWXYZ(*rotation)
     transform.Scale(*scale)
     moved = vtkTransformFilter()
     moved.SetInputData(data)
@@ -102,7 +102,7 @@ def spike(height: float = 1.7, radius: float = 1.0, sides: int = 4) -> vtkPolyDa
 def pyramid() -> vtkPolyData:
     """Return an upright pyramid."""
     return _with_normals(
-        _transformed(spike(1.75, 1.18), turn=(-90.0, 0.0, 1.0, 0.0), by=(0, 0, 0.15))
+        _transformed(spike(1.75, 1.18), rotation=(-90.0, 0.0, 1.0, 0.0), by=(0, 0, 0.15))
     )
 
 
@@ -113,7 +113,7 @@ def cube(size: float = 1.45) -> vtkPolyData:
     source.SetYLength(size)
     source.SetZLength(size)
     source.Update()
-    return _with_normals(_transformed(source.GetOutput(), turn=(28.0, 0.0, 0.0, 1.0)))
+    return _with_normals(_transformed(source.GetOutput(), rotation=(28.0, 0.0, 0.0, 1.0)))
 
 
 def torus(hole: float, thick: float, detail: int, *, upright: bool) -> vtkPolyData:
@@ -128,8 +128,8 @@ def torus(hole: float, thick: float, detail: int, *, upright: bool) -> vtkPolyDa
     source.SetWResolution(1)
     source.GenerateTextureCoordinatesOff()
     source.Update()
-    turn = (90.0, 0.0, 1.0, 0.0) if upright else (0.0, 1.0, 0.0, 0.0)
-    return _with_normals(_transformed(source.GetOutput(), turn=turn), sharp=False)
+    rotation = (90.0, 0.0, 1.0, 0.0) if upright else (0.0, 1.0, 0.0, 0.0)
+    return _with_normals(_transformed(source.GetOutput(), rotation=rotation), sharp=False)
 
 
 def ringed_ball() -> vtkPolyData:
@@ -175,8 +175,8 @@ def cross() -> vtkPolyData:
         bar.SetYLength(lengths[1])
         bar.SetZLength(lengths[2])
         bar.Update()
-        tilted = _transformed(bar.GetOutput(), turn=(45.0, 1.0, 0.0, 0.0))
-        both.AddInputData(_with_normals(_transformed(tilted, turn=(45.0, 0.0, 1.0, 0.0))))
+        tilted = _transformed(bar.GetOutput(), rotation=(45.0, 1.0, 0.0, 0.0))
+        both.AddInputData(_with_normals(_transformed(tilted, rotation=(45.0, 0.0, 1.0, 0.0))))
     return _joined(both)
 
 
@@ -196,9 +196,9 @@ def services() -> list[vtkPolyData]:
 def actuator() -> vtkPolyData:
     """Return the actuator's mesh: two pyramids joined at their bases."""
     both = vtkAppendPolyData()
-    for turn in (-90.0, 90.0):
+    for angle_deg in (-90.0, 90.0):
         half = _transformed(spike(1.5, 0.8, 6), by=(0.75, 0.0, 0.0))
-        both.AddInputData(_transformed(half, turn=(turn, 0.0, 1.0, 0.0)))
+        both.AddInputData(_transformed(half, rotation=(angle_deg, 0.0, 1.0, 0.0)))
     return _with_normals(_joined(both))
 
 

@@ -104,17 +104,17 @@ def draw(
     if not len(found.which):
         return
     u = (found.phase + (0.0 if still else t_s / found.takes_s)) % 1.0
-    places = _points_on_links(plan, found.which, u)
+    positions = _points_on_links(plan, found.which, u)
     fade = np.minimum(1.0, 8.0 * np.minimum(u, 1.0 - u)) * found.shown
-    well = ~found.broken
+    healthy = ~found.broken
     colours = np.empty((len(u), 3), np.uint8)
     colours[:] = _BEAD_COLOUR
-    splats.put(places[well], shaded(colours[well], 0.75 * fade[well]), BEAD)
+    splats.put(positions[healthy], shaded(colours[healthy], 0.75 * fade[healthy]), BEAD)
     if found.broken.any():
         colours[:] = BAD
         broken = found.broken
         size = BROKEN_BEAD * np.sqrt(fade[broken])
-        heads.put(places[broken], shaded(colours[broken], np.ones(len(size))), size, CROSS)
+        heads.put(positions[broken], shaded(colours[broken], np.ones(len(size))), size, CROSS)
 
 
 def draw_links(
@@ -143,14 +143,14 @@ def draw_path(
     """Draw the links of a failing path as wide, glowing lines with an arrow towards the cause."""
     u = np.linspace(0.0, 1.0, PATH_DOTS)
     for row in [i for i, it in enumerate(plan.links) if it in calls][:MAX_PATH_LINKS]:
-        places = _points_on_links(plan, np.full(PATH_DOTS, row), u)
+        positions = _points_on_links(plan, np.full(PATH_DOTS, row), u)
         # The dots add up, so those of a short link must be fainter.
-        length = float(np.linalg.norm(places[-1] - places[0]))
-        splats.put(places, rgba(BAD, min(0.7, 0.13 * length) * float(dim[row])), 0.085)
+        length = float(np.linalg.norm(positions[-1] - positions[0]))
+        splats.put(positions, rgba(BAD, min(0.7, 0.13 * length) * float(dim[row])), 0.085)
         middle = PATH_DOTS // 2
-        direction = places[middle + 1] - places[middle - 1]
+        direction = positions[middle + 1] - positions[middle - 1]
         if dim[row] == 1.0:
-            heads.put(places[middle][None], rgba(INK, 1.0), 0.27, ARROW, direction)
+            heads.put(positions[middle][None], rgba(INK, 1.0), 0.27, ARROW, direction)
 
 
 def _weight(row: LinkRow | None) -> float:

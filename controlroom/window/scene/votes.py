@@ -17,7 +17,7 @@ HOLD_S = 2.4
 """Maximum time for which the gauges show one round while other rounds are waiting."""
 LINGER_S = 0.4
 """How long a full gauge stays visible."""
-LOOK_BACK_S = 9.0
+LOOKBACK_S = 9.0
 _MAX_ROWS = 40_000
 """Maximum number of rows examined. If the look-back window has more, only the newest are counted."""
 
@@ -41,7 +41,7 @@ class RoundTally(NamedTuple):
 
 def tally(messages: MessageTable, members: int, t_s: float) -> RoundTally | None:
     """Return the vote counts to show at ``t_s``: those of the oldest consensus round still animated."""
-    rows = messages.votes(t_s - LOOK_BACK_S, t_s)
+    rows = messages.votes(t_s - LOOKBACK_S, t_s)
     if len(rows.number) > _MAX_ROWS:
         rows = rows.where(np.arange(len(rows.number) - _MAX_ROWS, len(rows.number)))
     if not len(rows.number):
@@ -62,37 +62,37 @@ def tally(messages: MessageTable, members: int, t_s: float) -> RoundTally | None
 
 
 def _count(rows: MessageRows, members: int, t_s: float, began_s: float, more: int) -> RoundTally:
-    digests, places = np.unique(rows.digest, return_inverse=True)
-    main = digests[np.argmax(np.bincount(places))]
+    digests, digest_indexes = np.unique(rows.digest, return_inverse=True)
+    main = digests[np.argmax(np.bincount(digest_indexes))]
     same = rows.digest == main
-    heard = rows.arrive_s <= t_s
+    received = rows.arrive_s <= t_s
     prepare = (rows.kind == PREPARE) | (rows.kind == PRE_PREPARE)
     commit = rows.kind == COMMIT
     return RoundTally(
         int(rows.view[0]),
         int(rows.sequence_number[0]),
-        _distinct(rows, same & prepare, heard, members, t_s),
-        _distinct(rows, same & commit, heard, members, t_s),
-        _against(rows, ~same & heard, members),
+        _distinct(rows, same & prepare, received, members, t_s),
+        _distinct(rows, same & commit, received, members, t_s),
+        _against(rows, ~same & received, members),
         began_s,
         max(0, more),
         float(rows.flight_ms.max()),
     )
 
 
-def _distinct(rows: MessageRows, chosen: Mask, heard: Mask, members: int, t_s: float) -> Numbers:
+def _distinct(rows: MessageRows, chosen: Mask, received: Mask, members: int, t_s: float) -> Numbers:
     """Count, for each agent, how many different agents it has a consensus vote from, itself included.
 
     A table row that represents several merged messages counts as that many votes.
     """
-    got = chosen & heard
+    got = chosen & received
     single = got & (rows.records == 1)
     pairs = np.unique(rows.receiver[single].astype(np.int64) * members + rows.sender[single])
     found = np.bincount(pairs // members, minlength=members)
     spoken = np.unique(rows.sender[chosen & (rows.leave_s <= t_s)])
     found[spoken] += 1
-    for place in np.flatnonzero(got & (rows.records > 1)):
-        found[rows.receiver[place]] += int(rows.records[place]) - 1
+    for index in np.flatnonzero(got & (rows.records > 1)):
+        found[rows.receiver[index]] += int(rows.records[index]) - 1
     return np.minimum(found, members).astype(np.int64)
 
 

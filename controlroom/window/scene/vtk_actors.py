@@ -139,14 +139,14 @@ class SceneActors:
         # more full-screen passes, a quarter of the total time.
         renderer.UseOITOff()
         renderer.RemoveAllLights()
-        for place, colour, strength in (
+        for position, colour, strength in (
             ((6.0, -16.0, 18.0), (226, 236, 255), 1.0),
             ((-14.0, 8.0, 7.0), (255, 196, 148), 0.55),
             ((10.0, 14.0, 3.0), (120, 170, 255), 0.5),
         ):
             light = vtkLight()
             light.SetLightTypeToSceneLight()
-            light.SetPosition(*place)
+            light.SetPosition(*position)
             light.SetFocalPoint(0.0, 0.0, 0.0)
             light.SetColor(*_unit_rgb(colour))
             light.SetIntensity(strength)
@@ -244,17 +244,17 @@ def _named(array: NDArray[Any], name: str) -> Any:  # noqa: ANN401 -- VTK's arra
     return wrapped
 
 
-def _polydata_view(places: Floats, colours: Bytes) -> vtkPolyData:
+def _polydata_view(positions: Floats, colours: Bytes) -> vtkPolyData:
     data = vtkPolyData()
     points = vtkPoints()
-    points.SetData(numpy_to_vtk(places, deep=0))
+    points.SetData(numpy_to_vtk(positions, deep=0))
     data.SetPoints(points)
     data.GetPointData().SetScalars(_named(colours, "rgba"))
     return data
 
 
 def _points(buffer: PointBuffer, count: int) -> vtkPolyData:
-    data = _polydata_view(buffer.places[:count], buffer.colours[:count])
+    data = _polydata_view(buffer.positions[:count], buffer.colours[:count])
     arrays = data.GetPointData()
     arrays.AddArray(_named(buffer.sizes[:count], "size"))
     arrays.AddArray(_named(buffer.shapes[:count], "shape"))
@@ -275,14 +275,14 @@ def _cells(corners: NDArray[np.int64]) -> vtkCellArray:
 
 def _polylines(buffer: CurveBuffer, count: int) -> vtkPolyData:
     rows = count * CurveBuffer.POINTS
-    data = _polydata_view(buffer.places[:rows], buffer.colours[:rows])
+    data = _polydata_view(buffer.positions[:rows], buffer.colours[:rows])
     data.SetLines(_cells(buffer.cells()[:count]))
     return data
 
 
 def _quads(buffer: RibbonBuffer, count: int) -> vtkPolyData:
     rows = count * (RibbonBuffer.PARTS + 1) * 2
-    data = _polydata_view(buffer.places[:rows], buffer.colours[:rows])
+    data = _polydata_view(buffer.positions[:rows], buffer.colours[:rows])
     data.SetPolys(_cells(buffer.quads()[: count * RibbonBuffer.PARTS]))
     return data
 
@@ -291,7 +291,7 @@ def _flat(mesh: ground_plane.Mesh) -> vtkMapper:
     """Return a mapper for a static mesh."""
     data = vtkPolyData()
     points = vtkPoints()
-    points.SetData(numpy_to_vtk(mesh.places, deep=1))
+    points.SetData(numpy_to_vtk(mesh.positions, deep=1))
     data.SetPoints(points)
     colours = numpy_to_vtk(mesh.colours, deep=1)
     colours.SetName("rgba")
@@ -313,7 +313,7 @@ def _unit_rgb(colour: Colour) -> tuple[float, float, float]:
 def point_camera(renderer: vtkRenderer, eye: SceneCamera) -> None:
     """Move the VTK renderer's camera to the position and target of the given scene camera."""
     camera = renderer.GetActiveCamera()
-    camera.SetPosition(*eye.place)
+    camera.SetPosition(*eye.position)
     camera.SetFocalPoint(*eye.goal)
     camera.SetViewUp(0.0, 0.0, 1.0)
     camera.SetViewAngle(ANGLE_DEG)

@@ -56,5 +56,5 @@ def _observed(evidence: HypothesisEvidence, window: SlidingWindow, now_ms: int) 
         failure = own_failure(window, service, now_ms)
         return Citation(CitationKind.PROBE, failure.reason) if failure is not None else None
     status = window.status(service)
-    found = next((it for it in (status.complaints if status else ()) if it.in_words == text), None)
+    found = next((it for it in (status.findings if status else ()) if it.in_words == text), None)
     return Citation(CitationKind.ORCHESTRATOR, found.kind.value, found.thing) if found else None

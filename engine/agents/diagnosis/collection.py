@@ -96,7 +96,7 @@ def current_hypotheses(incident: IncidentLifecycleState) -> tuple[Hypothesis, ..
 
 def collect_evidence(
     incident: IncidentLifecycleState,
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow,
     outage: Outage,
     now_ms: int,
@@ -105,9 +105,9 @@ def collect_evidence(
     own_findings: Iterable[TrackedFinding] = (),
 ) -> Evidence:
     """Return the evidence for ``incident``, without a ranking of this agent's own."""
-    manifest, findings = machine.manifest, window.checks.uncleared(now_ms)
-    possible = _possible_causes(incident, machine) - window.unrelated
-    possible |= _callers_left_down(incident, machine, window, outage, now_ms)
+    manifest, findings = state_machine.manifest, window.checks.uncleared(now_ms)
+    possible = _possible_causes(incident, state_machine) - window.unrelated
+    possible |= _callers_left_down(incident, state_machine, window, outage, now_ms)
     possible -= _later_faults(incident, window, outage, now_ms)
     possible -= unrelated_backends(window, outage.services, now_ms)
     # A proxy's change that breaks a site does so at once.
@@ -122,7 +122,7 @@ def collect_evidence(
     ).union(*(possible_origins(it, manifest) for it in findings if it.is_cause and it.is_critical))
     logs_changes = bool(window.changes.reports)
     needed = with_dependencies(initial_services(incident, manifest), manifest)
-    cause = machine.causes.get(incident.key)
+    cause = state_machine.causes.get(incident.key)
     confirmed = cause.confirmed.report if cause is not None and cause.confirmed else None
     plans = (it.live.plan for it in incident.attempts if it.live and it.may_have_acted)
     actions = (it for plan in plans for it in plan.actions)
@@ -151,8 +151,10 @@ def collect_evidence(
         symptom_findings=frozenset(
             it.digest for it in findings if it.is_critical and _is_symptom(it, incident, manifest)
         ),
-        deployments=unclaimed_deployments(suspected(window), causes_of_siblings(incident, machine)),
-        changeable=_changeable(incident, machine, window, possible),
+        deployments=unclaimed_deployments(
+            suspected(window), causes_of_siblings(incident, state_machine)
+        ),
+        changeable=_changeable(incident, state_machine, window, possible),
         is_blocked_by_change=any(
             not _is_release(it, window) and blocks_requests(window, it.service, now_ms)
             for it in suspected(window, possible)
@@ -166,7 +168,7 @@ def collect_evidence(
         confirmed=confirmed,
         has_confirmed_ended=confirmed is not None
         and bool(confirmed.finding)
-        and confirmed.finding not in active_findings(machine),
+        and confirmed.finding not in active_findings(state_machine),
         is_undiagnosed=incident.status is IncidentStatus.OPEN,
         open_for_ms=open_for_ms,
         unwalked=_unwalked(window, relevant, now_ms - open_for_ms - WALK_LEAD_MS, now_ms),
@@ -178,13 +180,13 @@ def _unwalked(
 ) -> frozenset[ServiceName]:
     nodes = window.checks.awaiting_walk(since_ms, now_ms)
     specs = (window.manifest.spec(it) for it in services if nodes)
-    states = (window.status(ServiceName(it.name)) for it in specs if it and it.place in nodes)
+    states = (window.status(ServiceName(it.name)) for it in specs if it and it.node in nodes)
     return frozenset(it.name for it in states if it and it.alive and not it.halted)
 
 
 def collect_ranking(
     incident: IncidentLifecycleState,
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow,
     evidence: Evidence,
     *,
@@ -197,17 +199,19 @@ def collect_ranking(
     A fix has restarted the services in ``replaced``. Similar past incidents count only if
     ``uses_history`` is true, because they must not decide a vote.
     """
-    manifest, now_ms = machine.manifest, evidence.now_ms
-    among = suspects(incident, machine.open_incidents, manifest) - window.unrelated
-    among |= _callers_left_down(incident, machine, window, evidence.outage, now_ms)
+    manifest, now_ms = state_machine.manifest, evidence.now_ms
+    among = suspects(incident, state_machine.open_incidents, manifest) - window.unrelated
+    among |= _callers_left_down(incident, state_machine, window, evidence.outage, now_ms)
     among -= _later_faults(incident, window, evidence.outage, now_ms)
     among -= unrelated_backends(window, evidence.outage.services, now_ms)
     among -= relaying_proxies(window, evidence.outage.services, now_ms)
     found = rank(window, manifest, now_ms, among, replaced)
     hypotheses = (
-        weigh_by_history(found.hypotheses, incident, machine) if uses_history else found.hypotheses
+        weigh_by_history(found.hypotheses, incident, state_machine)
+        if uses_history
+        else found.hypotheses
     )
-    claimed = causes_of_siblings(incident, machine)
+    claimed = causes_of_siblings(incident, state_machine)
     hypotheses = tuple(without_claimed_lines(it, claimed) for it in hypotheses)
     named = {it.service for it in hypotheses}
     named |= {location_of(it, manifest) for it in evidence.findings if it.is_cause}
@@ -272,7 +276,7 @@ def _service_evidence(
 def _suspect_evidence(
     window: SlidingWindow, service: ServiceName, since_ms: int, now_ms: int
 ) -> SuspectEvidence:
-    needed, metrics = with_dependencies((service,), window.manifest), window.said(service)
+    needed, metrics = with_dependencies((service,), window.manifest), window.latest_metrics(service)
     awaited = {
         FaultKind.LOCKED: any(window.checks.is_awaited(it, FaultKind.LOCKED) for it in needed),
         FaultKind.USED_UP: window.checks.is_awaited(service, FaultKind.USED_UP),
@@ -318,10 +322,10 @@ def _follows_release(finding: TrackedFinding, window: SlidingWindow) -> bool:
 
 
 def _possible_causes(
-    incident: IncidentLifecycleState, machine: IncidentStateMachine
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
 ) -> frozenset[ServiceName]:
-    manifest = machine.manifest
-    near = suspects(incident, machine.open_incidents, manifest)
+    manifest = state_machine.manifest
+    near = suspects(incident, state_machine.open_incidents, manifest)
     if not is_user_facing(incident, manifest):
         # Only failing users can be the fault of a proxy in front of the affected service.
         near &= with_dependencies(
@@ -332,7 +336,7 @@ def _possible_causes(
 
 def _callers_left_down(
     incident: IncidentLifecycleState,
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow,
     outage: Outage,
     now_ms: int,
@@ -341,7 +345,7 @@ def _callers_left_down(
 
     Their exits count as symptoms of this incident, so no other incident would diagnose them.
     """
-    manifest, subject = machine.manifest, ServiceName(incident.subject)
+    manifest, subject = state_machine.manifest, ServiceName(incident.subject)
     if (
         manifest.spec(subject) is None
         or not window.knows_status(subject, now_ms)
@@ -357,7 +361,7 @@ def _callers_left_down(
         if window.dead_for(it, now_ms)[0]
         and _died_ms(window, it, now_ms) >= outage.onset_ms - MAX_DETECTION_MS
     }
-    others = other_scopes(incident, machine.open_incidents, manifest)
+    others = other_scopes(incident, state_machine.open_incidents, manifest)
     return down.difference(*(it.causes for it in others))
 
 
@@ -395,7 +399,7 @@ def _died_ms(window: SlidingWindow, service: ServiceName, now_ms: int) -> int:
 
 def _changeable(
     incident: IncidentLifecycleState,
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow,
     possible: frozenset[ServiceName],
 ) -> frozenset[ServiceName]:
@@ -406,7 +410,7 @@ def _changeable(
         return (
             frozenset()
         )  # No verdict covers a leak of files, which the demo shop rolls back unjudged.
-    covered = scope_of(incident, machine.manifest).shows_at
+    covered = scope_of(incident, state_machine.manifest).shows_at
     near = possible | {it.service for it in suspected(window, covered) if it.is_requested}
     return near | sharing_suspected_release(window, near)
 

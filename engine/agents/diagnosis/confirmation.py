@@ -11,7 +11,7 @@ from engine.observe.telemetry.check_results import TrackedFinding
 
 
 def confirmed_candidate(
-    causes: Sequence[Candidate], standing: Sequence[Candidate], evidence: Evidence
+    causes: Sequence[Candidate], active_candidates: Sequence[Candidate], evidence: Evidence
 ) -> Candidate | None:
     """Return the leading finding if it is confirmed, or else the dead process that the ledger suspects."""
     for it in causes:
@@ -23,7 +23,7 @@ def confirmed_candidate(
         return None
     matching = (
         it
-        for it in standing
+        for it in active_candidates
         if it.mechanism is Mechanism.PROCESS and it.strength is Strength.CONFIRMED
         if (it.service, it.fault) == (suspect.service, suspect.kind)
     )

@@ -17,34 +17,36 @@ _SUPPORTING = (Mechanism.PROCESS, Mechanism.LOG)
 
 def decide(evidence: Evidence) -> Decision:
     """Return the ranked causes of an incident, what was ruled out, and any reason to wait."""
-    standing = [candidate for mechanism in MECHANISMS for candidate in mechanism(evidence)]
+    candidates = [candidate for mechanism in MECHANISMS for candidate in mechanism(evidence)]
     ruled_out, doubts = list[Objection](), list[Objection]()
     for rule in RULES:
         others = (
-            [*standing, *(it.candidate for it in ruled_out)] if rule.counts_ruled_out else standing
+            [*candidates, *(it.candidate for it in ruled_out)]
+            if rule.counts_ruled_out
+            else candidates
         )
-        found = _objections(rule, standing, others, evidence)
+        found = _objections(rule, candidates, others, evidence)
         if rule.effect is Effect.RULES_OUT:
-            standing = [it for at, it in enumerate(standing) if at not in found]
+            candidates = [it for at, it in enumerate(candidates) if at not in found]
             ruled_out += found.values()
         else:
-            standing = [
+            candidates = [
                 replace(it, strength=Strength.SUSPECTED) if at in found else it
-                for at, it in enumerate(standing)
+                for at, it in enumerate(candidates)
             ]
             doubts += found.values()
     causes = tuple(
         it
-        for it in standing
+        for it in candidates
         if it.strength >= Strength.SUSPECTED and it.mechanism not in _SUPPORTING
     )
-    deployments = (it.deployment for it in standing if it.service in evidence.changeable)
-    symptoms = (it for it in standing if it.mechanism is Mechanism.SYMPTOM)
+    deployments = (it.deployment for it in candidates if it.service in evidence.changeable)
+    symptoms = (it for it in candidates if it.mechanism is Mechanism.SYMPTOM)
     decision = Decision(
         causes=causes,
         ruled_out=tuple(ruled_out),
         doubts=tuple(doubts),
-        confirmed=confirmed_candidate(causes, standing, evidence),
+        confirmed=confirmed_candidate(causes, candidates, evidence),
         symptom=None if causes else next(symptoms, None),
         deployment=next(filter(None, deployments), None),
         is_hidden=is_hidden(causes, evidence),
@@ -54,10 +56,13 @@ def decide(evidence: Evidence) -> Decision:
 
 
 def _objections(
-    rule: Rule, standing: Sequence[Candidate], others: Sequence[Candidate], evidence: Evidence
+    rule: Rule,
+    active_candidates: Sequence[Candidate],
+    others: Sequence[Candidate],
+    evidence: Evidence,
 ) -> dict[int, Objection]:
-    """Apply one rule to all candidates at once, and return its objections by position in ``standing``."""
-    subjects = {at: it for at, it in enumerate(standing) if _is_subject(it, rule)}
+    """Apply one rule to all candidates at once, and return its objections by position in ``active_candidates``."""
+    subjects = {at: it for at, it in enumerate(active_candidates) if _is_subject(it, rule)}
     found = {}
     for at, subject in subjects.items():
         rivals = (it for it in others if it.mechanism in rule.by and it is not subject)

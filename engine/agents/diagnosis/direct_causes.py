@@ -168,5 +168,5 @@ def shares_machine(
     """Check whether ``finding`` is about a machine on which one of ``services`` runs."""
     node = finding.recorded.object.node
     return not finding.service and any(
-        it.place == node for it in manifest.service if it.name in services
+        it.node == node for it in manifest.service if it.name in services
     )

@@ -34,8 +34,8 @@ from engine.observe.fleet.manifest import (
     EXTERNAL_CALLER,
     CallSpec,
     Manifest,
-    Objective,
     ServiceSpec,
+    Slo,
 )
 from engine.observe.telemetry.check_results import CheckResults, TrackedFinding
 from engine.observe.telemetry.known_causes import CAUSES, cause_in
@@ -192,7 +192,7 @@ def _manifest(
     calls -= {(it.proxy, callee) for it in system_map.sites for callee in it.callees}
     return Manifest(
         name="inspection",
-        objective=Objective(EXTERNAL_CALLER, 1_000, 1, 1),
+        slo=Slo(EXTERNAL_CALLER, 1_000, 1, 1),
         service=tuple(ServiceSpec(ServiceName(it), "http", "unknown") for it in sorted(names)),
         call=tuple(CallSpec(it, ServiceName(to)) for it, to in sorted(calls) if {it, to} <= names),
     )

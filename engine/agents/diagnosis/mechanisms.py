@@ -14,7 +14,7 @@ from engine.agents.diagnosis.timing import DEATH_SETTLE_MS, SETTLE_MS
 from engine.agents.symptoms.call_graph import with_dependencies
 from engine.agents.symptoms.finding_anomalies import OVERLOADED_HOST, location_of
 from engine.core.types import CitationKind, FaultKind, Hypothesis, ServiceName
-from engine.observe.changes.verdicts.blame import Standing
+from engine.observe.changes.verdicts.blame import BlameStatus
 from engine.observe.checks.sites.walk_causes import WALK_CAUSES
 from engine.observe.fleet.finding_refs import object_name
 from engine.observe.telemetry.check_results import TrackedFinding
@@ -25,7 +25,7 @@ _WITHOUT_CAUSE_ID = (CitationKind.PROBE, CitationKind.CHANGE)
 def changes(evidence: Evidence) -> Iterator[Candidate]:
     """Yield each suspected deployment. Only a blamed one of a service near the incident is a cause."""
     for it in evidence.deployments:
-        is_cause = it.standing is Standing.BLAMED and it.service in evidence.changeable
+        is_cause = it.blame_status is BlameStatus.BLAMED and it.service in evidence.changeable
         yield Candidate(
             mechanism=Mechanism.CHANGE,
             cause=it.fault.value,

@@ -7,7 +7,7 @@ from engine.observe.telemetry.observations_to_records import USED_SHARE
 
 _SPLIT = re.compile(r"[^A-Za-z0-9]+|(?<=[a-z0-9])(?=[A-Z])")
 _WORDS = {
-    SignalKind.PROCESSOR: {"cpu", "load", "processor"},
+    SignalKind.CPU: {"cpu", "load", "processor"},
     SignalKind.MEMORY: {"memory", "mem", "rss", "heap", "gc", "swap"},
     SignalKind.DISK: {"disk", "fs", "filesystem", "inode", "inodes", "volume"},
     SignalKind.FILES: {"fd", "fds", "files", "sockets"},

@@ -13,7 +13,7 @@ from engine.agents.diagnosis.model import Candidate, Decision, Mechanism, Streng
 from engine.agents.diagnosis.timing import AFTERMATH_MS, REVISION_SETTLE_MS
 from engine.consensus.state_machine.cause_status import is_specific
 from engine.core.types import CitationKind, Hypothesis
-from engine.observe.changes.verdicts.blame import Standing, blamed_changes
+from engine.observe.changes.verdicts.blame import BlameStatus, blamed_changes
 
 SURE_PERMILLE = 800
 """The probability that an inferred cause needs for a revision."""
@@ -46,7 +46,7 @@ def is_new_cause(decision: Decision, earlier: Sequence[Hypothesis]) -> bool:
     ``earlier`` holds the top suspect of each of those diagnoses, oldest first.
     """
     deployment, earlier = decision.deployment, () if decision.is_hidden else earlier
-    if deployment and (deployment.standing is Standing.SUSPECT or deployment.is_requested):
+    if deployment and (deployment.blame_status is BlameStatus.SUSPECT or deployment.is_requested):
         return False  # The verdict is still due, or the undo has an incident of its own.
     if decision.wait is not None or not decision.causes:
         return False

@@ -26,7 +26,7 @@ from engine.agents.symptoms.change_suspects import (
 )
 from engine.consensus.state_machine.cause_status import is_specific
 from engine.core.types import FaultKind
-from engine.observe.changes.verdicts.blame import SETTINGS_KINDS, Standing
+from engine.observe.changes.verdicts.blame import SETTINGS_KINDS, BlameStatus
 from engine.observe.changes.verdicts.ids import Reason
 from engine.observe.changes.verdicts.leaks import LEAK_REASONS
 from engine.observe.checks.sites.catalogue import (
@@ -111,7 +111,7 @@ def _follows_change(subject: Candidate, change: Candidate, _evidence: Evidence) 
         or finding.check.id in (DENIED_PATH.id, MISSING_PATH.id, SECURITY_DENIAL.id)
         or (
             finding.check.id in (SATURATION.id, WORKER_BLOCKED.id)
-            and deployment.standing is Standing.BLAMED
+            and deployment.blame_status is BlameStatus.BLAMED
         )
         or finding.check in DEFINITION_CHECKS
         or finding.check.fault is FaultKind.CRASH

@@ -81,42 +81,46 @@ def other_scopes(
 ) -> list[IncidentScope]:
     """Return the scopes of the other open incidents whose cause has been diagnosed."""
     apart = (other for other in waiting if other.key != incident.key)
-    return [scope_of(it, manifest) for it in apart if causes_of(it) and not _is_standing(it)]
+    return [
+        scope_of(it, manifest) for it in apart if causes_of(it) and not _is_escalated_finding(it)
+    ]
 
 
 def affected_by_others(
-    incident: IncidentLifecycleState, council: IncidentStateMachine
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
 ) -> frozenset[ServiceName]:
     """Return the services affected by other open incidents, which ``incident`` should ignore.
 
     If another incident has no diagnosed cause yet, the services where it began count as affected,
     unless ``incident`` also began there.
     """
-    manifest, waiting = council.manifest, council.open_incidents
+    manifest, waiting = state_machine.manifest, state_machine.open_incidents
     named = (scope.shows_at for scope in other_scopes(incident, waiting, manifest))
     unknown = (
         initial_services(other, manifest)
         for other in waiting
-        if other.key != incident.key and not causes_of(other) and not _is_standing(other)
+        if other.key != incident.key and not causes_of(other) and not _is_escalated_finding(other)
     )
-    own = joined_services(incident, council)
+    own = joined_services(incident, state_machine)
     begun = frozenset[ServiceName]().union(*unknown) - initial_services(incident, manifest)
     return begun.union(*named) - own
 
 
 def split_off_services(
-    incident: IncidentLifecycleState, council: IncidentStateMachine
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
 ) -> frozenset[ServiceName]:
     """Return the services that have an incident of their own and are unrelated to this one's cause.
 
     Services that fail together are first reported as one incident. Once its cause is known, the
     unrelated ones get their own incidents, and their anomalies no longer keep this one open.
     """
-    manifest, causes = council.manifest, causes_of(incident)
+    manifest, causes = state_machine.manifest, causes_of(incident)
     if not causes:
         return frozenset()
-    own = scope_of(incident, manifest, joined_services(incident, council)).shows_at
-    confirmed = (it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED)
+    own = scope_of(incident, manifest, joined_services(incident, state_machine)).shows_at
+    confirmed = (
+        it for it in state_machine.open_incidents if it.status is not IncidentStatus.CLAIMED
+    )
     elsewhere = {
         service
         for it in confirmed
@@ -126,26 +130,30 @@ def split_off_services(
     return frozenset(elsewhere - own - {incident.subject})
 
 
-def moved_findings(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> set[bytes]:
+def moved_findings(
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
+) -> set[bytes]:
     """Return the findings that a later incident cites, and that this one's confirmed cause does not explain.
 
     Either their service does not need this one's dead process, or a walk has told the causes apart.
     """
-    cause, moved = incident_cause(machine, incident), set[bytes]()
+    cause, moved = incident_cause(state_machine, incident), set[bytes]()
     if cause.status is not CauseStatus.CONFIRMED:
         return moved
-    for later in (it for it in machine.incidents.values() if it.opened_at > incident.opened_at):
-        case = machine.cases.get(later.key)
+    for later in (
+        it for it in state_machine.incidents.values() if it.opened_at > incident.opened_at
+    ):
+        case = state_machine.cases.get(later.key)
         overlaps = not incident.closed_at or later.opened_at < incident.closed_at
-        is_apart = overlaps and _differ_by_walk(cause, incident_cause(machine, later))
+        is_apart = overlaps and _differ_by_walk(cause, incident_cause(state_machine, later))
         moved.update(
             source.digest
             for source, agents in (case.sources.items() if case is not None else ())
-            if source.kind is SourceKind.CHECK and machine.says_enough(agents)
+            if source.kind is SourceKind.CHECK and state_machine.includes_honest_agent(agents)
             if is_apart
             or (
                 cause.finding is None
-                and is_independent_backend(source.service, cause.service, machine.manifest)
+                and is_independent_backend(source.service, cause.service, state_machine.manifest)
             )
         )
     return moved
@@ -201,8 +209,8 @@ def _visited(incident: IncidentLifecycleState) -> set[ServiceName]:
 
 def is_about_findings(incident: IncidentLifecycleState) -> bool:
     """Check whether ``incident`` was opened only by findings of checks, without failing requests."""
-    loud = [it for it in incident.anomalies if it.likelihood_permille >= ALARM_PERMILLE]
-    return bool(loud) and all(it.signal.kind is SignalKind.EVENTS for it in loud)
+    alarms = [it for it in incident.anomalies if it.likelihood_permille >= ALARM_PERMILLE]
+    return bool(alarms) and all(it.signal.kind is SignalKind.EVENTS for it in alarms)
 
 
 def is_user_facing(incident: IncidentLifecycleState, manifest: Manifest) -> bool:
@@ -211,7 +219,7 @@ def is_user_facing(incident: IncidentLifecycleState, manifest: Manifest) -> bool
     return any(is_external_caller(it.signal.caller, manifest) for it in seen)
 
 
-def _is_standing(incident: IncidentLifecycleState) -> bool:
+def _is_escalated_finding(incident: IncidentLifecycleState) -> bool:
     """Check whether ``incident`` is with the operators, and only a finding or a declaration opened it.
 
     Such an incident may stay open for days, so it is not accepted as the explanation of other failures.
@@ -229,27 +237,29 @@ def _is_down(service: ServiceName, incident: IncidentLifecycleState, manifest: M
 
 
 def joined_subjects(
-    incident: IncidentLifecycleState, council: IncidentStateMachine
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
 ) -> tuple[str, ...]:
     """Return the services and SLOs that were merged into ``incident`` because too many were open.
 
     A merge counts once f+1 agents have reported it, so that at least one of them is honest.
     """
-    case = council.cases.get(incident.key)
+    case = state_machine.cases.get(incident.key)
     joined = case.joined.items() if case is not None else ()
-    return tuple(subject for subject, voices in joined if council.says_enough(voices))
+    return tuple(
+        subject for subject, voters in joined if state_machine.includes_honest_agent(voters)
+    )
 
 
 def joined_services(
-    incident: IncidentLifecycleState, council: IncidentStateMachine
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
 ) -> frozenset[ServiceName]:
     """Return the services that were merged into ``incident``.
 
     A merged SLO stands for the services that users call directly.
     """
-    manifest = council.manifest
+    manifest = state_machine.manifest
     found = set[ServiceName]()
-    for subject in joined_subjects(incident, council):
+    for subject in joined_subjects(incident, state_machine):
         if manifest.spec(subject) is not None:
             found.add(ServiceName(subject))
         else:
@@ -258,19 +268,21 @@ def joined_services(
 
 
 def is_apart_from_users(
-    incident: IncidentLifecycleState, machine: IncidentStateMachine, probed: Iterable[str]
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine, probed: Iterable[str]
 ) -> bool:
     """Check whether ``incident`` is about a job or services to which no known call of users leads.
 
     Such an incident has no user impact, even if users fail while it is open. ``probed`` holds the
     services that the probes request.
     """
-    manifest = machine.manifest
+    manifest = state_machine.manifest
     entries, spec = {*entry_services(manifest), *probed}, manifest.spec(incident.subject)
     if spec is None:
         # A machine's finding, such as that of a cron job, affects users only if it is a cause.
-        has_cause = causes_of(incident) or incident_cause(machine, incident).finding is not None
-        is_linked = has_cause or joined_subjects(incident, machine)
+        has_cause = (
+            causes_of(incident) or incident_cause(state_machine, incident).finding is not None
+        )
+        is_linked = has_cause or joined_subjects(incident, state_machine)
         return is_about_findings(incident) and not (is_linked or is_user_facing(incident, manifest))
     if not (entries and (manifest.call or spec.job)):
         return False
@@ -296,17 +308,21 @@ def initial_services(
     incident: IncidentLifecycleState, manifest: Manifest
 ) -> frozenset[ServiceName]:
     """Return the services in which the incident was first detected."""
-    loud = {
+    alarmed_services = {
         anomaly.signal.service
         for anomaly in incident.anomalies
         if anomaly.likelihood_permille >= ALARM_PERMILLE
     }
     if manifest.spec(incident.subject) is not None:
-        loud.add(ServiceName(incident.subject))
+        alarmed_services.add(ServiceName(incident.subject))
     elif not incident.anomalies:  # An operator declared the incident, about a machine or an SLO.
-        loud = {it.name for it in manifest.service if machine_subject(it.place) == incident.subject}
-        loud = loud or entry_services(manifest) or {it.name for it in manifest.service}
-    return frozenset(loud or {anomaly.signal.service for anomaly in incident.anomalies})
+        alarmed_services = {
+            it.name for it in manifest.service if machine_subject(it.node) == incident.subject
+        }
+        alarmed_services = (
+            alarmed_services or entry_services(manifest) or {it.name for it in manifest.service}
+        )
+    return frozenset(alarmed_services or {anomaly.signal.service for anomaly in incident.anomalies})
 
 
 def _connected(incident: IncidentLifecycleState, manifest: Manifest) -> frozenset[ServiceName]:

@@ -15,7 +15,7 @@ from engine.agents.symptoms.exits import down_reports
 from engine.agents.symptoms.forecasts import forecasts
 from engine.agents.symptoms.logged_causes import find_cause_line, released_ms
 from engine.agents.symptoms.orchestrator_findings import current_findings
-from engine.agents.symptoms.persistent_slowness import LOOK_BACK_MS, is_slow_but_working
+from engine.agents.symptoms.persistent_slowness import LOOKBACK_MS, is_slow_but_working
 from engine.agents.symptoms.probe_evidence import services_blocking_users
 from engine.agents.symptoms.service_internals import internal_state
 from engine.agents.symptoms.stopped_services import counts_as_down
@@ -56,7 +56,7 @@ def facts_of(
     calm = (
         {}
         if window.is_rehearsal
-        else suppressed_until_ms(window, manifest, now_ms, is_mending=True)
+        else suppressed_until_ms(window, manifest, now_ms, is_remediating=True)
     )
     stuck = {it for it in names if growing_queue(window, it, now_ms)}
     stuck |= services_blocking_users(window, now_ms)
@@ -68,19 +68,19 @@ def facts_of(
         inside = internal_state(window, name, now_ms, None if cut_off is None else name in cut_off)
         back_ms = 0 if name in replaced else late_ms
         fact = _fact(window, seen[name], inside, now_ms, back_ms, calm.get(name, 0))
-        facts[name] = fact._replace(stands_still=name in stuck)
+        facts[name] = fact._replace(is_stalled=name in stuck)
     return facts
 
 
 def _fact(
     window: SlidingWindow,
-    trouble: CallSymptoms,
+    symptoms: CallSymptoms,
     inside: ServiceInternals,
     now_ms: int,
     back_ms: int,
     calm_ms: int,
 ) -> ServiceFacts:
-    service = ServiceName(trouble.service)
+    service = ServiceName(symptoms.service)
     gone, gone_for_ms = _downtime(window, service, now_ms, back_ms)
     firing = window.alerts(service)
     ahead = next((f for f in forecasts(window, now_ms) if f.signal.service == service), None)
@@ -104,8 +104,8 @@ def _fact(
         running_out=ahead.signal.kind if ahead is not None else "",
         running_out_ms=ahead.began_ms if ahead is not None else None,
         changed_ms=changed_ms(window, service, now_ms),
-        new_template=_new_template(window, service, trouble, now_ms),
-        complaints=current_findings(window, service, now_ms),
+        new_template=_new_template(window, service, symptoms, now_ms),
+        findings=current_findings(window, service, now_ms),
         named_cause=(
             find_cause_line(window, service, now_ms) or own_error_spike(window, service, now_ms)
         )
@@ -161,7 +161,7 @@ def _answer_streak(
                 break
             run += PROBE_WEIGHT
         return run
-    for given in reversed(window.answers(service, now_ms - LOOK_BACK_MS, now_ms)):
+    for given in reversed(window.answers(service, now_ms - LOOKBACK_MS, now_ms)):
         if given is not answer:
             break
         run += 1
@@ -169,12 +169,12 @@ def _answer_streak(
 
 
 def _new_template(
-    window: SlidingWindow, service: ServiceName, trouble: CallSymptoms, now_ms: int
+    window: SlidingWindow, service: ServiceName, symptoms: CallSymptoms, now_ms: int
 ) -> str:
     """Return the most frequent error template that first appeared with the service's failure."""
-    if trouble.onset_ms is None:
+    if symptoms.onset_ms is None:
         return ""
-    since_ms = trouble.onset_ms - 1_000
+    since_ms = symptoms.onset_ms - 1_000
     before = {count.template for count in window.logs(service, 0, since_ms)}
     for count in window.logs(service, since_ms, now_ms):
         if (

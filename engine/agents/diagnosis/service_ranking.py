@@ -84,7 +84,7 @@ BROKEN_LINK_WEIGHT = 6_000
 _SIGNALS = {
     EvidenceKind.FAILURES: SignalKind.ERRORS,
     EvidenceKind.TIME: SignalKind.LATENCY,
-    EvidenceKind.WAY: SignalKind.LATENCY,
+    EvidenceKind.TRANSIT: SignalKind.LATENCY,
     EvidenceKind.MISSING: SignalKind.TRAFFIC,
     EvidenceKind.SILENT: SignalKind.TRAFFIC,
     EvidenceKind.LINES: SignalKind.LOGS,
@@ -108,7 +108,7 @@ class Diagnosis(msgspec.Struct, frozen=True):
 class _DiagnosisInput(msgspec.Struct, frozen=True):
     """The input of a root-cause analysis: symptoms, facts about each service and the call graph."""
 
-    troubles: Mapping[str, CallSymptoms]
+    call_symptoms: Mapping[str, CallSymptoms]
     facts: Mapping[str, ServiceFacts]
     earned: Sequence[SuspectContribution]
     graph: DependencyGraph
@@ -128,33 +128,33 @@ class _DiagnosisInput(msgspec.Struct, frozen=True):
         if service in self.kept_down:
             return {FaultKind.UNREACHABLE: 1.0}
         hidden = self.graph.hidden.get(service, frozenset())
-        callers = [trouble for name, trouble in self.troubles.items() if name in hidden]
-        trouble = _apply_strongest_reason(self.troubles[service], reasons)
-        cries_out = any(it.ground is EvidenceKind.LINES for it in reasons)
-        if trouble.weight <= 0 and (self.users_fail or cries_out):
+        callers = [symptoms for name, symptoms in self.call_symptoms.items() if name in hidden]
+        symptoms = _apply_strongest_reason(self.call_symptoms[service], reasons)
+        cries_out = any(it.evidence_kind is EvidenceKind.LINES for it in reasons)
+        if symptoms.weight <= 0 and (self.users_fail or cries_out):
             # The probe or its own log shows that it fails, but not how.
-            trouble = trouble._replace(ground=EvidenceKind.FAILURES, weight=MIN_WEIGHT)
-        return fault_probabilities(trouble, self.facts[service], callers)
+            symptoms = symptoms._replace(evidence_kind=EvidenceKind.FAILURES, weight=MIN_WEIGHT)
+        return fault_probabilities(symptoms, self.facts[service], callers)
 
 
 def _apply_strongest_reason(
-    trouble: CallSymptoms, reasons: Sequence[CauseEvidence]
+    symptoms: CallSymptoms, reasons: Sequence[CauseEvidence]
 ) -> CallSymptoms:
     """Return a service's symptoms, filled in from other evidence if its calls look normal.
 
     The strongest of the given evidence of failures or latency is used.
     """
-    suffers = [
+    impact_evidence = [
         it
         for it in reasons
-        if it.ground in (EvidenceKind.TIME, EvidenceKind.WAY, EvidenceKind.FAILURES)
+        if it.evidence_kind in (EvidenceKind.TIME, EvidenceKind.TRANSIT, EvidenceKind.FAILURES)
     ]
-    if trouble.weight > 0 or not suffers:
-        return trouble
-    worst = max(suffers, key=lambda reason: reason.weight)
-    if worst.ground is EvidenceKind.FAILURES:
-        return trouble._replace(ground=EvidenceKind.FAILURES, weight=worst.weight)
-    return trouble._replace(ground=EvidenceKind.TIME, late_weight=worst.weight)
+    if symptoms.weight > 0 or not impact_evidence:
+        return symptoms
+    worst = max(impact_evidence, key=lambda reason: reason.weight)
+    if worst.evidence_kind is EvidenceKind.FAILURES:
+        return symptoms._replace(evidence_kind=EvidenceKind.FAILURES, weight=worst.weight)
+    return symptoms._replace(evidence_kind=EvidenceKind.TIME, late_weight=worst.weight)
 
 
 def rank(
@@ -172,13 +172,13 @@ def rank(
     if window.is_stale(now_ms):
         return Diagnosis()
     case = _collect_input(window, manifest, now_ms, replaced)
-    onsets = {name: onset_ms(case.troubles[name], fact) for name, fact in case.facts.items()}
+    onsets = {name: onset_ms(case.call_symptoms[name], fact) for name, fact in case.facts.items()}
     own = [at for name, at in onsets.items() if at is not None and (among is None or name in among)]
     outage_ms = outage_began_ms(window, now_ms)
     failed_ms = min(own, default=None) if outage_ms is None else outage_ms
     known = [
         *call_reasons(case.earned),
-        *fact_reasons(case.facts, case.troubles, case.graph, failed_ms, among),
+        *fact_reasons(case.facts, case.call_symptoms, case.graph, failed_ms, among),
     ]
     errors = new_errors(window, now_ms) if case.users_fail else {}
     known += [
@@ -210,7 +210,13 @@ def rank(
     )
     excused = blocked_callers(case.facts, case.graph, now_ms, among)
     found = find_root_cause(
-        window.history, since_ms / 1e3, now_ms / 1e3, None, told=True, known=known, excused=excused
+        window.history,
+        since_ms / 1e3,
+        now_ms / 1e3,
+        None,
+        is_onset_known=True,
+        known=known,
+        excused=excused,
     )
     ranking = found.ranking if among is None else _restrict_ranking(found.ranking, among)
     if outage_ms is not None:
@@ -263,7 +269,7 @@ def _for_users(
     related = _restrict_ranking(ranking, reached)
     is_explained = related.nothing < INCONCLUSIVE and related.suspects[0].service not in entries
     fact = case.facts[first]
-    times = (onset_ms(case.troubles[first], fact), *(it.since_ms for it in fact.complaints))
+    times = (onset_ms(case.call_symptoms[first], fact), *(it.since_ms for it in fact.findings))
     is_earlier = outage_ms - min(filter(None, times), default=outage_ms) > PROPAGATION_MS
     return related if is_explained or is_earlier else ranking
 
@@ -294,15 +300,15 @@ def _collect_input(
         if caller != USERS
     }
     graph = _with_broken_links(graph_of(manifest), window, now_ms)
-    own = {link for link in graph.ill if _was_changed(window, link[0], now_ms)}
+    own = {link for link in graph.broken_links if _was_changed(window, link[0], now_ms)}
     links = {link: series for link, series in links.items() if link not in own}
-    graph = graph._replace(ill=graph.ill - own)
+    graph = graph._replace(broken_links=graph.broken_links - own)
     seen = attribute_broken_links(symptoms_by_service(services, links, now_ms), graph)
     seen = dict(seen)
     for name, it in traffic_suspects(window, now_ms).items():
         if seen[name].onset_ms is None:  # The onset shows whether the failures follow a release.
             seen[name] = seen[name]._replace(onset_ms=it.onset_ms)
-    cut_off = {callee for _, callee in graph.ill}
+    cut_off = {callee for _, callee in graph.broken_links}
     facts = facts_of(window, manifest, seen, now_ms, replaced, cut_off)
     impact_ms = user_impact_since_ms(window, now_ms)
     # A service in a crash loop may be running at each poll, so its downtime gives no onset.
@@ -322,7 +328,7 @@ def _collect_input(
         name
         for name, fact in facts.items()
         if is_stopped(window, ServiceName(name))
-        or any(it.kind is OrchestratorFindingKind.HELD_BACK for it in fact.complaints)
+        or any(it.kind is OrchestratorFindingKind.HELD_BACK for it in fact.findings)
     )
     return _DiagnosisInput(
         seen, facts, suspect_contributions(seen, graph), graph, users_fail, jobs, kept_down
@@ -369,12 +375,16 @@ def _with_broken_links(
     graph: DependencyGraph, window: SlidingWindow, now_ms: int
 ) -> DependencyGraph:
     """Return the call graph, marking each link on which calls do not reach a healthy service."""
-    ill = {name: cut_off_callers(window, ServiceName(name), now_ms) for name in graph.reached_by}
+    cut_off = {
+        name: cut_off_callers(window, ServiceName(name), now_ms) for name in graph.reached_by
+    }
     # Callers that reach a datastore are no evidence about the links of those that do not.
     hidden = {
-        name: graph.hidden[name] & frozenset(callers) for name, callers in ill.items() if callers
+        name: graph.hidden[name] & frozenset(callers)
+        for name, callers in cut_off.items()
+        if callers
     }
-    calls = frozenset((caller, name) for name, callers in ill.items() for caller in callers)
+    calls = frozenset((caller, name) for name, callers in cut_off.items() for caller in callers)
     return DependencyGraph(graph.reached_by, {**graph.hidden, **hidden}, calls)
 
 
@@ -386,9 +396,9 @@ def _without_healthy_store_callers(
     Healthy callers do not prove that such a datastore works. For example, a full disk fails writers
     but not readers.
     """
-    suffering = frozenset(name for name, trouble in seen.items() if trouble.weight > 0)
+    affected = frozenset(name for name, symptoms in seen.items() if symptoms.weight > 0)
     hidden = {
-        name: callers & suffering if facts[name].named_cause else callers
+        name: callers & affected if facts[name].named_cause else callers
         for name, callers in graph.hidden.items()
     }
     return graph._replace(hidden=hidden)
@@ -407,7 +417,9 @@ def _with_unobserved_calls(
     """
     hidden = dict(graph.hidden)
     for call in manifest.call:
-        if facts[call.callee].gone and not window.hears_link((call.caller, call.callee), now_ms):
+        if facts[call.callee].gone and not window.is_link_current(
+            (call.caller, call.callee), now_ms
+        ):
             hidden[call.callee] |= {call.caller}
     return graph._replace(hidden=hidden)
 
@@ -429,9 +441,9 @@ def _evidence(
     found = [
         HypothesisEvidence(
             SignalId(
-                ServiceName(each.trouble.service),
-                _SIGNALS[each.trouble.ground],
-                each.trouble.caller,
+                ServiceName(each.symptoms.service),
+                _SIGNALS[each.symptoms.evidence_kind],
+                each.symptoms.caller,
             ),
             round(1_000 * each.weight),
         )
@@ -441,20 +453,20 @@ def _evidence(
     found += [
         _reason_as_evidence(reason, case.facts[suspect.service], window)
         for reason in suspect.reasons
-        if reason.ground is not EvidenceKind.CALLS and round(1_000 * reason.weight) > 0
+        if reason.evidence_kind is not EvidenceKind.CALLS and round(1_000 * reason.weight) > 0
     ]
     shown = {it.signal.caller for it in found if it.signal.service == suspect.service}
     found += [
         HypothesisEvidence(_broken_link_signal(suspect.service, caller, window), BROKEN_LINK_WEIGHT)
-        for caller, callee in sorted(case.graph.ill)
+        for caller, callee in sorted(case.graph.broken_links)
         if callee == suspect.service and caller not in shown
     ]
     found.sort(key=lambda evidence: -abs(evidence.weight_permille))
-    complaint = finding_needing_operator(window, ServiceName(suspect.service), now_ms)
-    if complaint is not None:
+    finding = finding_needing_operator(window, ServiceName(suspect.service), now_ms)
+    if finding is not None:
         found.sort(key=lambda evidence: evidence.signal.kind is not SignalKind.EVENTS)
     service = ServiceName(suspect.service)
-    replicas = [it.in_words for it in case.facts[service].complaints if it.is_of_one_replica]
+    replicas = [it.in_words for it in case.facts[service].findings if it.is_of_one_replica]
     if replicas:
         # Operators need the name of the replica first.
         events = [it for it in found if it.signal.kind is SignalKind.EVENTS]
@@ -463,13 +475,13 @@ def _evidence(
             HypothesisEvidence(SignalId(service, SignalKind.EVENTS), weight, it) for it in replicas
         ]
         found = [*named, *(it for it in found if it not in events)]
-    said = find_cause_line(window, service, now_ms) or own_error_spike(window, service, now_ms)
-    if said is None and new_error is not None:
-        said = new_error
+    log_count = find_cause_line(window, service, now_ms) or own_error_spike(window, service, now_ms)
+    if log_count is None and new_error is not None:
+        log_count = new_error
         found = [it for it in found if it.signal != SignalId(service, SignalKind.LOGS)]
-    if said is not None:
+    if log_count is not None:
         signal = SignalId(service, SignalKind.LOGS)
-        found.insert(0, HypothesisEvidence(signal, LOGGED_CAUSE_WEIGHT, said.template))
+        found.insert(0, HypothesisEvidence(signal, LOGGED_CAUSE_WEIGHT, log_count.template))
     elif case.facts[suspect.service].gone:
         # The last error explains why the service is down, which operators look for first.
         words = last_new_exception(window, service, now_ms)
@@ -499,14 +511,14 @@ def _reason_as_evidence(
     """Convert one finding of the root-cause analysis to the evidence type stored in the ledger."""
     weight = round(1_000 * reason.weight)
     service = ServiceName(reason.service)
-    if reason.ground is EvidenceKind.LINES:
+    if reason.evidence_kind is EvidenceKind.LINES:
         template = fact.new_template or _template(reason, window)
         return HypothesisEvidence(SignalId(service, SignalKind.LOGS), weight, template)
-    if reason.ground is EvidenceKind.EVENTS:
+    if reason.evidence_kind is EvidenceKind.EVENTS:
         return HypothesisEvidence(SignalId(service, SignalKind.EVENTS), weight, reason.signal)
-    if reason.ground in (EvidenceKind.RUNNING_OUT, EvidenceKind.RESOURCE):
+    if reason.evidence_kind in (EvidenceKind.RUNNING_OUT, EvidenceKind.RESOURCE):
         return HypothesisEvidence(SignalId(service, resource_kind(reason.signal)), weight)
-    return HypothesisEvidence(SignalId(service, _SIGNALS[reason.ground]), weight)
+    return HypothesisEvidence(SignalId(service, _SIGNALS[reason.evidence_kind]), weight)
 
 
 def _template(reason: CauseEvidence, window: SlidingWindow) -> str:
@@ -522,20 +534,20 @@ def _ruled_out(suspects: Sequence[RankedSuspect], case: _DiagnosisInput) -> tupl
     """Return the unhealthy or recently changed services that were ruled out, with the evidence."""
     probability = {suspect.service: suspect.probability for suspect in suspects}
     cleared = []
-    for name, trouble in case.troubles.items():
+    for name, symptoms in case.call_symptoms.items():
         share = probability.get(name, 0.0)
         changed = case.facts[name].changed_ms is not None
-        if share >= RULED_OUT or not (changed or trouble.weight >= RULED_OUT_WEIGHT):
+        if share >= RULED_OUT or not (changed or symptoms.weight >= RULED_OUT_WEIGHT):
             continue
         found = case.kinds(name)
         kind = max(found, key=lambda kind: found[kind])
-        signal_kind = _SIGNALS[trouble.ground]
+        signal_kind = _SIGNALS[symptoms.evidence_kind]
         reasons = tuple(
             HypothesisEvidence(
                 SignalId(ServiceName(callee), signal_kind, name),
-                -round(1_000 * trouble.weight * part),
+                -round(1_000 * symptoms.weight * part),
             )
-            for callee, part in trouble.callee_shares.items()
+            for callee, part in symptoms.callee_shares.items()
         )
         service = ServiceName(name)
         cleared.append(Hypothesis(service, kind, int(1_000 * share), reasons[:MAX_EVIDENCE]))

@@ -16,10 +16,12 @@ from engine.observe.changes.verdicts.blame import Suspicion, blamed_changes
 
 
 def causes_of_siblings(
-    incident: IncidentLifecycleState, machine: IncidentStateMachine
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
 ) -> list[Hypothesis]:
     """Return the top suspect of each other incident in which the same backend fails another site."""
-    found = (it.last_conclusive_diagnosis for it in siblings(incident, machine.open_incidents))
+    found = (
+        it.last_conclusive_diagnosis for it in siblings(incident, state_machine.open_incidents)
+    )
     return [it.hypotheses[0] for it in found if it is not None]
 
 

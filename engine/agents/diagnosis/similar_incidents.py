@@ -40,12 +40,12 @@ class SimilarIncident(NamedTuple):
 def weigh_by_history(
     hypotheses: Sequence[Hypothesis],
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
 ) -> tuple[Hypothesis, ...]:
     """Return ``hypotheses`` reweighted by similar closed incidents, most probable first."""
-    if not council.memory or not hypotheses:
+    if not state_machine.memory or not hypotheses:
         return tuple(hypotheses)
-    memory = _IncidentHistory(council.memory, council.manifest)
+    memory = _IncidentHistory(state_machine.memory, state_machine.manifest)
     likes = [memory.like(it, signals_of(incident)) for it in hypotheses]
     weights = [combined_weight(found) for found in likes]
     before = [it.probability_permille for it in hypotheses]
@@ -110,14 +110,14 @@ class _IncidentHistory:
         self, suspect: ServiceName, signals: Signals
     ) -> frozenset[tuple[str, SignalKind]]:
         """Label each signal by its position: at the suspect, at one of its callers, or elsewhere."""
-        suffering = self._callers(suspect)
+        affected_callers = self._callers(suspect)
 
-        def place(service: ServiceName) -> str:
+        def role_of(service: ServiceName) -> str:
             if service == suspect:
                 return "itself"
-            return "caller" if service in suffering else "other"
+            return "caller" if service in affected_callers else "other"
 
-        return frozenset((place(service), kind) for service, kind in signals)
+        return frozenset((role_of(service), kind) for service, kind in signals)
 
 
 def _history_evidence(

@@ -17,7 +17,7 @@ from engine.agents.diagnosis.timing import (
     WALK_WAIT_MS,
 )
 from engine.core.types import FaultKind, Hypothesis
-from engine.observe.changes.verdicts.blame import Standing
+from engine.observe.changes.verdicts.blame import BlameStatus
 
 SYMPTOM_ONLY_KINDS = (FaultKind.ERRORS, FaultKind.SLOW, FaultKind.UNREACHABLE)
 """Kinds of fault that only state that requests are affected."""
@@ -41,7 +41,7 @@ def _wait_for_direct_evidence(decision: Decision, evidence: Evidence) -> Wait | 
     if evidence.has_expiring_certificate:
         return None  # No verdict changes the fix, and the certificate may expire meanwhile.
     if decision.deployment is not None:
-        is_due = decision.deployment.standing is Standing.SUSPECT and decision.awaits_verdict
+        is_due = decision.deployment.blame_status is BlameStatus.SUSPECT and decision.awaits_verdict
         return Wait(WaitReason.CHANGE_VERDICT, opened_ms + MAX_HOLD_MS) if is_due else None
     failed = [it.down_for_ms for it in evidence.services.values() if it.has_just_failed]
     if failed:

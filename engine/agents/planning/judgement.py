@@ -81,20 +81,24 @@ def reject_if_operator_needed(
     service = plan.hypothesis.service
     line = line_needing_operator(window, service, now_ms)
     if line is not None:
-        said = HypothesisEvidence(SignalId(service, SignalKind.LOGS), -4_000, line.template)
+        counterevidence = HypothesisEvidence(
+            SignalId(service, SignalKind.LOGS), -4_000, line.template
+        )
         return PlanJudgement(
             AssessmentVerdict.REJECT,
             0,
-            (said,),
+            (counterevidence,),
             reason="the service logs a cause that only a person can fix",
         )
-    complaint = finding_needing_operator(window, service, now_ms)
-    if complaint is not None:
-        said = HypothesisEvidence(SignalId(service, SignalKind.EVENTS), -4_000, complaint.in_words)
+    finding = finding_needing_operator(window, service, now_ms)
+    if finding is not None:
+        counterevidence = HypothesisEvidence(
+            SignalId(service, SignalKind.EVENTS), -4_000, finding.in_words
+        )
         return PlanJudgement(
             AssessmentVerdict.REJECT,
             0,
-            (said,),
+            (counterevidence,),
             reason="the orchestrator reports a problem that only a person can fix",
         )
     return None

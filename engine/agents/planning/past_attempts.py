@@ -72,10 +72,10 @@ def _leaks_again(service: ServiceName, window: SlidingWindow) -> bool:
 
 
 def rejected_actions(
-    incident: IncidentLifecycleState, machine: IncidentStateMachine
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
 ) -> frozenset[tuple[ServiceName, str]]:
     """Return the actions whose plans an operator has rejected, except an undo that was requested since."""
-    rejected = machine.follow_up_of(incident.key).rejected
+    rejected = state_machine.follow_up_of(incident.key).rejected
     proposals = (
         (it for attempt in incident.attempts for it in attempt.proposals.values())
         if rejected
@@ -85,13 +85,13 @@ def rejected_actions(
         (action.service, tag_of(action))
         for it in proposals
         if it.digest in rejected
-        and _requested_at(it.plan.actions[0], machine) <= rejected[it.digest]
+        and _requested_at(it.plan.actions[0], state_machine) <= rejected[it.digest]
         for action in it.plan.actions
     )
 
 
-def _requested_at(action: Repair, machine: IncidentStateMachine) -> int:
-    change = find_change(machine, action.change) if isinstance(action, RevertChange) else None
+def _requested_at(action: Repair, state_machine: IncidentStateMachine) -> int:
+    change = find_change(state_machine, action.change) if isinstance(action, RevertChange) else None
     return change.revert_requested_at if change is not None else 0
 
 
@@ -128,7 +128,7 @@ def did_not_hold(attempt: Attempt, window: SlidingWindow, acted_ms: int = 0) -> 
     """
     return any(
         left is not None
-        and window.is_told_after(action.service, acted_ms)
+        and window.has_status_after(action.service, acted_ms)
         and _is_gone(action.service, left, window)
         for action, left in _done(attempt)
     )
@@ -154,7 +154,7 @@ def load_shedding_ms(attempt: Attempt) -> int:
 
     Requests fail on purpose during that time and do not show whether the fix works.
     """
-    shed = [it for it in _adjustments(attempt) if it.knob is RuntimeParameterKind.ADMITTED]
+    shed = [it for it in _adjustments(attempt) if it.parameter is RuntimeParameterKind.ADMITTED]
     return max((1_000 * it.lapses_s for it in shed), default=0)
 
 
@@ -162,11 +162,13 @@ def is_shedding_load(attempt: Attempt, window: SlidingWindow) -> bool:
     """Check whether the latest status shows that the attempt's load shedding is still active."""
     for action in _adjustments(attempt):
         status = window.status(action.service)
-        dial = status.dial(action.knob, action.about) if status is not None else None
+        parameter = (
+            status.find_parameter(action.parameter, action.about) if status is not None else None
+        )
         if (
-            action.knob is RuntimeParameterKind.ADMITTED
-            and dial is not None
-            and dial.now == action.new
+            action.parameter is RuntimeParameterKind.ADMITTED
+            and parameter is not None
+            and parameter.now == action.new
         ):
             return True
     return False
@@ -193,7 +195,9 @@ def recovered_before_action(
             ]
             results.append((bad, [it.end_ms for it in steps]))
     failing = [
-        (ill, well) for bad, well in results if (ill := [it for it in bad if it >= since_ms])
+        (failures_ms, successes_ms)
+        for bad, successes_ms in results
+        if (failures_ms := [it for it in bad if it >= since_ms])
     ]
     logged = (
         it.at_ms + LOG_QUIET_MS
@@ -203,10 +207,10 @@ def recovered_before_action(
     quiet_ms = max(logged, default=0)
     return bool(failing) and all(
         any(
-            max(quiet_ms, _end_of_failures_ms(ill)) < it < acted_ms - ACTION_MARGIN_MS
-            for it in well
+            max(quiet_ms, _end_of_failures_ms(failures_ms)) < it < acted_ms - ACTION_MARGIN_MS
+            for it in successes_ms
         )
-        for ill, well in failing
+        for failures_ms, successes_ms in failing
     )
 
 
@@ -224,7 +228,7 @@ def _adjustments(attempt: Attempt) -> list[SetParameter]:
 def _done(attempt: Attempt) -> Iterator[tuple[Repair, InstanceId | None]]:
     """Yield each executed action with the process instance that it produced, if known."""
     for step, action in _steps_with_outcome(OutcomeKind.DONE, attempt):
-        yield action, attempt.generations.get(step)
+        yield action, attempt.process_instances.get(step)
 
 
 def _not_done(attempt: Attempt) -> Iterator[Repair]:
@@ -240,16 +244,16 @@ def _steps_with_outcome(outcome: OutcomeKind, attempt: Attempt) -> Iterator[tupl
     )
 
 
-def _is_gone(service: ServiceName, run: InstanceId, window: SlidingWindow) -> bool:
+def _is_gone(service: ServiceName, process_instance: InstanceId, window: SlidingWindow) -> bool:
     """Check whether the orchestrator reports that the given process instance has ended.
 
     Return False if that is unknown.
     """
     status = window.status(service)
-    if status is None or status.generation is None or is_stopped(window, service):
+    if status is None or status.process_instance is None or is_stopped(window, service):
         return False
-    replaced = status.generation.started_ms > run.started_ms
-    return replaced or (status.generation == run and not status.alive)
+    replaced = status.process_instance.started_ms > process_instance.started_ms
+    return replaced or (status.process_instance == process_instance and not status.alive)
 
 
 def is_forecast_leak(incident: IncidentLifecycleState) -> bool:

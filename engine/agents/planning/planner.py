@@ -105,7 +105,7 @@ RECENT_REQUESTS_MS = 5_000
 REPAIR_SHOWS_MS = 20_000
 """The time within which probes and access logs show that a manual repair has worked."""
 RESUBMIT_INTERVAL_MS = 30_000
-_STANDING = "standing"
+_PENDING_OPERATION = "standing"
 MAX_TRACKED_INCIDENTS = 64
 MAX_BACKGROUND_OPERATIONS = 8
 """Limit per step on operations that are not urgent. A whole fleet may have been restarted."""
@@ -118,7 +118,7 @@ class AgentPlanner:
         self,
         agent: AgentId,
         signer: Signer,
-        council: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         window: SlidingWindow,
         spoken: StatementLog,
     ) -> None:
@@ -127,34 +127,34 @@ class AgentPlanner:
         The caller keeps the state machine and the telemetry window up to date. This agent's votes
         are stored in a durable log (``spoken``).
         """
-        role = role_of(agent, council.genesis)
+        role = role_of(agent, state_machine.genesis)
         assert role is not None, f"{agent} is not an agent of this cluster"
         self.agent = agent
         self.role = role
         self._signer = signer
-        self._council = council
+        self._state_machine = state_machine
         self._window = window
         self._stopwatch = Stopwatch()
-        self._diagnoser = Diagnoser(council, window, self._stopwatch, agent)
-        self._diagnoses = DiagnosisReporter(council, self._diagnoser, self._once)
-        self._lookout = IncidentOpener(agent, role, council, window, self._diagnoser)
-        self.mutes = self._lookout.mutes
-        self._findings = self._lookout.attributor.findings
-        self._reporter = FindingReporter(agent, council, window)
-        self._judge = ChangeJudge(agent, council, window)
-        self._endings = IncidentEndings(council, window, self._findings)
-        self._impact = ImpactMeter(council, window)
+        self._diagnoser = Diagnoser(state_machine, window, self._stopwatch, agent)
+        self._diagnoses = DiagnosisReporter(state_machine, self._diagnoser, self._once)
+        self._incident_opener = IncidentOpener(agent, role, state_machine, window, self._diagnoser)
+        self.mutes = self._incident_opener.mutes
+        self._findings = self._incident_opener.attributor.findings
+        self._reporter = FindingReporter(agent, state_machine, window)
+        self._judge = ChangeJudge(agent, state_machine, window)
+        self._endings = IncidentEndings(state_machine, window, self._findings)
+        self._impact = ImpactMeter(state_machine, window)
         self._proposals = ProposalHandler(
             agent,
-            council,
+            state_machine,
             window,
             votes=spoken,
             findings=self._findings,
             stopwatch=self._stopwatch,
             once=self._once,
         )
-        self._steps = StepVerifier(council, window, self._stopwatch, self._once)
-        self._said: set[tuple[str, ...]] = set()
+        self._steps = StepVerifier(state_machine, window, self._stopwatch, self._once)
+        self._submitted_keys: set[tuple[str, ...]] = set()
         self._seen: dict[IncidentKey, tuple[Anomaly, ...]] = {}
         """For each open incident, the anomalies with which this process reported or confirmed it."""
 
@@ -163,48 +163,54 @@ class AgentPlanner:
     def step(self, now: Now) -> list[Operation]:
         """Return the operations that this agent should submit to the ledger now, each only once."""
         self._window.forget_alerts(now.unix_ms)
-        said = self._judge.due(now)
-        said += self._lookout.watch(now)
-        for operation in said:
+        operations = self._judge.due(now)
+        operations += self._incident_opener.watch(now)
+        for operation in operations:
             if isinstance(operation, IncidentOpened):
                 self._seen[operation.incident] = operation.anomalies
-        waiting = self._council.open_incidents
-        said += self._reporter.due(
+        waiting = self._state_machine.open_incidents
+        operations += self._reporter.due(
             now,
             [it for each in waiting for it in self._findings.findings_of(each)]
             + self.mutes.findings,
         )
         self._endings.evidence.update(now.unix_ms)
         for incident in waiting:
-            said += self._attend(incident, now)
-        felt = self._lookout.attributor.felt
-        said += self._impact.due(self._findings.onsets_ms, felt, now.unix_ms)
-        epoch = str(self._council.genesis.epoch)
-        said += islice(self._stand_by(epoch, now), MAX_BACKGROUND_OPERATIONS)
+            operations += self._advance_incident(incident, now)
+        user_impact_scopes = self._incident_opener.attributor.user_impact_scopes
+        operations += self._impact.due(self._findings.onsets_ms, user_impact_scopes, now.unix_ms)
+        epoch = str(self._state_machine.genesis.epoch)
+        operations += islice(self._stand_by(epoch, now), MAX_BACKGROUND_OPERATIONS)
         # Keep state for open incidents only, so that memory use is bounded.
-        live = {incident.key for incident in self._council.open_incidents}
+        live = {incident.key for incident in self._state_machine.open_incidents}
         self._stopwatch.keep_only(live)
         self._endings.keep_only(live)
         self._diagnoses.keep_only(live)
-        self._said = {key for key in self._said if key[1] in live or key[1] == epoch}
-        known = self._council.incidents  # A claim may not have been ordered yet.
+        self._submitted_keys = {
+            key for key in self._submitted_keys if key[1] in live or key[1] == epoch
+        }
+        known = self._state_machine.incidents  # A claim may not have been ordered yet.
         kept = [it for it in self._seen.items() if it[0] in live or it[0] not in known]
         self._seen = dict(kept[-MAX_TRACKED_INCIDENTS:])
-        return said
+        return operations
 
     def _stand_by(self, epoch: str, now: Now) -> Iterator[Operation]:
         """Yield the pending operations that do not belong to an incident."""
         waiting = [
             *self.mutes.due(now.unix_ms),
-            *background_operations.due(self._council, self._window, self.agent, now.unix_ms),
+            *background_operations.due(self._state_machine, self._window, self.agent, now.unix_ms),
             *(
                 AttributeReported(it, RECOVERY, (RecoveryStatus.LASTED.value,))
                 for it in self._endings.evidence.lasting_fixes(now)
             ),
         ]
-        due = {(_STANDING, epoch, digest_of("said", encode(it)).hex()): it for it in waiting}
+        due = {
+            (_PENDING_OPERATION, epoch, digest_of("said", encode(it)).hex()): it for it in waiting
+        }
         # An operation that is in the ledger is no longer due and can be forgotten.
-        self._said = {it for it in self._said if it[0] != _STANDING or it in due}
+        self._submitted_keys = {
+            it for it in self._submitted_keys if it[0] != _PENDING_OPERATION or it in due
+        }
         for identity, operation in due.items():
             if self._once(*identity):
                 yield operation
@@ -214,16 +220,18 @@ class AgentPlanner:
 
         This prevents duplicate submissions. The key's second element must be the incident key or the epoch.
         """
-        if identity in self._said:
+        if identity in self._submitted_keys:
             return False
-        self._said.add(identity)
+        self._submitted_keys.add(identity)
         return True
 
     def _allow_again(self, incident: IncidentLifecycleState, *kinds: str) -> None:
         """Forget submissions that have taken effect, so that the next one is not taken for a repeat."""
-        self._said -= {it for it in self._said if it[0] in kinds and it[1] == incident.key}
+        self._submitted_keys -= {
+            it for it in self._submitted_keys if it[0] in kinds and it[1] == incident.key
+        }
 
-    def _attend(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
+    def _advance_incident(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
         """Yield this agent's next operations for an open incident, depending on the incident's status."""
         self._stopwatch.entered(incident, now)
         yield from self._corroborate(incident, now)
@@ -233,27 +241,27 @@ class AgentPlanner:
         yield from self._identify_cause(incident, now)
         yield from self._report_expired(incident, now)
         yield from self._rate(incident, now)
-        if (pending := pending_step(self._council, incident)) is not None:
+        if (pending := pending_step(self._state_machine, incident)) is not None:
             yield from self._steps.due(incident, pending, now)
             return
         yield from self._steps.put_back(incident, now)
-        if self._council.worked_on(incident) is not None or self._is_fix_muted(incident):
+        if self._state_machine.worked_on(incident) is not None or self._is_fix_muted(incident):
             # The incident is waiting for an operator, so step timeouts are paused.
-            self._stopwatch.begin_anew(incident, now)
+            self._stopwatch.restart(incident, now)
             yield from self._judge_recovered(incident, now)
             return
         choice = self._proposals.choose(incident, now)
         yield from self._proposals.report_obstacle(incident, choice, now)
         waits = (self._diagnoser.decision_of(incident).wait, choice.wait)
         if incident.status.is_automatic and any(it and it.pauses_timeouts for it in waits):
-            self._stopwatch.begin_anew(incident, now)
+            self._stopwatch.restart(incident, now)
         if choice.wait is not None and self.role is AgentRole.RESOLUTION:
             yield from self._diagnoses.report_wait(incident, choice.wait, now)
         match incident.status:
             case IncidentStatus.OPEN | IncidentStatus.DIAGNOSED:
                 yield from self._diagnoses.diagnose(incident, now)
                 yield from self._proposals.propose(incident, now, choice)
-            case IncidentStatus.HANDED_OVER | IncidentStatus.OBSERVED | IncidentStatus.TAKEN_OVER:
+            case IncidentStatus.ESCALATED | IncidentStatus.OBSERVED | IncidentStatus.TAKEN_OVER:
                 yield from self._diagnoses.revise(
                     incident, now, lambda: self._still_fails(incident, now)
                 )
@@ -275,7 +283,7 @@ class AgentPlanner:
     def _is_fix_muted(self, incident: IncidentLifecycleState) -> bool:
         """Check whether a mute holds back the next fix. A fix that an operator wants still runs."""
         is_planning = incident.status in (IncidentStatus.DIAGNOSED, IncidentStatus.PROPOSED)
-        is_automatic = is_planning and not self._council.pending_requests
+        is_automatic = is_planning and not self._state_machine.pending_requests
         return is_automatic and bool(self.mutes.filter.of_incident(incident))
 
     # --- From a claim to a diagnosis --------------------------------------------------------------
@@ -283,26 +291,30 @@ class AgentPlanner:
     def _corroborate(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
         is_due = incident.status in (IncidentStatus.CLAIMED, IncidentStatus.OPEN)
         round_ = ""
-        if self._council.declaration_of(incident.key) is not None:
+        if self._state_machine.declaration_of(incident.key) is not None:
             # The failure may begin at any time, but the downtime of an action is no failure.
             is_due = incident.status not in {*ACTION_IN_PROGRESS, IncidentStatus.ACTED}
             round_ = f"{incident.version}"
         if self.agent in incident.witnesses or not is_due:
             return
-        signs = self._lookout.signs_of(incident, now)
-        if signs and self._once("corroborated", incident.key, round_):
-            self._seen[incident.key] = signs
-            yield IncidentCorroborated(incident.key, signs)
+        anomalies = self._incident_opener.signs_of(incident, now)
+        if anomalies and self._once("corroborated", incident.key, round_):
+            self._seen[incident.key] = anomalies
+            yield IncidentCorroborated(incident.key, anomalies)
 
     def _rate(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
         """Yield the severity of a confirmed incident, if it is higher than the agreed one."""
-        council = self._council
-        handling = council.handling_of(incident.key)
-        if handling.assessed_severity == 1 or not council.says_enough(incident.witnesses):
+        state_machine = self._state_machine
+        handling = state_machine.handling_of(incident.key)
+        if handling.assessed_severity == 1 or not state_machine.includes_honest_agent(
+            incident.witnesses
+        ):
             return
-        felt = self._lookout.attributor.felt.get(incident.key)
-        service_fails = council.says_enough(failure_witnesses(incident))
-        impact = measure_impact(felt, self._window, now.unix_ms, service_fails=service_fails)
+        user_impact_scope = self._incident_opener.attributor.user_impact_scopes.get(incident.key)
+        service_fails = state_machine.includes_honest_agent(failure_witnesses(incident))
+        impact = measure_impact(
+            user_impact_scope, self._window, now.unix_ms, service_fails=service_fails
+        )
         findings = self._findings.findings_of(incident)
         impact = impact._replace(
             serves_old_data=serves_old_data(findings),
@@ -333,7 +345,7 @@ class AgentPlanner:
             return
         sources = sources_of(self._window, seen)
         sources = (*sources, *self._findings.sources_of(incident))[:MAX_ITEMS]
-        self._said.update(("cited", incident.key, it.digest.hex()) for it in sources)
+        self._submitted_keys.update(("cited", incident.key, it.digest.hex()) for it in sources)
         if sources:
             yield SymptomSourcesCited(incident.key, sources)
 
@@ -341,7 +353,7 @@ class AgentPlanner:
         """Cite the sites and jobs that have joined the incident, so that notifications name them."""
         if incident.status.is_automatic and not causes_of(incident):
             return
-        cited = cited_by(self.agent, incident, self._council)
+        cited = cited_by(self.agent, incident, self._state_machine)
         new = [it for it in self._findings.unrecorded_sites(incident) if it not in cited]
         room = max(0, MAX_ITEMS - len(cited))
         sources = tuple(
@@ -365,11 +377,11 @@ class AgentPlanner:
         if incident.status is IncidentStatus.CLAIMED:
             return
         cause = self._findings.identified_cause(incident)
-        known = self._council.causes.get(incident.key)
+        known = self._state_machine.causes.get(incident.key)
         if cause is None or (known is not None and known.reports.get(self.agent) == cause):
             return
         # Submit the cause only after the finding takes effect, or they might be ordered in reverse.
-        entry = self._council.findings.get(cause.finding)
+        entry = self._state_machine.findings.get(cause.finding)
         if cause.finding and (entry is None or self.agent not in entry.reports):
             return
         again = str(now.monotonic_ms // RESUBMIT_INTERVAL_MS)
@@ -396,7 +408,7 @@ class AgentPlanner:
         # An agent that started after the freeze only sees that the plan arrived already expired.
         came_late = self._stopwatch.entered(incident, now).unix_ms >= live.plan.not_after_ms
         is_short = live.plan.not_after_ms - now.unix_ms < MIN_APPROVAL_TIME_MS
-        if (self._council.frozen and is_short) or came_late:
+        if (self._state_machine.frozen and is_short) or came_late:
             self._stopwatch.hold_up(incident, now)
         is_over = now.unix_ms >= live.plan.not_after_ms + EXPIRY_MARGIN_MS
         # A plan that is only proposed stays pending until the unfreeze, however long that takes.
@@ -410,11 +422,11 @@ class AgentPlanner:
         body, chosen = attempt.body, attempt.live
         if body is None or chosen is None or self.agent in attempt.signatures:
             return
-        if self._council.frozen or not has_valid_expiry(
-            chosen.plan, self._council, now.unix_ms, incident
+        if self._state_machine.frozen or not has_valid_expiry(
+            chosen.plan, self._state_machine, now.unix_ms, incident
         ):
             return
-        if plan_obstacle(chosen.plan, self._council, self._window, now.unix_ms):
+        if plan_obstacle(chosen.plan, self._state_machine, self._window, now.unix_ms):
             return  # The plan may have waited for its approval or its turn since the vote.
         if self._once("certified", incident.key, str(attempt.number)):
             digest = certificate_digest(body)
@@ -432,9 +444,9 @@ class AgentPlanner:
             self._allow_again(incident, "cleared", "recovered")
             yield from self._withdraw_recovery(incident, now)
             return
-        if self._council.declaration_of(incident.key) is not None and not has_outcome_to_verify(
-            self._council, incident
-        ):
+        if self._state_machine.declaration_of(
+            incident.key
+        ) is not None and not has_outcome_to_verify(self._state_machine, incident):
             return
         since_ms = self._stopwatch.entered(incident, now).unix_ms
         has_ended = self._endings.has_ended(incident, since_ms, now.unix_ms)
@@ -451,7 +463,7 @@ class AgentPlanner:
         if self._had_gone(incident, now) and self._once("eased", incident.key, number):
             yield RecoveryPrecededAction(incident.key, attempt.number)
             return  # ``RecoveryPrecededAction`` must take effect before the incident closes.
-        named = cited_by(self.agent, incident, self._council)
+        named = cited_by(self.agent, incident, self._state_machine)
         if named:
             # Submit ``IncidentRecovered`` only after this takes effect, or they might be ordered in
             # reverse.
@@ -474,17 +486,19 @@ class AgentPlanner:
                 value = (RecoveryStatus.UNVERIFIED.value,)
             elif self._endings.awaits_only_requests(incident, since_ms, now.unix_ms):
                 value = (RecoveryStatus.AWAITED.value,)
-        known = reported_attribute(self._council, self.agent, incident.key, RECOVERY)
+        known = reported_attribute(self._state_machine, self.agent, incident.key, RECOVERY)
         return None if known == value else AttributeReported(incident.key, RECOVERY, value)
 
     def _withdraw_recovery(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
         """Cite what fails again, so that recovery reports from different times do not add up."""
-        if self._council.declaration_of(incident.key) is not None:
+        if self._state_machine.declaration_of(incident.key) is not None:
             return
         first = {it.signal for it in incident.anomalies}
-        signs = [it for it in self._lookout.signs_of(incident, now) if it.signal in first]
+        anomalies = [
+            it for it in self._incident_opener.signs_of(incident, now) if it.signal in first
+        ]
         since_ms = self._stopwatch.entered(incident, now).unix_ms
-        sources = sources_of(self._window, signs)
+        sources = sources_of(self._window, anomalies)
         again = str(now.monotonic_ms // RESUBMIT_INTERVAL_MS)
         is_back = sources and not self._endings.has_ended(incident, since_ms, now.unix_ms)
         if is_back and self._once("withdrawn", incident.key, again):
@@ -507,20 +521,20 @@ class AgentPlanner:
         attempt = incident.attempt
         if self.agent in attempt.undo_orders:
             return
-        if has_failed(incident, self._council, self._window, self._stopwatch, now) and self._once(
-            "worse", incident.key, str(attempt.number)
-        ):
+        if has_failed(
+            incident, self._state_machine, self._window, self._stopwatch, now
+        ) and self._once("worse", incident.key, str(attempt.number)):
             yield IncidentWorsened(incident.key, attempt.number)
 
     def _still_fails(self, incident: IncidentLifecycleState, now: Now) -> bool:
         since_ms = now.unix_ms - AFTERMATH_MS
-        cause = self._council.causes.get(incident.key)
+        cause = self._state_machine.causes.get(incident.key)
         is_explained = cause is not None and cause.confirmed is not None
         return any(
             not rests_on_old_requests(
                 self._window, it.signal, since_ms, now.unix_ms, is_explained=is_explained
             )
-            for it in self._lookout.signs_of(incident, now)
+            for it in self._incident_opener.signs_of(incident, now)
         )
 
     def _awaits_traffic_finding(self, incident: IncidentLifecycleState, now: Now) -> bool:
@@ -534,7 +548,7 @@ class AgentPlanner:
 
     def _may_be_repaired(self, incident: IncidentLifecycleState, waited_ms: int, now: Now) -> bool:
         """Check whether the last plan became outdated because somebody has just repaired the fault."""
-        case, before = self._council.cases.get(incident.key), incident.attempts[-2:-1]
+        case, before = self._state_machine.cases.get(incident.key), incident.attempts[-2:-1]
         if not (case and case.renewed) or any(it.may_have_acted for it in before):
             return False
         return waited_ms < REPAIR_SHOWS_MS or (
@@ -561,9 +575,9 @@ class AgentPlanner:
             lag_ms += self._endings.waited_for_requests_ms(incident, entered_ms, now.unix_ms)
             lag_ms += self._endings.postponed_for_ms(incident, entered_ms)
         lag_ms += self._window.source_delay_ms(causes_of(incident))
-        lag_ms += guarded.extra_wait_ms(attempt, self._council.manifest)
-        patience = self._council.rules.patience
-        awaited = deadlines(incident, patience, entered_ms)
+        lag_ms += guarded.extra_wait_ms(attempt, self._state_machine.manifest)
+        timeouts = self._state_machine.rules.timeouts
+        awaited = deadlines(incident, timeouts, entered_ms)
         status_age_ms = self._window.status_age_ms(now.unix_ms)
         is_blind = status_age_ms is not None and status_age_ms > STALE_MS
         for step, after_ms in adjust_deadlines(
@@ -572,14 +586,14 @@ class AgentPlanner:
             is_for_people=needs_operator,
             lag_ms=lag_ms,
             is_blind=is_blind,
-            is_running=has_slow_step(self._council, incident),
-            renewal_ms=patience.certify_ms if self._stopwatch.was_held_up(incident) else 0,
+            is_running=has_slow_step(self._state_machine, incident),
+            renewal_ms=timeouts.certify_ms if self._stopwatch.was_held_up(incident) else 0,
         ):
-            voices = attempt.elapsed.get(step, ())
-            if waited_ms < after_ms or self.agent in voices:
+            voters = attempt.elapsed.get(step, ())
+            if waited_ms < after_ms or self.agent in voters:
                 continue
             if step is IncidentStep.ASSESS and (
-                self._proposals.may_look(suspects_of(incident), incident, now)
+                self._proposals.may_await_probes(suspects_of(incident), incident, now)
                 or waited_ms < after_ms + self._proposals.vote_delay_ms(incident)
             ):
                 continue

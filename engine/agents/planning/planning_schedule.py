@@ -95,7 +95,7 @@ class PlanningSchedule(IdleSchedule):
             case LogObservation(cause=""):
                 if seen.level in PROBLEM_LEVELS:
                     self.wake(now_ms)
-            case HealthObservation(answer=HealthCheckResult.WELL):
+            case HealthObservation(answer=HealthCheckResult.HEALTHY):
                 self._see_success(f"health {seen.service}", now_ms)
             case HealthObservation():
                 self._see_failure(f"health {seen.service}", now_ms)

@@ -71,7 +71,7 @@ class ProposalHandler:
     def __init__(
         self,
         agent: AgentId,
-        machine: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         window: SlidingWindow,
         *,
         votes: StatementLog,
@@ -80,31 +80,31 @@ class ProposalHandler:
         once: Callable[..., bool],
     ) -> None:
         """Share the planner's state. ``once`` returns True only the first time that it gets a key."""
-        role = role_of(agent, machine.genesis)
+        role = role_of(agent, state_machine.genesis)
         assert role is not None, f"{agent} is not an agent of this cluster"
         self.agent = agent
         self.role = role
-        self._machine = machine
+        self._state_machine = state_machine
         self._window = window
         self._votes = votes
         self._diagnoser = findings.diagnoser
         self._stopwatch = stopwatch
         self._once = once
 
-    def is_my_turn(
+    def is_next_in_rotation(
         self, incident: IncidentLifecycleState, role: AgentRole, step: IncidentStep
     ) -> bool:
         """Check whether this agent has ``role``, or the agents with that role have let ``step`` time out."""
         if self.role is role:
             return True
-        return self._machine.says_enough(incident.attempt.elapsed.get(step, ()))
+        return self._state_machine.includes_honest_agent(incident.attempt.elapsed.get(step, ()))
 
     def _peers_ahead(self, attempt: int) -> int:
         """Return how many agents with the same role may propose a plan before this one does.
 
         The order rotates with each repair attempt.
         """
-        peers = [it.id for it in self._machine.genesis.agents if it.role == self.role]
+        peers = [it.id for it in self._state_machine.genesis.agents if it.role == self.role]
         return (peers.index(self.agent) - attempt + 1) % len(peers)
 
     def choose(self, incident: IncidentLifecycleState, now: Now) -> FixChoice:
@@ -113,7 +113,7 @@ class ProposalHandler:
         deployment = self._diagnoser.decision_of(incident).deployment
         has_own_incident = deployment is not None and deployment.is_requested
         if not is_planning and (
-            has_own_incident or not awaits_revised_plan(self._machine, incident)
+            has_own_incident or not awaits_revised_plan(self._state_machine, incident)
         ):
             return FixChoice()
         return choose_fix(self._view(incident, now), self._stopwatch, now)
@@ -124,7 +124,7 @@ class ProposalHandler:
         """Yield why this agent withholds its plan, so that the escalation can give the reason."""
         if choice.withheld is None:
             return
-        ids = obstacle_ids(choice.withheld, self._machine, self._window, now.unix_ms)
+        ids = obstacle_ids(choice.withheld, self._state_machine, self._window, now.unix_ms)
         value = (str(incident.attempt.number), *ids)
         if self._once(OBSTACLE, incident.key, *value):
             yield AttributeReported(incident.key, OBSTACLE, value)
@@ -143,7 +143,7 @@ class ProposalHandler:
     ) -> Iterator[Operation]:
         """Yield the plan of this agent's ``choice``, if there is one and it is this agent's turn."""
         chosen = (choice or self.choose(incident, now)).plan
-        if chosen is None or not self.is_my_turn(
+        if chosen is None or not self.is_next_in_rotation(
             incident, AgentRole.RESOLUTION, IncidentStep.PROPOSE
         ):
             return
@@ -152,19 +152,24 @@ class ProposalHandler:
             return
         plan = with_approval_reasons(chosen, self._view(incident, now))
         if plan is None or rests_on_relayed(
-            plan, self._machine, self._window, now.unix_ms, incident
+            plan, self._state_machine, self._window, now.unix_ms, incident
         ):
             return  # If no other agent has direct evidence either, the incident is escalated.
         if self._once("proposed", incident.key, str(incident.attempt.number)):
             # Stay below the maximum lifetime, because the signers' clocks may be behind this one.
-            not_after_ms = now.unix_ms + plan_ttl_ms(plan, self._machine, incident) * 9 // 10
+            not_after_ms = now.unix_ms + plan_ttl_ms(plan, self._state_machine, incident) * 9 // 10
             lasting = msgspec.structs.replace(plan, not_after_ms=not_after_ms)
             yield PlanProposed(incident.key, incident.attempt.number, lasting)
 
     def _view(self, incident: IncidentLifecycleState, now: Now) -> IncidentView:
         decision = self._diagnoser.decision_of(incident)
         return IncidentView(
-            incident, self._machine, self._window, decision.direct_cause, now.unix_ms, decision
+            incident,
+            self._state_machine,
+            self._window,
+            decision.direct_cause,
+            now.unix_ms,
+            decision,
         )
 
     def assess_all(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
@@ -195,8 +200,8 @@ class ProposalHandler:
         Also return the reason.
         An agent neither rejects nor abstains before it has probed the suspect since the incident began.
         """
-        view, request = self._view(incident, now), self._machine.current_request(incident)
-        if reason := plan_obstacle(proposal.plan, self._machine, self._window, now.unix_ms):
+        view, request = self._view(incident, now), self._state_machine.current_request(incident)
+        if reason := plan_obstacle(proposal.plan, self._state_machine, self._window, now.unix_ms):
             judgement = PlanJudgement(AssessmentVerdict.REJECT, 0)
         elif request is not None:
             judgement, reason = assess_request(self.role, request, view)
@@ -205,21 +210,21 @@ class ProposalHandler:
                 self.role,
                 proposal.plan,
                 incident,
-                self._machine,
+                self._state_machine,
                 self._window,
                 now.unix_ms,
                 view.cause,
                 view.decision,
             )
             reason = judgement.reason
-        patience_ms = self._machine.rules.patience.assess_ms // 2 + vote_delay_ms(
+        timeout_ms = self._state_machine.rules.timeouts.assess_ms // 2 + vote_delay_ms(
             proposal.plan, self._window
         )
-        is_patient = self._stopwatch.waited_ms(incident, now) < patience_ms
+        is_patient = self._stopwatch.waited_ms(incident, now) < timeout_ms
         if judgement.verdict is AssessmentVerdict.ABSTAIN and is_patient:
             return None, ""
         suspect = {proposal.plan.hypothesis.service}
-        if judgement.verdict is not AssessmentVerdict.ACCEPT and self.has_yet_to_look(
+        if judgement.verdict is not AssessmentVerdict.ACCEPT and self.must_probe_first(
             suspect, incident, now
         ):
             return None, ""
@@ -236,19 +241,21 @@ class ProposalHandler:
         plans = incident.attempt.proposals.values()
         return max((vote_delay_ms(it.plan, self._window) for it in plans), default=0)
 
-    def may_look(
+    def may_await_probes(
         self, services: set[ServiceName], incident: IncidentLifecycleState, now: Now
     ) -> bool:
         """Check whether some agent may not yet have probed ``services`` since the incident began."""
-        if self._window.cadence.health_ms or not any(map(self._window.is_asked, services)):
+        if self._window.cadence.health_ms or not any(map(self._window.has_health_checks, services)):
             return False
-        return self._stopwatch.open_for_ms(incident, now) < all_checked_ms(self._machine.genesis.n)
+        return self._stopwatch.open_for_ms(incident, now) < all_checked_ms(
+            self._state_machine.genesis.n
+        )
 
-    def has_yet_to_look(
+    def must_probe_first(
         self, services: set[ServiceName], incident: IncidentLifecycleState, now: Now
     ) -> bool:
         """Check whether this agent has not yet probed ``services`` since the incident began, and should do so first."""
-        if not self.may_look(services, incident, now):
+        if not self.may_await_probes(services, incident, now):
             return False
         opened_ms = self._stopwatch.opened_ms(incident, now)
         return any(has_yet_to_probe(self._window, it, opened_ms, now.unix_ms) for it in services)
@@ -265,9 +272,9 @@ class ProposalHandler:
     ) -> bool:
         """Check whether a plan's target has changed, or a better fix has been found since."""
         is_waiting = incident.status is IncidentStatus.AWAITING_APPROVAL
-        if is_waiting and plan_obstacle(plan, self._machine, self._window, now.unix_ms):
+        if is_waiting and plan_obstacle(plan, self._state_machine, self._window, now.unix_ms):
             return True
-        if self._machine.current_request(incident) is not None:
+        if self._state_machine.current_request(incident) is not None:
             # During the vote, a rejection says the same and gives the reason.
             window, now_ms = self._window, now.unix_ms
             return (

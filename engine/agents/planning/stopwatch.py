@@ -92,7 +92,7 @@ class Stopwatch:
         """Check whether the incident's current plans were marked as delayed, for example by a freeze."""
         return (incident.key, incident.attempt.number, _HELD_UP) in self._since
 
-    def begin_anew(self, incident: IncidentLifecycleState, now: Now) -> None:
+    def restart(self, incident: IncidentLifecycleState, now: Now) -> None:
         """Restart the timer of the incident's current status at ``now``."""
         self._since[_stage(incident)] = now
 

@@ -15,7 +15,7 @@ MIN_APPROVAL_TIME_MS = 120_000
 
 
 def deadlines(
-    incident: IncidentLifecycleState, patience: StepTimeouts, entered_ms: int
+    incident: IncidentLifecycleState, timeouts: StepTimeouts, entered_ms: int
 ) -> list[tuple[IncidentStep, int]]:
     """Return each step that an incident is waiting for, such as diagnosis, with its timeout in ms.
 
@@ -24,21 +24,21 @@ def deadlines(
     """
     match incident.status:
         case IncidentStatus.CLAIMED:
-            return [(IncidentStep.CORROBORATE, patience.corroborate_ms)]
+            return [(IncidentStep.CORROBORATE, timeouts.corroborate_ms)]
         case IncidentStatus.OPEN:
-            propose_ms = patience.diagnose_ms + patience.propose_ms
+            propose_ms = timeouts.diagnose_ms + timeouts.propose_ms
             return [
-                (IncidentStep.DIAGNOSE, patience.diagnose_ms),
+                (IncidentStep.DIAGNOSE, timeouts.diagnose_ms),
                 (IncidentStep.PROPOSE, propose_ms),
-                (IncidentStep.PLAN, propose_ms + patience.assess_ms),
+                (IncidentStep.PLAN, propose_ms + timeouts.assess_ms),
             ]
         case IncidentStatus.DIAGNOSED:
             return [
-                (IncidentStep.PROPOSE, patience.propose_ms),
-                (IncidentStep.PLAN, patience.propose_ms + patience.assess_ms),
+                (IncidentStep.PROPOSE, timeouts.propose_ms),
+                (IncidentStep.PLAN, timeouts.propose_ms + timeouts.assess_ms),
             ]
         case IncidentStatus.PROPOSED:
-            return [(IncidentStep.ASSESS, patience.assess_ms)]
+            return [(IncidentStep.ASSESS, timeouts.assess_ms)]
         case IncidentStatus.AWAITING_APPROVAL:
             return [(IncidentStep.APPROVE, until_expiry_ms(incident, entered_ms))]
         case IncidentStatus.DECIDED:
@@ -47,7 +47,7 @@ def deadlines(
             return [
                 (
                     IncidentStep.CERTIFY,
-                    max(patience.certify_ms, until_expiry_ms(incident, entered_ms)),
+                    max(timeouts.certify_ms, until_expiry_ms(incident, entered_ms)),
                 )
             ]
         case IncidentStatus.CERTIFIED:
@@ -55,10 +55,10 @@ def deadlines(
             return [(IncidentStep.ACT, until_expiry_ms(incident, entered_ms))]
         case IncidentStatus.UNDOING:
             return [
-                (IncidentStep.UNDO, max(patience.recover_ms, until_expiry_ms(incident, entered_ms)))
+                (IncidentStep.UNDO, max(timeouts.recover_ms, until_expiry_ms(incident, entered_ms)))
             ]
         case IncidentStatus.ACTED:
-            return [(IncidentStep.RECOVER, patience.recover_ms)]
+            return [(IncidentStep.RECOVER, timeouts.recover_ms)]
         case _:
             return []
 

@@ -46,17 +46,17 @@ def _only_grows(series: MetricSeries, now_s: float) -> bool:
     lows: dict[int, float] = {}
     highs: dict[int, float] = {}
     for at_s, value in zip(series.times_s, series.values, strict=True):
-        place = int(at_s // BUCKET_S)
-        lows[place] = min(value, lows.get(place, value))
-        highs[place] = max(value, highs.get(place, value))
-    places = list(lows)
-    first = len(places) - 1
-    while first > 0 and lows[places[first - 1]] < lows[places[first]]:
+        bucket = int(at_s // BUCKET_S)
+        lows[bucket] = min(value, lows.get(bucket, value))
+        highs[bucket] = max(value, highs.get(bucket, value))
+    buckets = list(lows)
+    first = len(buckets) - 1
+    while first > 0 and lows[buckets[first - 1]] < lows[buckets[first]]:
         first -= 1
-    usual = max((highs[it] for it in places[:first]), default=0.0)
-    has_past = (places[first] - places[0]) * BUCKET_S >= MIN_HISTORY_S
+    usual = max((highs[it] for it in buckets[:first]), default=0.0)
+    has_past = (buckets[first] - buckets[0]) * BUCKET_S >= MIN_HISTORY_S
     return (
         has_past
-        and len(places) - first > RISING_BUCKETS
+        and len(buckets) - first > RISING_BUCKETS
         and series.values[-1] > GROWTH_FACTOR * usual
     )

@@ -44,15 +44,17 @@ def cut_off_callers(
 ) -> tuple[ServiceName, ...]:
     """Return the callers that cannot reach ``service`` although it is healthy."""
     spec = window.manifest.spec(service)
-    if spec is None or not _is_healthy(window, service, now_ms, is_asked=spec.kind == "http"):
+    if spec is None or not _is_healthy(
+        window, service, now_ms, has_health_check=spec.kind == "http"
+    ):
         return ()
     callers = [it.caller for it in window.manifest.call if it.callee == service]
     known = [ServiceName(it) for it in callers if window.manifest.spec(it) is not None]
     if spec.kind != "http":
         return _unanswered_callers(window, service, known, now_ms)
-    ill = [it for it in known if _is_degraded(_recent_counts(window, it, service, now_ms))]
-    if ill:
-        return tuple(ill) if _worked_normally(window, service, ill, now_ms) else ()
+    degraded = [it for it in known if _is_degraded(_recent_counts(window, it, service, now_ms))]
+    if degraded:
+        return tuple(degraded) if _worked_normally(window, service, degraded, now_ms) else ()
     return tuple(it for it in known if _missing_callee(window, it, now_ms) == service)
 
 
@@ -80,18 +82,18 @@ def _is_degraded(counts: Counts) -> bool:
 
 
 def _is_healthy(
-    window: SlidingWindow, service: ServiceName, now_ms: int, *, is_asked: bool
+    window: SlidingWindow, service: ServiceName, now_ms: int, *, has_health_check: bool
 ) -> bool:
     """Check whether a service's replicas are all up, nothing blocks it, and its health checks pass."""
     status = window.status(service)
     if status is None or not status.alive or not window.knows_status(service, now_ms):
         return False
-    if status.blockers or any(it.is_full for it in status.dials) or removable_replicas(status):
+    if status.blockers or any(it.is_full for it in status.parameters) or removable_replicas(status):
         return False
     answers = window.answers(service, now_ms - ANSWERS_MS, now_ms)
-    if is_asked and len(answers) < MIN_HEALTH_CHECKS:
+    if has_health_check and len(answers) < MIN_HEALTH_CHECKS:
         return False
-    return all(it is HealthCheckResult.WELL for it in answers) and not has_slow_health_checks(
+    return all(it is HealthCheckResult.HEALTHY for it in answers) and not has_slow_health_checks(
         window, service, now_ms
     )
 
@@ -110,7 +112,7 @@ def _unanswered_callers(
         caller
         for caller, it in counts.items()
         # A client waiting for a lock keeps its connection, and a refused client gets a response.
-        if it.connections >= MIN_CALLS and it.asked_bytes and not it.answered_bytes
+        if it.connections >= MIN_CALLS and it.request_bytes and not it.answered_bytes
     )
 
 
@@ -118,25 +120,27 @@ def _worked_normally(
     window: SlidingWindow, service: ServiceName, callers: Sequence[ServiceName], now_ms: int
 ) -> bool:
     """Check whether a service's own metrics were normal while ``callers`` saw failed or slow calls."""
-    said = window.said(service)
-    if said is None or now_ms - said.at_ms > 2 * SCRAPE_SPAN_MS:
+    observation = window.latest_metrics(service)
+    if observation is None or now_ms - observation.at_ms > 2 * SCRAPE_SPAN_MS:
         return False
-    span = (said.at_ms - SCRAPE_SPAN_MS, said.at_ms)
+    span = (observation.at_ms - SCRAPE_SPAN_MS, observation.at_ms)
     served = window.served(service, span[0])
     if (
         served is None
         or suspected_release_ms(window, service, now_ms - RECENT_CHANGE_MS) is not None
     ):
         return False
-    told = [window.links[caller, service].counts(*span) for caller in callers]
-    suffered = sum(max(it.failures, it.late) for it in told)
+    link_counts = [window.links[caller, service].counts(*span) for caller in callers]
+    suffered = sum(max(it.failures, it.late) for it in link_counts)
     if suffered < MIN_CALLS or FAILURE_RATIO * served[1] > suffered:
         return False
     # Callers may time out because the service is slow. Its own processing time shows that.
     worked_ms = window.busy_ms(service, span[0])
-    waited_ms = sum(it.busy_ms for it in told) / max(1, sum(it.requests for it in told))
-    if 2 * sum(it.late for it in told) >= suffered:
-        usual_ms = max(window.links[it, service].habit.mean_ms or 0.0 for it in callers)
+    waited_ms = sum(it.busy_ms for it in link_counts) / max(
+        1, sum(it.requests for it in link_counts)
+    )
+    if 2 * sum(it.late for it in link_counts) >= suffered:
+        usual_ms = max(window.links[it, service].baseline.mean_ms or 0.0 for it in callers)
         quick_ms = min(OWN_SHARE * waited_ms, max(QUICK_MS, QUICK_FACTOR * usual_ms))
         return worked_ms is not None and worked_ms <= quick_ms
     # Callers may have timed out and retried. Then the service works longer than they wait.
@@ -151,11 +155,11 @@ def _missing_callee(window: SlidingWindow, caller: ServiceName, now_ms: int) -> 
     breaks ties.
     """
     into = [it for (_, callee), it in window.links.items() if callee == caller]
-    asked = [it.counts(now_ms - RECENT_MS, now_ms) for it in into]
-    failed, late = sum(it.failures for it in asked), sum(it.late for it in asked)
+    inbound_counts = [it.counts(now_ms - RECENT_MS, now_ms) for it in into]
+    failed, late = sum(it.failures for it in inbound_counts), sum(it.late for it in inbound_counts)
     if failed < MIN_CALLS or 2 * late >= failed:
         return None
-    if not _is_healthy(window, caller, now_ms, is_asked=True) or _has_other_cause(
+    if not _is_healthy(window, caller, now_ms, has_health_check=True) or _has_other_cause(
         window, caller, now_ms
     ):
         return None
@@ -177,7 +181,7 @@ def _missing_callee(window: SlidingWindow, caller: ServiceName, now_ms: int) -> 
 def _per_second_before(series: LinkSeries, now_ms: int) -> float:
     """Return the usual calls per second on a link: its baseline, or else its rate a few seconds ago."""
     earlier = series.counts(now_ms - EARLIER_MS, now_ms - 2 * RECENT_MS)
-    return series.habit.per_second or 1_000 * earlier.attempts / max(1_000, earlier.span_ms)
+    return series.baseline.per_second or 1_000 * earlier.attempts / max(1_000, earlier.span_ms)
 
 
 def _has_other_cause(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
@@ -193,8 +197,8 @@ def _has_other_cause(window: SlidingWindow, service: ServiceName, now_ms: int) -
         return True
     lately = {it: _recent_counts(window, service, it, now_ms) for it in stores}
     return any(
-        not _is_healthy(window, store, now_ms, is_asked=False)
+        not _is_healthy(window, store, now_ms, has_health_check=False)
         or counts.connect_failures
-        or (counts.asked_bytes and not counts.answered_bytes)
+        or (counts.request_bytes and not counts.answered_bytes)
         for store, counts in lately.items()
     )

@@ -29,7 +29,7 @@ def with_dependencies(
 def entry_services(manifest: Manifest) -> set[ServiceName]:
     """Return the services that users call directly."""
     called = {it.callee for it in manifest.call if is_external_caller(it.caller, manifest)}
-    return called | {ServiceName(it.service) for it in manifest.promises if it.service}
+    return called | {ServiceName(it.service) for it in manifest.slos if it.service}
 
 
 @lru_cache(maxsize=8)
@@ -54,7 +54,7 @@ def callees_of(
     With ``ports``, return only those that listen on one of them.
     """
     spec = window.manifest.spec(service)
-    report = window.checks.last_report(spec.place) if spec else None
+    report = window.checks.last_report(spec.node) if spec else None
     if report is None or report.system_map is None:
         return set()
     if ports is not None:

@@ -15,7 +15,7 @@ from engine.core.types import (
     SignalKind,
 )
 from engine.observe.changes.model import Change, Resource
-from engine.observe.changes.verdicts.blame import SETTINGS_KINDS, Standing, Suspicion
+from engine.observe.changes.verdicts.blame import SETTINGS_KINDS, BlameStatus, Suspicion
 from engine.observe.checks.host.leaks import LEAK
 from engine.observe.checks.host.tables import PROCESS_FILES, SERVICE_TASKS
 from engine.observe.fleet.instances import siblings_of
@@ -52,13 +52,14 @@ def suspected(window: SlidingWindow, services: Collection[str] | None = None) ->
     found = [
         it
         for it in window.changes.suspicions.values()
-        if it.standing is not Standing.CLEARED and (services is None or it.service in services)
+        if it.blame_status is not BlameStatus.CLEARED
+        and (services is None or it.service in services)
     ]
     return sorted(
         found,
         key=lambda it: (
             not it.is_requested,
-            it.standing is not Standing.BLAMED,
+            it.blame_status is not BlameStatus.BLAMED,
             it.kinds[0] is ChangeKind.SCHEMA,
             -len(manifest.callers_of(it.service)),
             not manifest.is_server(it.service),
@@ -106,7 +107,7 @@ def suspected_release_ms(window: SlidingWindow, service: str, since_ms: int) -> 
     if (release := judged_release(window, service)) is None:
         return window.changed_ms(service, since_ms)
     if CODE_KINDS.isdisjoint(release.kinds):
-        return None if release.standing is Standing.CLEARED else release.started_ms
+        return None if release.blame_status is BlameStatus.CLEARED else release.started_ms
     return suspected_since_ms(window, service, settings=False)
 
 
@@ -115,7 +116,7 @@ def needs_revert_in_repository(window: SlidingWindow, service: str) -> bool:
     state = window.changes.state(service)
     if state is None or state.owner is None or state.owner.tool == ChangeKind.HELM:
         return False
-    return any(it.standing is Standing.BLAMED for it in suspected(window, (service,)))
+    return any(it.blame_status is BlameStatus.BLAMED for it in suspected(window, (service,)))
 
 
 def allows_rollback(window: SlidingWindow, service: str) -> bool:
@@ -127,7 +128,9 @@ def allows_rollback(window: SlidingWindow, service: str) -> bool:
         return False  # Only ``RevertChange`` knows the last healthy release and its migrations.
     if release is None:
         # An earlier pod template would not repair a ConfigMap or a Service.
-        blamed = (it for it in suspected(window, (service,)) if it.standing is Standing.BLAMED)
+        blamed = (
+            it for it in suspected(window, (service,)) if it.blame_status is BlameStatus.BLAMED
+        )
         return not any(ChangeKind.KUBERNETES in it.kinds for it in blamed)
     change = window.changes.by_id.get(release.changes[0])
     old, new = (getattr(change and change.record, it, b"") for it in ("old", "new"))
@@ -135,7 +138,7 @@ def allows_rollback(window: SlidingWindow, service: str) -> bool:
     is_edit = (
         change is not None and release.kinds[0] is ChangeKind.RELEASE and not change.new_version
     )
-    return release.standing is Standing.BLAMED and not (is_restorable or is_edit)
+    return release.blame_status is BlameStatus.BLAMED and not (is_restorable or is_edit)
 
 
 def _is_restorable_release(change: Change) -> bool:
@@ -211,7 +214,7 @@ def requested_undo_signals(window: SlidingWindow) -> set[SignalId]:
 def change_anomalies(window: SlidingWindow) -> Iterator[Anomaly]:
     """Yield an anomaly for each deployment that needs an incident and has none."""
     for it in suspected(window):
-        if it.standing is Standing.BLAMED and it.needs_incident and not it.has_incident:
+        if it.blame_status is BlameStatus.BLAMED and it.needs_incident and not it.has_incident:
             # An observed value of 0 would mean a release that does not start.
             signal = SignalId(it.service, SignalKind.RELEASE)
             yield Anomaly(signal, 1_000, 0, 1, ANOMALY_PERMILLE)

@@ -60,7 +60,7 @@ def _may_take_unseen_jobs(service: ServiceName, fault: FaultKind, window: Slidin
     """Check whether a service may take jobs from a source that is not read. A port proves nothing."""
     manifest, work = window.manifest, window.checks.last_work
     spec = manifest.spec(service)
-    report = window.checks.last_report(spec.place) if spec else None
+    report = window.checks.last_report(spec.node) if spec else None
     if spec is None or spec.stateful or report is None or report.system_map is None:
         return False
     if queues_of(service, work) or any(service in queue.schedulers for queue in work):
@@ -87,7 +87,7 @@ def _has_counted_requests(service: ServiceName, window: SlidingWindow) -> bool:
     """Check whether an access log or the service's own metrics have counted requests to it."""
     requests, _ = window.served(service, 0) or (0, 0)
     proxies = {site.proxy for site in window.checks.sites.values() if service in site.callees}
-    for node in {spec.place for spec in window.manifest.service}:
+    for node in {spec.node for spec in window.manifest.service}:
         report = window.checks.last_report(node)
         for totals in report.traffic if report else ():
             is_routed = totals.service in proxies and not totals.upstream

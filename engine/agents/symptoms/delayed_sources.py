@@ -17,7 +17,7 @@ def lacks_reason_to_restart(window: SlidingWindow, service: ServiceName, now_ms:
     line = find_cause_line(window, service, now_ms)
     return not (
         window.dead_for(service, now_ms)[0]
-        or (line is not None and CAUSES[line.cause].restart_mends)
+        or (line is not None and CAUSES[line.cause].restart_fixes)
         or window.is_halted(service, now_ms)
         or window.bad_answers(service, 0, now_ms)
         or _has_restartable_cause(window, service, now_ms)

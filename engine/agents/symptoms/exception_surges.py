@@ -17,7 +17,7 @@ from engine.observe.telemetry.severity import HIGH_SEVERITY, names_exception
 from engine.observe.telemetry.sliding_window import LogCount, SlidingWindow
 
 ERROR_LEVELS = ("error", "critical")
-LOOK_BACK_MS = 2 * RECENT_MS
+LOOKBACK_MS = 2 * RECENT_MS
 """A spike is over if its line has not been logged for this long."""
 MIN_HISTORY_S = 120.0
 """History that a log needs before any line in it can count as new."""
@@ -78,11 +78,11 @@ def find_error_spike(window: SlidingWindow, service: ServiceName, now_ms: int) -
 
     The cause may lie in ``service`` or in one of its dependencies.
     """
-    if now_ms - window.logged_ms(service) > LOOK_BACK_MS:
+    if now_ms - window.logged_ms(service) > LOOKBACK_MS:
         return None
     lately = [
         it
-        for it in window.logs(service, now_ms - LOOK_BACK_MS, now_ms)
+        for it in window.logs(service, now_ms - LOOKBACK_MS, now_ms)
         if (it.level == "critical" or (it.level == "error" and names_exception(it.template)))
         and it.cause not in ACCESS_DENIED_CAUSES
         and not is_client_error(it.template)
@@ -91,8 +91,10 @@ def find_error_spike(window: SlidingWindow, service: ServiceName, now_ms: int) -
     new = []
     for line in lately:
         stretch = _new_burst_bins(window, service, line)
-        for place in stretch:
-            witnesses[place] = max(witnesses.get(place, 0), LEVEL_WEIGHTS.get(line.level, 1))
+        for bin_index in stretch:
+            witnesses[bin_index] = max(
+                witnesses.get(bin_index, 0), LEVEL_WEIGHTS.get(line.level, 1)
+            )
         if stretch:
             new.append(line)
     if sum(witnesses.values()) < MIN_SPIKE_BINS or len(witnesses) < 2:
@@ -107,17 +109,17 @@ def own_error_spike(window: SlidingWindow, service: ServiceName, now_ms: int) ->
     Return None if the service has request metrics or if a dependency explains the spike.
     """
     into = [link for link in window.links if link[1] == service and not window.is_own_page(link)]
-    if any(window.hears_link(link, now_ms) for link in into):
+    if any(window.is_link_current(link, now_ms) for link in into):
         return None  # Request metrics already show the impact. The agent's probe does not, as it covers one URL only.
-    said = find_error_spike(window, service, now_ms)
-    if said is None:
+    log_count = find_error_spike(window, service, now_ms)
+    if log_count is None:
         return None
     below = [it.callee for it in window.manifest.call if it.caller == service]
     is_passed_on = any(
         window.dead_for(it, now_ms)[0] or find_error_spike(window, ServiceName(it), now_ms)
         for it in below
     )
-    return None if is_passed_on else said
+    return None if is_passed_on else log_count
 
 
 def last_new_exception(window: SlidingWindow, service: ServiceName, now_ms: int) -> str:
@@ -130,10 +132,10 @@ def last_new_exception(window: SlidingWindow, service: ServiceName, now_ms: int)
         return ""
     since_ms = now_ms - for_ms - RECENT_MS
     before = {it.template for it in window.logs(service, 0, since_ms - 1)}
-    said = (
+    templates = (
         it.template for it in window.logs(service, since_ms, now_ms) if it.level in ERROR_LEVELS
     )
-    return next((it for it in said if names_exception(it) and it not in before), "")
+    return next((it for it in templates if names_exception(it) and it not in before), "")
 
 
 def _new_burst_bins(window: SlidingWindow, service: ServiceName, line: LogCount) -> list[int]:
@@ -146,10 +148,10 @@ def _new_burst_bins(window: SlidingWindow, service: ServiceName, line: LogCount)
     counted = history.logs.get(LogKey(service, number, HIGH_SEVERITY))
     if counted is None or history.logs_from_s is None:
         return []
-    places = [it.place for it in counted.bins]
-    first = len(places) - 1
-    while first > 0 and places[first] - places[first - 1] <= MAX_GAP_BINS:
+    bin_indexes = [it.index for it in counted.bins]
+    first = len(bin_indexes) - 1
+    while first > 0 and bin_indexes[first] - bin_indexes[first - 1] <= MAX_GAP_BINS:
         first -= 1
-    has_past = places[first] * BIN_S - history.logs_from_s >= MIN_HISTORY_S
-    is_new = MIN_SPIKE_BINS * first <= len(places) - first
-    return places[first:] if has_past and is_new else []
+    has_past = bin_indexes[first] * BIN_S - history.logs_from_s >= MIN_HISTORY_S
+    is_new = MIN_SPIKE_BINS * first <= len(bin_indexes) - first
+    return bin_indexes[first:] if has_past and is_new else []

@@ -48,10 +48,10 @@ def forecasts(window: SlidingWindow, now_ms: int) -> tuple[LimitForecast, ...]:
     """Return the forecasts of resources that will reach their limit, soonest first."""
     if window.is_stale(now_ms):
         return ()
-    standing = window.outlook.standing(now_ms / 1_000)
+    active = window.outlook.active_forecasts(now_ms / 1_000)
     if not window.is_rehearsal:  # Drills inject the same fault again and again.
-        standing = tuple(it for it in standing if not _has_drained_before(it))
-    return tuple(_forecast(it) for it in standing if not _is_left_to_check(it, window, now_ms))
+        active = tuple(it for it in active if not _has_drained_before(it))
+    return tuple(_forecast(it) for it in active if not _is_left_to_check(it, window, now_ms))
 
 
 def has_leak_finding(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:

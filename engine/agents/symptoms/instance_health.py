@@ -5,7 +5,7 @@ from engine.agents.symptoms.suppression import is_stopped
 from engine.core.types import (
     ServiceName,
 )
-from engine.observe.changes.verdicts.blame import Standing
+from engine.observe.changes.verdicts.blame import BlameStatus
 from engine.observe.telemetry.sliding_window import SlidingWindow
 
 RECENT_MS = 20_000
@@ -33,7 +33,7 @@ def is_up(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
         and status.alive
         and window.knows_status(service, now_ms)
         and not (is_stopped(window, service) or window.is_halted(service, now_ms))
-        and window.is_answered_well(service, 0)
+        and window.has_passed_health_check(service, 0)
     )
 
 
@@ -43,7 +43,7 @@ def is_healthy(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool
         is_up(window, service, now_ms)
         and not fails_requests(window, service, now_ms - RECENT_MS)
         and not any(
-            it.standing is Standing.BLAMED and not it.is_requested
+            it.blame_status is BlameStatus.BLAMED and not it.is_requested
             for it in suspected(window, (service,))
         )
     )

@@ -59,4 +59,6 @@ def is_running(window: SlidingWindow, service: str, since_ms: int, now_ms: int) 
     if persistent_finding(window, spec.name, now_ms) is not None:
         return False
     is_up = status.life is None or status.life.up_ms > 0
-    return is_up and (status.generation is None or status.generation.started_ms <= since_ms)
+    return is_up and (
+        status.process_instance is None or status.process_instance.started_ms <= since_ms
+    )

@@ -47,10 +47,10 @@ DEPENDENCY_FAILURE = "dependency-fails"
 def released_ms(window: SlidingWindow, service: ServiceName, now_ms: int) -> int | None:
     """Return when a release that may have broken ``service`` went live, or None."""
     status = window.status(service)
-    said = () if status is None else status.complaints
-    is_said = any(not it.serves and it.meaning.release_may_bring for it in said)
+    findings = () if status is None else status.findings
+    has_release_finding = any(not it.serves and it.meaning.release_may_bring for it in findings)
     return suspected_release_ms(
-        window, service, now_ms - (FAILING_RELEASE_MS if is_said else RECENT_CHANGE_MS)
+        window, service, now_ms - (FAILING_RELEASE_MS if has_release_finding else RECENT_CHANGE_MS)
     )
 
 
@@ -58,10 +58,14 @@ def line_needing_operator(
     window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> LogCount | None:
     """Return the log line that names a cause that only an operator can fix, or None."""
-    said = find_cause_line(window, service, now_ms)
-    if said is None or CAUSES[said.cause].restart_mends:
+    log_count = find_cause_line(window, service, now_ms)
+    if log_count is None or CAUSES[log_count.cause].restart_fixes:
         return None
-    return None if said.cause == FULL.cause and _has_space_again(window, service, now_ms) else said
+    return (
+        None
+        if log_count.cause == FULL.cause and _has_space_again(window, service, now_ms)
+        else log_count
+    )
 
 
 def _has_space_again(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
@@ -76,13 +80,13 @@ def _has_space_again(window: SlidingWindow, service: ServiceName, now_ms: int) -
 
 def find_cause_line(window: SlidingWindow, service: ServiceName, now_ms: int) -> LogCount | None:
     """Return the log line that names the cause of a service's failure, or None."""
-    said = _cause_line_within(CAUSE_VALID_MS, window, service, now_ms)
-    if said is None:
+    log_count = _recent_cause_line(CAUSE_VALID_MS, window, service, now_ms)
+    if log_count is None:
         return None
     # Prefer a recent line, because the cause in an older one may have been fixed.
-    if (recent := _cause_line_within(RECENT_MS, window, service, now_ms)) is not None:
+    if (recent := _recent_cause_line(RECENT_MS, window, service, now_ms)) is not None:
         return recent
-    return None if _is_from_earlier_outage(said, window, service, now_ms) else said
+    return None if _is_from_earlier_outage(log_count, window, service, now_ms) else log_count
 
 
 def _is_from_earlier_outage(
@@ -109,13 +113,13 @@ def _has_failed(probe: CounterInterval) -> bool:
     return probe.counts.errors > 0
 
 
-def _cause_line_within(
+def _recent_cause_line(
     span_ms: int, window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> LogCount | None:
     # What was logged before a site recovered does not explain its next outage.
     recovered_ms = window.checks.site_recovered_ms.get(service, 0)
-    said = window.logs(service, max(now_ms - span_ms, recovered_ms), now_ms)
-    lately = [it for it in said if it.cause and it.level in HIGH_SEVERITY_LEVELS]
+    log_counts = window.logs(service, max(now_ms - span_ms, recovered_ms), now_ms)
+    lately = [it for it in log_counts if it.cause and it.level in HIGH_SEVERITY_LEVELS]
     if not lately:
         return None
     # A cause that is often transient, such as a lock, must be logged repeatedly.
@@ -205,13 +209,15 @@ def logs_cause_repeatedly(window: SlidingWindow, service: ServiceName, now_ms: i
 
     That is enough to open an incident.
     """
-    said = find_cause_line(window, service, now_ms)
-    if said is None or (said.cause == DEPENDENCY_FAILURE and _http_dependencies(window, service)):
+    log_count = find_cause_line(window, service, now_ms)
+    if log_count is None or (
+        log_count.cause == DEPENDENCY_FAILURE and _http_dependencies(window, service)
+    ):
         return False  # Logs arrive before the call data that would show which service is at fault.
-    if said.cause in ACCESS_DENIED_CAUSES and _is_store(window, service):
+    if log_count.cause in ACCESS_DENIED_CAUSES and _is_store(window, service):
         return False  # Outsiders guess passwords all day. A rejected service of the fleet logs that itself.
     lately = window.logs(service, now_ms - RECENT_MS, now_ms)
-    return sum(it.count for it in lately if it.cause == said.cause) >= MIN_REPEATS
+    return sum(it.count for it in lately if it.cause == log_count.cause) >= MIN_REPEATS
 
 
 def still_logs_cause(
@@ -222,7 +228,7 @@ def still_logs_cause(
     Only lines since ``since_ms`` count. A fault that a restart fixes counts only if it was logged recently.
     """
     asks, is_store = _http_dependencies(window, service), _is_store(window, service)
-    said = [
+    log_counts = [
         it
         for it in window.logs(service, since_ms, now_ms)
         if it.cause and not (is_store and it.cause in ACCESS_DENIED_CAUSES)
@@ -230,9 +236,9 @@ def still_logs_cause(
     lately = {it.cause for it in window.logs(service, now_ms - RECENT_MS, now_ms)}
     return any(
         it.cause in lately
-        if CAUSES[it.cause].restart_mends
+        if CAUSES[it.cause].restart_fixes
         else not (it.cause == DEPENDENCY_FAILURE and asks)
-        for it in said
+        for it in log_counts
     )
 
 
@@ -262,6 +268,6 @@ def _has_failing_dependency(window: SlidingWindow, service: ServiceName, now_ms:
 def _link_fails(window: SlidingWindow, link: Link, now_ms: int) -> bool:
     """Check whether calls on ``link`` fail more often than usual."""
     series = window.links[link]
-    counts, habit = series.counts(now_ms - RECENT_MS, now_ms), series.habit
-    usual = (habit.error_share, habit.requests)
+    counts, baseline = series.counts(now_ms - RECENT_MS, now_ms), series.baseline
+    usual = (baseline.error_share, baseline.requests)
     return log_bayes_factor(counts.failures, counts.attempts, *usual) > 1.0

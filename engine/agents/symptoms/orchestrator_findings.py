@@ -38,7 +38,7 @@ def current_findings(
         return ()
     return tuple(
         _by_dependencies(window, service, it)
-        for it in status.complaints
+        for it in status.findings
         if not (it.is_new_release and it.meaning.may_pass) or _has_persisted(it, now_ms)
         if not _may_be_stale(window, it, now_ms)
     )
@@ -99,13 +99,15 @@ def persistent_finding(
         for it in _service_wide_findings(window, service, now_ms)
         if it.meaning.incident_after_ms is None
     ]
-    said = next((it for it in found if not it.is_new_release or _has_persisted(it, now_ms)), None)
+    finding = next(
+        (it for it in found if not it.is_new_release or _has_persisted(it, now_ms)), None
+    )
     view = window.life(service)
-    if said is None or not _has_persisted(said, now_ms):
+    if finding is None or not _has_persisted(finding, now_ms):
         return None
     # A slow start looks like a fault, so allow the startup time that is configured.
-    is_awaited = said.meaning.may_pass and view is not None and view.is_coming(now_ms)
-    return None if is_awaited and not said.is_new_release else said
+    is_awaited = finding.meaning.may_pass and view is not None and view.is_coming(now_ms)
+    return None if is_awaited and not finding.is_new_release else finding
 
 
 def has_failing_replica(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
@@ -124,12 +126,12 @@ def finding_needing_operator(
 ) -> OrchestratorFinding | None:
     """Return a problem reported by the orchestrator that no restart or rollback can fix, or None."""
     found = _service_wide_findings(window, service, now_ms)
-    said = next(iter(found), None) or _new_routing_flaw(window, service, now_ms)
-    if said is None or (said.is_new_release and said.serves):
-        return said  # The live release works. It is the new rollout that must be withdrawn.
+    finding = next(iter(found), None) or _new_routing_flaw(window, service, now_ms)
+    if finding is None or (finding.is_new_release and finding.serves):
+        return finding  # The live release works. It is the new rollout that must be withdrawn.
     changed = released_ms(window, service, now_ms) is not None
-    may_mend = said.meaning.restart_may_mend or (changed and said.meaning.release_may_bring)
-    return None if may_mend else said
+    may_fix = finding.meaning.restart_may_fix or (changed and finding.meaning.release_may_bring)
+    return None if may_fix else finding
 
 
 def outage_began_ms(window: SlidingWindow, now_ms: int) -> int | None:
@@ -152,7 +154,7 @@ def _new_routing_flaw(
 def blocks_requests(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
     """Check whether a flaw, such as a wrong selector, keeps requests from the pods of ``service``."""
     flaw = _new_routing_flaw(window, service, now_ms)
-    return (flaw is not None and not (flaw.is_guess or flaw.suffers)) or any(
+    return (flaw is not None and not (flaw.is_guess or flaw.may_be_symptom)) or any(
         it.kind is OrchestratorFindingKind.FINDS_NO_POD
         for it in current_findings(window, service, now_ms)
     )
@@ -166,12 +168,12 @@ def _service_wide_findings(
     They concern the whole service, a new release, or a failing replica that the orchestrator will
     not replace.
     """
-    said = current_findings(window, service, now_ms)
-    return [it for it in said if it.is_new_release or not it.serves or it.is_of_one_replica]
+    findings = current_findings(window, service, now_ms)
+    return [it for it in findings if it.is_new_release or not it.serves or it.is_of_one_replica]
 
 
-def _has_persisted(complaint: OrchestratorFinding, now_ms: int) -> bool:
-    if not complaint.serves:
-        return now_ms - complaint.since_ms >= MIN_OUTAGE_AGE_MS
-    patient = complaint.is_new_release and complaint.meaning.may_pass
-    return now_ms - complaint.since_ms >= (MIN_TRANSIENT_AGE_MS if patient else MIN_FINDING_AGE_MS)
+def _has_persisted(finding: OrchestratorFinding, now_ms: int) -> bool:
+    if not finding.serves:
+        return now_ms - finding.since_ms >= MIN_OUTAGE_AGE_MS
+    patient = finding.is_new_release and finding.meaning.may_pass
+    return now_ms - finding.since_ms >= (MIN_TRANSIENT_AGE_MS if patient else MIN_FINDING_AGE_MS)

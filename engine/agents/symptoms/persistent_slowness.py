@@ -11,7 +11,7 @@ from engine.core.types import ServiceName
 from engine.observe.telemetry.samples import HealthCheckResult
 from engine.observe.telemetry.sliding_window import SlidingWindow
 
-LOOK_BACK_MS = 10_000
+LOOKBACK_MS = 10_000
 CHECK_INTERVAL_MS = 1_000
 """Interval between two health checks."""
 MIN_SILENT_MS = 3_000
@@ -26,8 +26,8 @@ def stays_slow_after_restart(window: SlidingWindow, service: ServiceName, now_ms
 
 def may_be_only_slow(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
     """Check whether it is too early to tell if an unresponsive service is hung or only slow."""
-    is_asked = bool(window.answers(service, now_ms - LOOK_BACK_MS, now_ms))
-    return is_asked and _silent_ms(window, service, now_ms) < MIN_SILENT_MS
+    has_health_results = bool(window.answers(service, now_ms - LOOKBACK_MS, now_ms))
+    return has_health_results and _silent_ms(window, service, now_ms) < MIN_SILENT_MS
 
 
 def is_slow_but_working(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
@@ -39,7 +39,7 @@ def is_slow_but_working(window: SlidingWindow, service: ServiceName, now_ms: int
         return False
     since_ms = now_ms - silent_ms + CHECK_INTERVAL_MS
     return any(
-        series.counts(since_ms + series.lag_ms, now_ms).asked_bytes
+        series.counts(since_ms + series.lag_ms, now_ms).request_bytes
         for (caller, _), series in window.links.items()
         if caller == service
     )
@@ -48,8 +48,8 @@ def is_slow_but_working(window: SlidingWindow, service: ServiceName, now_ms: int
 def _silent_ms(window: SlidingWindow, service: ServiceName, now_ms: int) -> int:
     """Return for how long all health checks have timed out, or 0 if there were no checks."""
     answers: list[HealthCheckResult] = []
-    for back_ms in range(CHECK_INTERVAL_MS, LOOK_BACK_MS + 1, CHECK_INTERVAL_MS):
+    for back_ms in range(CHECK_INTERVAL_MS, LOOKBACK_MS + 1, CHECK_INTERVAL_MS):
         answers = window.answers(service, now_ms - back_ms, now_ms)
         if any(it is not HealthCheckResult.SILENT for it in answers):
             return back_ms - CHECK_INTERVAL_MS
-    return LOOK_BACK_MS if answers else 0
+    return LOOKBACK_MS if answers else 0

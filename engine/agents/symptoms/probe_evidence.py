@@ -48,7 +48,7 @@ MIN_WAITING = 3
 """Fewer waiting connections are no reason to probe out of turn. A healthy service often has one or two."""
 _UNDIAGNOSED_STATUSES = frozenset({IncidentStatus.CLAIMED, IncidentStatus.OPEN})
 _CAUSE_SEARCH_STATUSES = frozenset(
-    {IncidentStatus.OPEN, IncidentStatus.DIAGNOSED, IncidentStatus.HANDED_OVER}
+    {IncidentStatus.OPEN, IncidentStatus.DIAGNOSED, IncidentStatus.ESCALATED}
 )
 NO_SUPPRESSION: Mapping[str, int] = MappingProxyType({})
 
@@ -61,7 +61,7 @@ class ProbeStreak(NamedTuple):
     """Number of responses that took much longer than usual."""
     since_ms: int
     """When the probe last succeeded."""
-    asked_ms: int
+    probed_ms: int
     """When the first probe of the streak was sent."""
 
 
@@ -85,13 +85,15 @@ def incident_probe_targets(
         signals |= found
         if incident.status in _CAUSE_SEARCH_STATUSES:
             sought |= found
-    asked = {it.service for it in sought if it.caller == USERS}
+    probed_services = {it.service for it in sought if it.caller == USERS}
     below = {
-        it.name for it in manifest.service if not asked.isdisjoint(manifest.callers_of(it.name))
+        it.name
+        for it in manifest.service
+        if not probed_services.isdisjoint(manifest.callers_of(it.name))
     }
-    ill = below.union(planned, (it.service for it in signals))
-    return frozenset(map(str, ill)).union(
-        map(probe_source_name, _possible_dependents(ill, manifest))
+    unhealthy = below.union(planned, (it.service for it in signals))
+    return frozenset(map(str, unhealthy)).union(
+        map(probe_source_name, _possible_dependents(unhealthy, manifest))
     )
 
 
@@ -157,10 +159,10 @@ def has_yet_to_probe(
     window: SlidingWindow, service: ServiceName, since_ms: int, now_ms: int
 ) -> bool:
     """Check whether ``service`` looks healthy only because its last health check predates ``since_ms``."""
-    if window.cadence.health_ms or not window.is_asked(service):
+    if window.cadence.health_ms or not window.has_health_checks(service):
         return False
-    is_ill = bool(window.bad_answers(service, 0, now_ms))
-    return not is_ill and not window.is_answered_well(service, since_ms)
+    is_unhealthy = bool(window.bad_answers(service, 0, now_ms))
+    return not is_unhealthy and not window.has_passed_health_check(service, since_ms)
 
 
 def probe_due_in_ms(
@@ -256,13 +258,13 @@ def user_impact_since_ms(
 
     A probe's failure is dated from its last success or, with ``observed``, from its first failure.
     """
-    asked = [
+    streaks = [
         recent_streak(it, 0, now_ms)
         for link, it in window.links.items()
         if window.is_own_page(link)
     ]
     logged = [it.onset_ms for it in window.checks.critical(now_ms) if it.shows_failed_requests]
-    probed = (it.asked_ms if observed else it.since_ms for it in asked if it.errors)
+    probed = (it.probed_ms if observed else it.since_ms for it in streaks if it.errors)
     return min((*logged, *probed), default=None)
 
 
@@ -276,7 +278,7 @@ def latest_probe_results(
         if newest is None or not window.is_own_page((caller, callee)):
             continue
         answers = recent_streak(series, 0, now_ms)
-        failing_ms = answers.asked_ms if answers.errors else 0
+        failing_ms = answers.probed_ms if answers.errors else 0
         found.append(
             AgentProbeReport(agent, callee, newest.end_ms, failing_ms, newest.counts.busy_ms)
         )
@@ -285,7 +287,7 @@ def latest_probe_results(
 
 def services_blocking_users(window: SlidingWindow, now_ms: int) -> frozenset[ServiceName]:
     """Return the deepest services on the call path that make user-facing probes time out."""
-    asked = {
+    probed_services = {
         callee
         for (caller, callee), series in window.links.items()
         if window.is_own_page((caller, callee)) and _is_waited_for(series, now_ms)
@@ -295,7 +297,7 @@ def services_blocking_users(window: SlidingWindow, now_ms: int) -> frozenset[Ser
     calls |= {
         (it.name, callee) for it in window.manifest.service for callee in window.waits_for(it.name)
     }
-    below = _transitive_callees(asked, calls) | asked
+    below = _transitive_callees(probed_services, calls) | probed_services
     late = {it for it in below if window.keeps_waiting(it, now_ms)}
     passed_on = {it for it in late if not late.isdisjoint(_transitive_callees({it}, calls) - {it})}
     return frozenset(late - passed_on or late)
@@ -334,8 +336,8 @@ def probes_show_recovery(
         elif is_stopped(window, signal.service):
             continue  # It was stopped on purpose, so it need not respond.
         elif signal.kind is SignalKind.LIVENESS:
-            is_asked = window.is_asked(signal.service)
-            if is_asked and not window.is_answered_well(signal.service, since_ms):
+            has_health_checks = window.has_health_checks(signal.service)
+            if has_health_checks and not window.has_passed_health_check(signal.service, since_ms):
                 return False
     return True
 
@@ -349,8 +351,8 @@ def recent_streak(series: LinkSeries, since_ms: int, now_ms: int) -> ProbeStreak
     if intermittent is not None:
         return intermittent
     errors = late = 0
-    usual_ms = series.habit.mean_of(MIN_LATENCY_SAMPLES)
-    begins_ms = asked_ms = now_ms
+    usual_ms = series.baseline.mean_of(MIN_LATENCY_SAMPLES)
+    begins_ms = probed_ms = now_ms
     for step in reversed(series.steps(now_ms - REMEMBERED_MS, now_ms)):
         counts = step.counts
         if not counts.requests:
@@ -363,8 +365,8 @@ def recent_streak(series: LinkSeries, since_ms: int, now_ms: int) -> ProbeStreak
             break
         errors, late = errors + counts.errors, late + is_late
         begins_ms = step.begin_ms
-        asked_ms = max(begins_ms, step.end_ms - counts.busy_ms)
-    return ProbeStreak(errors, late, begins_ms, asked_ms)
+        probed_ms = max(begins_ms, step.end_ms - counts.busy_ms)
+    return ProbeStreak(errors, late, begins_ms, probed_ms)
 
 
 def _intermittent(series: LinkSeries, since_ms: int, now_ms: int) -> ProbeStreak | None:
@@ -373,7 +375,7 @@ def _intermittent(series: LinkSeries, since_ms: int, now_ms: int) -> ProbeStreak
     A probe is flapping if failures and successes alternate and it has not yet passed
     ``STEADY_AFTER`` times in a row.
     """
-    failures = runs = good = begins_ms = asked_ms = 0
+    failures = runs = good = begins_ms = probed_ms = 0
     for step in reversed(series.steps(now_ms - INTERMITTENT_MS, now_ms)):
         if step.end_ms <= since_ms or good >= STEADY_AFTER:
             break
@@ -385,6 +387,6 @@ def _intermittent(series: LinkSeries, since_ms: int, now_ms: int) -> ProbeStreak
         if runs == 1 and failures > MAX_FAILURES_FOR_FOLLOW_UP:
             return None  # A continuous outage ends with its first success, whatever came before it.
         begins_ms = step.begin_ms
-        asked_ms = max(begins_ms, step.end_ms - step.counts.busy_ms)
+        probed_ms = max(begins_ms, step.end_ms - step.counts.busy_ms)
     is_intermittent = runs > 1 and failures >= INTERMITTENT_FAILURES
-    return ProbeStreak(failures, 0, begins_ms, asked_ms) if is_intermittent else None
+    return ProbeStreak(failures, 0, begins_ms, probed_ms) if is_intermittent else None

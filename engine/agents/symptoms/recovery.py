@@ -58,14 +58,14 @@ def has_recovered(
     now_ms: int,
     about: Collection[ServiceName] = (),
     apart: Collection[ServiceName] = (),
-    felt: Collection[Link] = (),
+    user_links: Collection[Link] = (),
     ignored: Leftovers = NO_LEFTOVERS,
 ) -> bool:
     """Check whether the services and their calls have returned to normal since ``since_ms``.
 
     The given services (``about``) and all their callers are checked, or the whole fleet if none are
     given. Services of another incident (``apart``) are skipped. The call links that this incident
-    affected (``felt``) are always checked, whichever incident now makes them fail.
+    affected (``user_links``) are always checked, whichever incident now makes them fail.
     """
     if window.is_stale(now_ms) or now_ms - since_ms < MIN_RECOVERY_MS:
         return False
@@ -81,7 +81,7 @@ def has_recovered(
     return all(
         _is_link_normal(window, link, series, manifest, elsewhere, since_ms, now_ms)
         for link, series in window.links.items()
-        if link[1] in judged or link in felt
+        if link[1] in judged or link in user_links
     )
 
 
@@ -228,7 +228,7 @@ def _is_healthy(
     if growing_queue(window, service, now_ms) or misses_stopped(window, service, now_ms):
         return False
     answers = window.answers(service, from_ms, now_ms)
-    return all(it is HealthCheckResult.WELL for it in answers) and not window.alerts(service)
+    return all(it is HealthCheckResult.HEALTHY for it in answers) and not window.alerts(service)
 
 
 def _is_link_normal(
@@ -243,13 +243,13 @@ def _is_link_normal(
     """Check whether a link's traffic, failures and latency are at their usual levels."""
     if window.is_own_page(link):
         return probe_passes(series, now_ms)
-    if not window.cadence.calls_ms and not window.hears_link(link, now_ms):
+    if not window.cadence.calls_ms and not window.is_link_current(link, now_ms):
         return True  # There is no traffic or no telemetry, so there is no evidence either way.
     if now_ms - since_ms - series.lag_ms < MIN_RECOVERY_MS:
         return False  # This delayed data still describes the time before the action.
     lately = (max(since_ms + series.lag_ms, now_ms - SETTLED_SPAN_MS), now_ms)
-    counts, habit = series.counts(*lately), series.habit
-    usual = habit.per_second * counts.span_ms / 1_000
+    counts, baseline = series.counts(*lately), series.baseline
+    usual = baseline.per_second * counts.span_ms / 1_000
     blameless = [
         other
         for (caller, callee), other in window.links.items()
@@ -257,19 +257,19 @@ def _is_link_normal(
     ]
     failed = _own_failures(series, counts, blameless, lately)
     if is_external_caller(link[0], manifest):
-        known = habit.learnt_ms >= MIN_BASELINE_MS
+        known = baseline.learnt_ms >= MIN_BASELINE_MS
         needed = min(MIN_REQUESTS, int(usual / 2)) if known else MIN_REQUESTS
         # Failures caused by another incident are excused, but do not show that users are served.
-        telling = counts.requests - (series.failures(counts) - failed)
-        if telling < needed or counts.span_ms < 2_500:
+        conclusive_requests = counts.requests - (series.failures(counts) - failed)
+        if conclusive_requests < needed or counts.span_ms < 2_500:
             return False
     if series.carries_requests and usual > 6 and not counts.attempts:
         return False
     late = _own_late(counts, blameless, lately)
     return (
         max(
-            log_bayes_factor(failed, counts.attempts, habit.error_share, habit.requests),
-            log_bayes_factor(late, counts.attempts, series.late_share, habit.requests),
+            log_bayes_factor(failed, counts.attempts, baseline.error_share, baseline.requests),
+            log_bayes_factor(late, counts.attempts, series.late_share, baseline.requests),
         )
         <= 1.0
     )

@@ -24,7 +24,7 @@ def degraded_callers(window: SlidingWindow, service: ServiceName, now_ms: int) -
     found = {
         caller: _degraded_share(series, now_ms)
         for (caller, callee), series in window.links.items()
-        if callee == service and window.hears_link((caller, callee), now_ms)
+        if callee == service and window.is_link_current((caller, callee), now_ms)
     }
     worst = sorted(found, key=lambda caller: -found[caller])
     return tuple(caller for caller in worst if found[caller] >= DEGRADED_SHARE)
@@ -33,16 +33,20 @@ def degraded_callers(window: SlidingWindow, service: ServiceName, now_ms: int) -
 def reroute_actions(window: SlidingWindow, service: ServiceName, now_ms: int) -> list[Repair]:
     """Return actions that move each failing caller of ``service`` to its alternate route, if any."""
     status = window.status(service)
-    ill = degraded_callers(window, service, now_ms)
+    degraded = degraded_callers(window, service, now_ms)
     if status is None:
         return []
-    dials = {
-        it.about: it for it in status.dials if it.knob is RuntimeParameterKind.ROUTE and it.may_be
+    routes = {
+        it.about: it
+        for it in status.parameters
+        if it.parameter is RuntimeParameterKind.ROUTE and it.may_be
     }
     return [
-        SetParameter(service, RuntimeParameterKind.ROUTE, dial.now, dial.may_be[0], caller)
-        for caller in ill
-        if (dial := dials.get(caller)) is not None
+        SetParameter(
+            service, RuntimeParameterKind.ROUTE, parameter.now, parameter.may_be[0], caller
+        )
+        for caller in degraded
+        if (parameter := routes.get(caller)) is not None
     ]
 
 
@@ -51,7 +55,7 @@ def removable_replicas(status: ServiceStatus) -> tuple[RuntimeParameter, ...]:
 
     There are none if a service lists several replicas and no healthy one would take the traffic.
     """
-    replicas = [it for it in status.dials if it.knob is RuntimeParameterKind.INSTANCE]
+    replicas = [it for it in status.parameters if it.parameter is RuntimeParameterKind.INSTANCE]
     serving = [it for it in replicas if it.now == "in"]
     failing = tuple(it for it in serving if it.may_be)
     return failing if len(replicas) == 1 or len(failing) < len(serving) else ()
@@ -61,7 +65,7 @@ def has_retrying_caller(window: SlidingWindow, service: ServiceName) -> bool:
     """Check whether a caller of ``service`` retries, so an overload may be a retry storm."""
     callers = [it.caller for it in window.manifest.call if it.callee == service]
     statuses = [window.status(caller) for caller in callers]
-    retries = [it.dial(RuntimeParameterKind.RETRIES) for it in statuses if it is not None]
+    retries = [it.find_parameter(RuntimeParameterKind.RETRIES) for it in statuses if it is not None]
     return any(it is not None and it.now != "0" for it in retries)
 
 
@@ -73,9 +77,9 @@ def _degraded_share(series: LinkSeries, now_ms: int) -> float:
         return bad / lately.attempts if lately.attempts >= MIN_ATTEMPTS else 0.0
     usual = _response_ratio(series.counts(now_ms - REMEMBERED_MS, now_ms - 2 * RECENT_MS))
     # Failed queries are not counted, but a datastore that sends almost no data can be detected.
-    return float(lately.asked_bytes > 0 and _response_ratio(lately) <= SILENT_SHARE * usual)
+    return float(lately.request_bytes > 0 and _response_ratio(lately) <= SILENT_SHARE * usual)
 
 
 def _response_ratio(counts: Counts) -> float:
     """Return the bytes received per byte sent."""
-    return counts.answered_bytes / counts.asked_bytes if counts.asked_bytes else 0.0
+    return counts.answered_bytes / counts.request_bytes if counts.request_bytes else 0.0

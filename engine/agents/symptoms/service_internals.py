@@ -48,17 +48,19 @@ def internal_state(
     return ServiceInternals(
         settings_ms=settings_changed_ms(window, service, now_ms),
         waiting=max((it.waiting for it in status.blockers), default=0),
-        is_full=any(it.is_full for it in status.dials)
+        is_full=any(it.is_full for it in status.parameters)
         or any(not it.waiting for it in status.blockers)
         or window.is_out_of_files(service, now_ms)
         or bool(used_up),
         full_by_check=next(iter(used_up), ""),
         # Retries caused by lost responses are not an overload.
-        asked_times=0.0 if is_cut_off else _load_factor(window, service, now_ms),
+        load_factor=0.0 if is_cut_off else _load_factor(window, service, now_ms),
         is_cut_off=is_cut_off,
-        has_ill_run=bool(removable_replicas(status))
+        has_unhealthy_instance=bool(removable_replicas(status))
         or has_failing_replica(window, service, now_ms),
-        named=said.cause if (said := find_cause_line(window, service, now_ms)) is not None else "",
+        named=log_count.cause
+        if (log_count := find_cause_line(window, service, now_ms)) is not None
+        else "",
     )
 
 
@@ -70,18 +72,22 @@ def settings_changed_ms(window: SlidingWindow, service: ServiceName, now_ms: int
     """
     if (since_ms := suspected_since_ms(window, service, settings=True)) is not None:
         return since_ms
-    dial = find_parameter(window, service, RuntimeParameterKind.SETTINGS)
-    if dial is None or not dial.since_ms or dial.since_ms < now_ms - RECENT_CHANGE_MS:
+    parameter = find_parameter(window, service, RuntimeParameterKind.SETTINGS)
+    if (
+        parameter is None
+        or not parameter.since_ms
+        or parameter.since_ms < now_ms - RECENT_CHANGE_MS
+    ):
         return None
-    return dial.since_ms
+    return parameter.since_ms
 
 
 def find_parameter(
-    window: SlidingWindow, service: ServiceName, knob: RuntimeParameterKind
+    window: SlidingWindow, service: ServiceName, parameter_kind: RuntimeParameterKind
 ) -> RuntimeParameter | None:
     """Return a service's runtime parameter as the orchestrator reports it, or None."""
     status = window.status(service)
-    return status.dial(knob) if status is not None else None
+    return status.find_parameter(parameter_kind) if status is not None else None
 
 
 def _load_factor(window: SlidingWindow, service: ServiceName, now_ms: int) -> float:
@@ -90,7 +96,7 @@ def _load_factor(window: SlidingWindow, service: ServiceName, now_ms: int) -> fl
     A service counts as overloaded only if it passes its health check while calls to it fail or are slow.
     """
     answers = window.answers(service, now_ms - RECENT_MS, now_ms)
-    if not answers or answers[-1] is not HealthCheckResult.WELL:
+    if not answers or answers[-1] is not HealthCheckResult.HEALTHY:
         return 0.0
     attempts = bad = 0
     usual = 0.0
@@ -115,15 +121,15 @@ def _healthy_call_rate(series: LinkSeries, now_ms: int) -> float:
 
     The baseline (``LinkSeries.habit``) is not used, because it adapts to a lasting overload.
     """
-    well = [
+    healthy_steps = [
         step
         for step in series.steps(now_ms - REMEMBERED_MS, now_ms - RECENT_MS)
         if HEALTHY_CALLS_PER_FAILURE * _bad_count(step.counts) <= step.counts.attempts
     ]
-    span_ms = sum(step.end_ms - step.begin_ms for step in well)
+    span_ms = sum(step.end_ms - step.begin_ms for step in healthy_steps)
     if span_ms < RECENT_MS:
         return 0.0
-    return sum(step.counts.attempts for step in well) * 1_000 / span_ms
+    return sum(step.counts.attempts for step in healthy_steps) * 1_000 / span_ms
 
 
 def _bad_count(counts: Counts) -> int:

@@ -27,9 +27,9 @@ def has_slow_health_checks(window: SlidingWindow, service: ServiceName, now_ms: 
     if late + answers.count(HealthCheckResult.SILENT) < MIN_SLOW_CHECKS:
         return False
     others = [it.name for it in window.manifest.service if it.name != service]
-    asked = [it for it in others if window.answers(it, now_ms - RECENT_MS, now_ms)]
+    checked = [it for it in others if window.answers(it, now_ms - RECENT_MS, now_ms)]
     # If most other services are slow too, this agent is the slow one.
-    return 2 * sum(_count_slow_checks(window, it, now_ms) > 0 for it in asked) <= len(asked)
+    return 2 * sum(_count_slow_checks(window, it, now_ms) > 0 for it in checked) <= len(checked)
 
 
 def _count_slow_checks(window: SlidingWindow, service: ServiceName, now_ms: int) -> int:

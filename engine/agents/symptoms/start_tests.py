@@ -33,7 +33,7 @@ def start_problem(service: ServiceName, window: SlidingWindow, now_ms: int) -> S
     if is_down(service, window, now_ms):
         return None
     spec, status = window.manifest.spec(service), window.status(service)
-    report = window.checks.last_report(spec.place) if spec else None
+    report = window.checks.last_report(spec.node) if spec else None
     needs_test = status is not None and status.alive and status.stops_first
     if report is None:
         return NO_RESULT if needs_test else None

@@ -10,7 +10,7 @@ from engine.core.lifecycle import ContainerHealth, ProcessLifecycleState
 from engine.core.types import ChangeInitiator, ServiceName
 from engine.observe.telemetry.sliding_window import SlidingWindow
 
-SITE_FAILS_WITHIN_MS = 60_000
+SITE_FAILURE_WINDOW_MS = 60_000
 """A site that goes down later after a stop has worked without the stopped service."""
 BOOT_MS = 120_000
 """The longest time from a machine's boot until the agents monitor it again."""
@@ -77,7 +77,7 @@ def _took_site_down(window: SlidingWindow, service: ServiceName, now_ms: int) ->
         )
         and -_lead_ms(window, stopped_ms, now_ms)
         <= it.onset_ms - stopped_ms
-        <= SITE_FAILS_WITHIN_MS
+        <= SITE_FAILURE_WINDOW_MS
     )
     return any(
         not any(
@@ -118,6 +118,6 @@ def _failed_before(
         probes = {name: it for name, it in probes.items() if onsets.get(name, now_ms) >= chronic_ms}
     # A streak covers intermittent failures, but only for as long as the probe's results are kept.
     streaks = (recent_streak(it, 0, now_ms) for it in probes.values())
-    return any(it.errors and it.asked_ms < from_ms for it in streaks) or any(
+    return any(it.errors and it.probed_ms < from_ms for it in streaks) or any(
         onsets.get(name, now_ms) < from_ms for name in probes if name in needing
     )

@@ -28,7 +28,7 @@ from engine.core.types import (
     ServiceName,
     SetParameter,
 )
-from engine.observe.changes.verdicts.blame import Standing
+from engine.observe.changes.verdicts.blame import BlameStatus
 from engine.observe.fleet.manifest import Manifest
 from engine.observe.telemetry.sliding_window import SlidingWindow
 
@@ -51,7 +51,7 @@ def suppressed_until_ms(
     manifest: Manifest,
     now_ms: int,
     *,
-    is_mending: bool = False,
+    is_remediating: bool = False,
     of_requests: bool = False,
 ) -> Mapping[str, int]:
     """Return until when symptoms are suppressed, for each service affected by a restart or deploy.
@@ -62,7 +62,7 @@ def suppressed_until_ms(
     with errors.
 
     One option gives the restarted service the same shorter period as its callers (``of_requests``).
-    With another, the swarm's own restarts suppress nothing after they begin (``is_mending``).
+    With another, the swarm's own restarts suppress nothing after they begin (``is_remediating``).
     """
     found: dict[str, int] = {}
     for spec in manifest.service:
@@ -70,7 +70,7 @@ def suppressed_until_ms(
         view = None if spec.name in window.unrelated else window.life(spec.name)
         if view is None or not view.worked_ms or now_ms - view.worked_ms > REMEMBERED_MS:
             continue
-        is_ours = is_mending and view.life.by is Who.SWARM
+        is_ours = is_remediating and view.life.by is Who.SWARM
         from_ms = view.life.since_ms if is_ours else view.worked_ms + RECONNECT_MS
         # Once it is back, what failed during a long start does not open an incident after the fact.
         short_ms = min(from_ms, view.outage_from_ms) if _is_still_down(view) else from_ms
@@ -160,8 +160,10 @@ def is_widespread_failure(window: SlidingWindow, service: ServiceName, now_ms: i
         return False
     needing = {service, *window.manifest.callers_of(service)}
     others = [it.name for it in window.manifest.service if it.name not in needing]
-    ill = [it for it in others if window.bad_answers(it, 0, now_ms) and not is_stopped(window, it)]
-    return 2 * len(ill) > len(others)
+    degraded = [
+        it for it in others if window.bad_answers(it, 0, now_ms) and not is_stopped(window, it)
+    ]
+    return 2 * len(degraded) > len(others)
 
 
 def action_block_reason(window: SlidingWindow, action: Repair, now_ms: int) -> str:
@@ -207,15 +209,19 @@ def _has_failed_start(
     if view.erring_ms and view.is_overdue(now_ms):
         return True
     release = judged_release(window, service) if view.is_in_grace(now_ms) else None
-    return release is not None and release.standing is Standing.BLAMED
+    return release is not None and release.blame_status is BlameStatus.BLAMED
 
 
 def restart_block_reason(window: SlidingWindow, service: ServiceName, now_ms: int) -> str:
     """Return why the swarm must not restart ``service`` now, or an empty string if it may."""
     status = window.status(service)
-    if status is None or status.generation is None or not window.knows_status(service, now_ms):
+    if (
+        status is None
+        or status.process_instance is None
+        or not window.knows_status(service, now_ms)
+    ):
         return ""
-    return action_block_reason(window, RestartService(service, status.generation), now_ms)
+    return action_block_reason(window, RestartService(service, status.process_instance), now_ms)
 
 
 def is_plan_blocked(window: SlidingWindow, plan: RemediationPlan, now_ms: int) -> bool:
@@ -248,5 +254,5 @@ _BLOCK_REASONS = {
     ProcessLifecycleState.STOPPED: "it was stopped manually",
     ProcessLifecycleState.RESTARTED: "it was restarted manually and is still starting",
     ProcessLifecycleState.STARTING: "it is still starting",
-    ProcessLifecycleState.MENDED: "it is still starting",
+    ProcessLifecycleState.RESTARTED_BY_SWARM: "it is still starting",
 }

@@ -48,14 +48,14 @@ def find_sustained_anomalies(
     Return an empty list if no anomaly detector is attached to ``window``.
     """
     found = []
-    for sign in _active_anomalies(window, now_ms):
-        permille = int(1_000 * sign.likelihood)
-        if sign.likelihood >= CONFIDENT_LIKELIHOOD and not _has_impact(
-            window, manifest, sign, now_ms
+    for anomaly in _active_anomalies(window, now_ms):
+        permille = int(1_000 * anomaly.likelihood)
+        if anomaly.likelihood >= CONFIDENT_LIKELIHOOD and not _has_impact(
+            window, manifest, anomaly, now_ms
         ):
             permille = NO_IMPACT_PERMILLE
-        samples = max(1, round((now_ms / 1_000 - sign.since_s) / BIN_S))
-        signal = SignalId(ServiceName(sign.service), sign.kind)
+        samples = max(1, round((now_ms / 1_000 - anomaly.since_s) / BIN_S))
+        signal = SignalId(ServiceName(anomaly.service), anomaly.kind)
         found.append(Anomaly(signal, 0, 0, samples, permille))
     return found
 
@@ -81,22 +81,26 @@ def onsets_ms(window: SlidingWindow, now_ms: int) -> dict[SignalId, int]:
 def _active_anomalies(window: SlidingWindow, now_ms: int) -> Sequence[ActiveAnomaly]:
     if window.watch is None:
         return ()
-    return [it for it in window.watch.standing(now_ms / 1_000) if it.likelihood >= MIN_LIKELIHOOD]
+    return [
+        it
+        for it in window.watch.active_anomalies(now_ms / 1_000)
+        if it.likelihood >= MIN_LIKELIHOOD
+    ]
 
 
 def _has_impact(
-    window: SlidingWindow, manifest: Manifest, sign: ActiveAnomaly, now_ms: int
+    window: SlidingWindow, manifest: Manifest, anomaly: ActiveAnomaly, now_ms: int
 ) -> bool:
     """Check whether an anomaly alone justifies opening an incident."""
-    match sign.kind:
+    match anomaly.kind:
         case SignalKind.LATENCY:
             return _is_slow(
-                window, sign, now_ms / 1_000, MIN_SLOWDOWN_SHARE * manifest.objective.latency_ms
+                window, anomaly, now_ms / 1_000, MIN_SLOWDOWN_SHARE * manifest.slo.latency_ms
             )
         case SignalKind.LOGS:
             # If the service has request metrics, those decide whether there is an impact.
             return not any(
-                callee == sign.service and window.hears_link((caller, callee), now_ms)
+                callee == anomaly.service and window.is_link_current((caller, callee), now_ms)
                 for caller, callee in window.links
             )
         case SignalKind.TRAFFIC:
@@ -108,17 +112,19 @@ def _has_impact(
 # --- Added latency --------------------------------------------------------------------------------
 
 
-def _is_slow(window: SlidingWindow, sign: ActiveAnomaly, now_s: float, most_ms: float) -> bool:
+def _is_slow(window: SlidingWindow, anomaly: ActiveAnomaly, now_s: float, max_ms: float) -> bool:
     """Check whether call latency has risen by more than the given limit since before the anomaly."""
-    if sign.metric:
-        series = window.history.series.get((sign.service, sign.metric))
-        return has_slowed(series, sign.metric, sign.since_s, most_ms)
+    if anomaly.metric:
+        series = window.history.series.get((anomaly.service, anomaly.metric))
+        return has_slowed(series, anomaly.metric, anomaly.since_s, max_ms)
     book = window.history.traces
-    told = chain(
-        (binned for edge, binned in book.gaps.items() if sign.service in edge),
-        (binned for operation, binned in book.work.items() if operation.service == sign.service),
+    latency_series = chain(
+        (binned for edge, binned in book.gaps.items() if anomaly.service in edge),
+        (binned for operation, binned in book.work.items() if operation.service == anomaly.service),
     )
-    return any(_added_latency_ms(binned, sign.since_s, now_s) > most_ms for binned in told)
+    return any(
+        _added_latency_ms(binned, anomaly.since_s, now_s) > max_ms for binned in latency_series
+    )
 
 
 def _added_latency_ms(binned: Binned, since_s: float, now_s: float) -> float:
@@ -134,7 +140,7 @@ def _values(binned: Binned, from_s: float, to_s: float) -> list[float]:
     return [value for each in binned.between(from_s, to_s) for value in each.values]
 
 
-def has_slowed(series: MetricSeries | None, metric: str, since_s: float, most_ms: float) -> bool:
+def has_slowed(series: MetricSeries | None, metric: str, since_s: float, max_ms: float) -> bool:
     """Check whether a latency metric has risen by more than the given limit since ``since_s``.
 
     The unit is taken from the metric's name. Without a unit, the metric must have risen by the
@@ -152,7 +158,7 @@ def has_slowed(series: MetricSeries | None, metric: str, since_s: float, most_ms
     unit = _unit_ms(metric.partition("{")[0].lower().replace(".", "_").split("_"))
     if unit is None:
         return now > SLOWDOWN_FACTOR * usual
-    return (now - usual) * unit > most_ms
+    return (now - usual) * unit > max_ms
 
 
 def _unit_ms(words: Iterable[str]) -> float | None:

@@ -26,7 +26,7 @@ def indicator_services(
     included.
     """
     into = [link for link in window.links if link[1] == service]
-    if not any(window.hears_link(link, now_ms) for link in into):
+    if not any(window.is_link_current(link, now_ms) for link in into):
         return frozenset({service, *manifest.callers_of(service)})
     if any(window.links[link].carries_requests for link in into):
         return frozenset({service})
@@ -46,8 +46,12 @@ def failing_datastore(
             continue
         if not window.knows_status(call.callee, now_ms):
             continue
-        is_told = any(it.is_full for it in status.dials) or bool(status.blockers)
-        if is_told or not status.alive or service in degraded_callers(window, call.callee, now_ms):
+        has_known_cause = any(it.is_full for it in status.parameters) or bool(status.blockers)
+        if (
+            has_known_cause
+            or not status.alive
+            or service in degraded_callers(window, call.callee, now_ms)
+        ):
             return call.callee
     return None
 

@@ -67,9 +67,9 @@ def fails_since_start(window: SlidingWindow, service: ServiceName, now_ms: int) 
     a deadlock, because a restart fixes that.
     """
     finding, status = traffic_suspects(window, now_ms).get(service), window.status(service)
-    if finding is None or status is None or status.generation is None:
+    if finding is None or status is None or status.process_instance is None:
         return False
-    started_ms = status.generation.started_ms
+    started_ms = status.process_instance.started_ms
     steps = [it for it in window.checks.requests.since(started_ms) if it.target == service]
     steps = [it for it in steps if it.from_ms > started_ms + LOG_DELAY_MS]
     has_worked = any(it.requests and not it.failed for it in steps)

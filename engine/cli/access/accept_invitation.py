@@ -68,13 +68,13 @@ async def _accepted_before(invitation: OperatorInvitation, engines: SavedEngines
     """
     for name in engines.names():
         with suppress(EngineUnavailable, CommandError):
-            afar = find_remote_engine(name, engines=engines)
-            assert afar is not None
-            same = (afar.known.person, afar.known.cluster) == (
+            remote = find_remote_engine(name, engines=engines)
+            assert remote is not None
+            same = (remote.known.person, remote.known.cluster) == (
                 invitation.person,
                 invitation.cluster,
             )
-            if same and await _is_key_active(afar):
+            if same and await _is_key_active(remote):
                 return name
     return ""
 
@@ -145,7 +145,9 @@ async def _replace_one_time_key(
     deadline = time.monotonic() + TIMEOUT_S
     while True:
         try:
-            reply = await guest.say(lambda: operator.order(accepted, clock.unix_ms()))
+            reply = await guest.send_command(
+                lambda: operator.sign_command(accepted, clock.unix_ms())
+            )
         except NotAdmitted:
             if await _is_key_active(RemoteEngine(known, own)):
                 return
@@ -170,17 +172,17 @@ async def _replace_one_time_key(
         await asyncio.sleep(POLL_INTERVAL_S)
 
 
-async def _is_key_active(afar: RemoteEngine) -> bool:
+async def _is_key_active(remote: RemoteEngine) -> bool:
     try:
-        await fetch_config_status(OperatorClient(afar))
+        await fetch_config_status(OperatorClient(remote))
     except NotAdmitted:
         return False
     return True
 
 
-async def _wait_until_key_active(afar: RemoteEngine, name: str) -> None:
+async def _wait_until_key_active(remote: RemoteEngine, name: str) -> None:
     deadline = time.monotonic() + TIMEOUT_S
-    while not await _is_key_active(afar):
+    while not await _is_key_active(remote):
         if time.monotonic() > deadline:
             raise CommandError(
                 f"your key has not taken effect yet. Check again in a minute: {COMMAND} "

@@ -192,12 +192,12 @@ class _Enrolment:
                 break
         operator = client.operator.name
         role = (await fetch_config_status(client)).people.get(operator)
-        may = (
+        permissions = (
             "acknowledge"
             if role is OperatorRole.ANSWER
             else "approve, reject, acknowledge and freeze"
         )
-        _print(f"{self._name} is enrolled. It can {may} as {operator}.")
+        _print(f"{self._name} is enrolled. It can {permissions} as {operator}.")
         _print(f"If you lose the device, run: {COMMAND} access revoke {self._name}")
 
     async def close(self) -> None:
@@ -220,7 +220,9 @@ class _Enrolment:
     async def _ask(
         self, client: OperatorClient, *, name: str = "", close: bool = False
     ) -> EnrolmentStatus:
-        request = DeviceLinkRequest(*client.wished(), link_id(self._secret), AuthorId(name), close)
+        request = DeviceLinkRequest(
+            *client.request_header(), link_id(self._secret), AuthorId(name), close
+        )
         try:
             return msgspec.json.decode(await client.ask(request), type=EnrolmentStatus)
         except msgspec.DecodeError as error:

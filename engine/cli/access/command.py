@@ -189,38 +189,38 @@ def _print_line(line: str) -> None:
 
 
 async def _invite(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> None:
-    name, duty = AuthorId(args.name), ROLES[args.duty]
-    asking, once = OperatorClient(where), _OneTimeKey()
-    standing = await fetch_config_status(asking)
-    require_current_format(standing)
-    if name in standing.people:
+    name, role = AuthorId(args.name), ROLES[args.duty]
+    client, once = OperatorClient(where), _OneTimeKey()
+    status = await fetch_config_status(client)
+    require_current_format(status)
+    if name in status.people:
         raise CommandError(
             f"{name} already has a key and may "
-            f"{ROLE_DESCRIPTIONS[standing.people[name]]}. To issue a new key, first run: "
+            f"{ROLE_DESCRIPTIONS[status.people[name]]}. To issue a new key, first run: "
             f"{COMMAND} access revoke {name}"
         )
     at, certificate = await resolve_remote_address(
         where, args.listen, args.at, name, f"{COMMAND} access invite {name}"
     )
-    if name in standing.invited:
-        await submit_and_wait(asking, lambda command: KeyRevoked(command, name), TIMEOUT_S)
-    until_ms = asking.now_ms + INVITATION_TTL_MS
+    if name in status.invited:
+        await submit_and_wait(client, lambda command: KeyRevoked(command, name), TIMEOUT_S)
+    until_ms = client.now_ms + INVITATION_TTL_MS
 
     def invited(command: CommandId) -> Operation:
-        claim = sign_key_claim(name, asking.operator.cluster, asking.operator.epoch, once.signer)
-        return OperatorInvited(command, name, once.signer.public_key, claim, duty, until_ms)
+        claim = sign_key_claim(name, client.operator.cluster, client.operator.epoch, once.signer)
+        return OperatorInvited(command, name, once.signer.public_key, claim, role, until_ms)
 
-    ordered = await submit_and_wait(asking, invited, TIMEOUT_S)
-    await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
+    ordered = await submit_and_wait(client, invited, TIMEOUT_S)
+    await wait_for_next_epoch(client, ordered, _print_line, TIMEOUT_S)
     invitation = OperatorInvitation(
-        name, at, asking.operator.cluster, standing.fleet.name, once.seed, until_ms, certificate
+        name, at, client.operator.cluster, status.fleet.name, once.seed, until_ms, certificate
     )
     _print_line(f"Run this command on {name}'s machine before {_clock(until_ms)}:")
     tunnel = os.environ.get(TUNNEL_VARIABLE)
     command = f"deploy screens {tunnel} --accept" if tunnel else "access accept"
     _print_line(f"\n  {PACKAGE} {command} {shlex.quote(invitation.word)}\n")
     _print_line(f"If {PACKAGE} is not installed there: {remote_install_hint()}")
-    _print_line(f"After that, {name} may {ROLE_DESCRIPTIONS[duty]}.")
+    _print_line(f"After that, {name} may {ROLE_DESCRIPTIONS[role]}.")
     _print_line(f"The invitation works once, for anyone who has it. Send it to {name} privately.")
 
 
@@ -233,32 +233,32 @@ class _OneTimeKey:
 
 
 async def _list(where: DataPaths | RemoteEngine) -> None:
-    asking = OperatorClient(where)
+    client = OperatorClient(where)
     _print_line(
-        "\n".join(format_operators(await fetch_config_status(asking), asking.operator.name))
+        "\n".join(format_operators(await fetch_config_status(client), client.operator.name))
     )
     if isinstance(where, RemoteEngine):
         _print_line(f"connected to {where.known.url}")
 
 
-def format_operators(standing: ClusterConfigStatus, me: AuthorId) -> Iterator[str]:
+def format_operators(status: ClusterConfigStatus, me: AuthorId) -> Iterator[str]:
     """Yield one line for each operator, device, API client, open invitation and join token."""
-    for name, duty in sorted(standing.people.items()):
-        by = f"; invited by {standing.issuers[name]}" if name in standing.issuers else ""
+    for name, role in sorted(status.people.items()):
+        by = f"; invited by {status.issuers[name]}" if name in status.issuers else ""
         yield (
-            f"{name:<16} {role_name(duty):<9} "
-            f"{ROLE_DESCRIPTIONS[duty]}{by}{' (you)' if name == me else ''}"
+            f"{name:<16} {role_name(role):<9} "
+            f"{ROLE_DESCRIPTIONS[role]}{by}{' (you)' if name == me else ''}"
         )
-    for name, device in sorted(standing.devices.items()):
+    for name, device in sorted(status.devices.items()):
         yield f"{name:<16} device of {device.operator}, key {fingerprint(device.public_key)}"
-    for name, client in sorted(standing.clients.items()):
+    for name, client in sorted(status.clients.items()):
         scopes, key = ", ".join(client.scopes), fingerprint(client.public_key)
-        by = f"; authorized by {standing.issuers[name]}" if name in standing.issuers else ""
+        by = f"; authorized by {status.issuers[name]}" if name in status.issuers else ""
         yield f"{name:<16} API client with the scope {scopes}, key {key}{by}"
-    for name, until_ms in sorted(standing.invited.items()):
-        yield f"{name:<16} invited until {_clock(until_ms)} by {standing.issuers.get(name, UNRECORDED)}"
-    for name, token in sorted(standing.join_tokens.items()):
-        yield f"{name:<16} join token for nodes, until {local_time(token.until_ms)}, by {standing.issuers[name]}"
+    for name, until_ms in sorted(status.invited.items()):
+        yield f"{name:<16} invited until {_clock(until_ms)} by {status.issuers.get(name, UNRECORDED)}"
+    for name, token in sorted(status.join_tokens.items()):
+        yield f"{name:<16} join token for nodes, until {local_time(token.until_ms)}, by {status.issuers[name]}"
 
 
 def _clock(unix_ms: int) -> str:

@@ -53,32 +53,32 @@ async def enrol_first(where: DataPaths | RemoteEngine) -> None:
         )
 
 
-async def _other_operators(afar: RemoteEngine) -> list[str] | None:
+async def _other_operators(remote: RemoteEngine) -> list[str] | None:
     """Return the other operators' names, or None if this user is not an operator yet."""
     try:
-        standing = await fetch_config_status(OperatorClient(afar))
+        status = await fetch_config_status(OperatorClient(remote))
     except NotAdmitted:
         raise CommandError(
-            f"the engine does not accept your key for {afar.known.person}. If it has no "
+            f"the engine does not accept your key for {remote.known.person}. If it has no "
             f"operators, add your key to accounts.toml and run {COMMAND} deploy apply "
             "first. Otherwise ask an admin for an invitation (docs/reference/aws.md)"
         ) from None
     except CommandError:
         return None  # The key may connect in order to enrol, and may not read anything yet.
-    return sorted(it for it in standing.people if it != afar.known.person)
+    return sorted(it for it in status.people if it != remote.known.person)
 
 
-async def _claim(afar: RemoteEngine) -> str:
+async def _claim(remote: RemoteEngine) -> str:
     """Ask the engine to make this user its first operator, with proof that the user holds the key.
 
     Return the reason if the engine refuses, otherwise "".
     """
-    known = afar.known
+    known = remote.known
 
     def command() -> SignedCommand:
-        claim = sign_key_claim(known.person, known.cluster, afar.epoch or 0, afar.signer)
+        claim = sign_key_claim(known.person, known.cluster, remote.epoch or 0, remote.signer)
         request = encode(FirstOperatorClaim(known.person, claim))
         return SignedCommand(secrets.token_hex(8), request, about=ABOUT)
 
-    reply = await afar.say(command)
+    reply = await remote.send_command(command)
     return "" if reply.accepted else refusal_reason(reply.reason)

@@ -6,7 +6,7 @@ from engine.config.loader import EngineSettings, read_settings
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
 from engine.integrations.kubernetes.binding import Kubernetes
-from engine.integrations.kubernetes.permissions import without_rights
+from engine.integrations.kubernetes.permissions import revoke_commands
 
 
 def print_permission_cleanup(config: Path) -> None:
@@ -20,7 +20,7 @@ def print_permission_cleanup(config: Path) -> None:
         return  # Without readable settings the cluster is unknown.
     listed = [it for it in settings.resources.values() if isinstance(it, Kubernetes)]
     watched = [it.binding(name) for it in settings.kubernetes for name in it.namespaces]
-    lines = [*without_rights([*listed, *watched])]
+    lines = [*revoke_commands([*listed, *watched])]
     if lines:
         print(
             f"if you applied the permissions from {COMMAND} connect --print-permissions, "

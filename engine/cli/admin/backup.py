@@ -30,8 +30,8 @@ def run(args: argparse.Namespace) -> int:
     if not paths.genesis.is_file():
         raise CommandError(f"{paths.root} is not a data directory. Select one with --data-dir")
     try:
-        with TransferProgress("saved") as told:
-            heading = back_up(paths, args.file, time.time_ns() // 1_000_000, told)
+        with TransferProgress("saved") as progress:
+            heading = back_up(paths, args.file, time.time_ns() // 1_000_000, progress)
     except Malformed as error:
         raise CommandError(str(error)) from None
     packed = format_size(args.file.stat().st_size)

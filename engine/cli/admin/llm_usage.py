@@ -56,9 +56,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="N",
         help="report the LLM usage of the last N days (default: 30)",
     )
-    said = parser.add_mutually_exclusive_group()
-    said.add_argument("--helped", action="store_true", help="rate the last LLM answer as helpful")
-    said.add_argument(
+    rating_group = parser.add_mutually_exclusive_group()
+    rating_group.add_argument(
+        "--helped", action="store_true", help="rate the last LLM answer as helpful"
+    )
+    rating_group.add_argument(
         "--did-not-help", action="store_true", help="rate the last LLM answer as not helpful"
     )
     parser.add_argument(
@@ -126,12 +128,12 @@ def what_if(studies: Studies) -> Iterator[str]:
     The estimate is based on the published benchmark results in ``studies``.
     """
     for it in studies.study:
-        strong = strongest(it.model)
-        alone = it.model[strong]
+        fallback_model = strongest(it.model)
+        alone = it.model[fallback_model]
         yield plain(f"{it.name}{it.as_of and f' ({it.as_of})'}")
         yield plain(it.source)
         yield plain(
-            f"using only {strong}: {100 * alone.share:.0f}% correct, ${alone.each:.4f} per answer"
+            f"using only {fallback_model}: {100 * alone.share:.0f}% correct, ${alone.each:.4f} per answer"
         )
         yield (
             "cost saved and share of its correct answers kept, by the share of wrong answers "
@@ -146,9 +148,9 @@ def what_if(studies: Studies) -> Iterator[str]:
     )
 
 
-def _data_paths(folder: Path | None) -> DataPaths:
-    if folder is not None:
-        return DataPaths(folder)
+def _data_paths(directory: Path | None) -> DataPaths:
+    if directory is not None:
+        return DataPaths(directory)
     live = live_instances()
     return live[0].paths if live else DataPaths(default_data_dir())
 
@@ -165,7 +167,7 @@ def report(accounts: LlmCostStore, since_ms: int, now_ms: int) -> Iterator[str]:
     yield ""
     yield from _table([_TITLES, *map(_row, lines)])
     yield ""
-    cost, strong = sum(it.cost_usd for it in lines), sum(it.strong_usd for it in lines)
+    cost, fallback_cost = sum(it.cost_usd for it in lines), sum(it.fallback_usd for it in lines)
     judged, helped = sum(it.judged for it in lines), sum(it.helped for it in lines)
     if judged < MIN_RATINGS:
         yield (
@@ -175,16 +177,16 @@ def report(accounts: LlmCostStore, since_ms: int, now_ms: int) -> Iterator[str]:
         )
     else:
         yield f"{helped} of {judged} rated answers were helpful"
-        if strong and helped:
+        if fallback_cost and helped:
             yield (
-                f"{100 * (1 - cost / strong):.0f}% saved compared with using only the "
+                f"{100 * (1 - cost / fallback_cost):.0f}% saved compared with using only the "
                 "fallback model"
             )
     compared = accounts.comparison(since_ms)
-    if compared.asked:
+    if compared.requests:
         yield (
-            f"comparison: the fallback model also answered {compared.asked} accepted "
-            f"requests; {compared.strong_accepted} of its answers passed validation, and "
+            f"comparison: the fallback model also answered {compared.requests} accepted "
+            f"requests; {compared.fallback_accepted} of its answers passed validation, and "
             f"{compared.same_cause} named the same cause"
         )
     for why, often in accounts.refusals(since_ms):
@@ -197,9 +199,18 @@ def _row(it: LlmTaskUsage) -> tuple[str, ...]:
         helped = f"{it.helped} of {it.judged}"
         # Assume that unrated answers helped as often as rated ones.
         each = f"{it.cost_usd * it.judged / it.accepted / it.helped:.5f}" if it.helped else "-"
-    cost, strong = f"{it.cost_usd:.4f}", f"{it.strong_usd:.4f}"
+    cost, fallback_cost = f"{it.cost_usd:.4f}", f"{it.fallback_usd:.4f}"
     names = ",".join(map(short_name, it.models.split(",")))
-    return it.task, names or "none", str(it.asked), str(it.accepted), helped, cost, each, strong
+    return (
+        it.task,
+        names or "none",
+        str(it.requests),
+        str(it.accepted),
+        helped,
+        cost,
+        each,
+        fallback_cost,
+    )
 
 
 def _table(rows: Sequence[tuple[str, ...]]) -> Iterator[str]:

@@ -236,10 +236,10 @@ async def _list(servers: Mapping[str, ExternalMcpServerConfig]) -> int:
             code = 1
             continue
         for tool in sorted({*offered, *server.tools}):
-            asked = "used" if tool in server.tools else "not used: it is not listed in the settings"
+            usage = "used" if tool in server.tools else "not used: it is not listed in the settings"
             if tool not in offered:
-                asked, code = "listed in the settings, but the server does not offer it", 1
+                usage, code = "listed in the settings, but the server does not offer it", 1
             print(
-                f"  {'✓' if tool in server.tools and tool in offered else '○'} {plain(tool)}: {asked}"
+                f"  {'✓' if tool in server.tools and tool in offered else '○'} {plain(tool)}: {usage}"
             )
     return code

@@ -41,9 +41,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(args: argparse.Namespace) -> int:
     """Restore the backup and print the next steps."""
     try:
-        with TransferProgress("restored") as told:
+        with TransferProgress("restored") as progress:
             found = restore(
-                args.file, args.folder, time.time_ns() // 1_000_000, told, force=args.force
+                args.file, args.folder, time.time_ns() // 1_000_000, progress, force=args.force
             )
     except Malformed as error:
         raise CommandError(str(error)) from None
@@ -52,11 +52,11 @@ def run(args: argparse.Namespace) -> int:
     return 0
 
 
-def _summary_lines(found: RestoreResult, run: Path) -> Iterator[str]:
+def _summary_lines(found: RestoreResult, data_dir: Path) -> Iterator[str]:
     heading = found.heading
     made = datetime.fromtimestamp(heading.made_ms / 1000, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
     open_ = f"{pluralize(found.open_incidents, 'incident')} open"
-    yield f"{run}: restored {heading.name} as of {made}: {found.entries} entries, {open_}"
+    yield f"{data_dir}: restored {heading.name} as of {made}: {found.entries} entries, {open_}"
     if found.ledger_damage:
         yield (
             f"INCOMPLETE: in the engine's ledger, {found.ledger_damage}. At startup the "
@@ -75,18 +75,18 @@ def _summary_lines(found: RestoreResult, run: Path) -> Iterator[str]:
     if found.frozen:
         yield (
             "automation is frozen, as it was at the time of the backup. To unfreeze: "
-            f"{COMMAND} unfreeze --data-dir {shlex.quote(str(run))}"
+            f"{COMMAND} unfreeze --data-dir {shlex.quote(str(data_dir))}"
         )
-    named = shlex.quote(str(run))
+    named = shlex.quote(str(data_dir))
     old = DataPaths(Path(heading.run))
     if is_locked(old.actuator):
         yield (
             f"STILL RUNNING: {heading.run}. Stop it first, or two instances will act on the "
             "same services"
         )
-    if not DataPaths(run).settings.exists():
+    if not DataPaths(data_dir).settings.exists():
         yield "this is a backup of a demo, which cannot be restarted. You can replay it:"
-        yield f"next: {COMMAND} console --replay {shlex.quote(str(DataPaths(run).engine_ledger))}"
+        yield f"next: {COMMAND} console --replay {shlex.quote(str(DataPaths(data_dir).engine_ledger))}"
         return
     size = "" if heading.agents == 5 else f" --agents {heading.agents}"
     yield f"next: {COMMAND} serve engine --data-dir {named}{size}"

@@ -26,7 +26,7 @@ def rewrite_names(paths: DataPaths) -> None:
     A file that cannot be rewritten keeps working with its former names.
     """
     try:
-        _rewrite_settings(Path(paths.settings_place.read_text().strip()))
+        _rewrite_settings(Path(paths.settings_origin.read_text().strip()))
     except FileNotFoundError:
         pass  # The instance has no settings file.
     except (OSError, Malformed) as error:

@@ -16,7 +16,7 @@ class TransferProgress:
     def __init__(self, word: str) -> None:
         self._word = word
         self._live = sys.stderr.isatty()
-        self._began_s = self._told_s = time.monotonic()
+        self._began_s = self._reported_s = time.monotonic()
 
     def __enter__(self) -> TransferProgress:
         return self
@@ -24,9 +24,9 @@ class TransferProgress:
     def __call__(self, done: int, total: int) -> None:
         """Report that ``done`` of ``total`` bytes have been copied."""
         now_s = time.monotonic()
-        if now_s - self._told_s < (LINE_EVERY_S if self._live else PLAIN_EVERY_S) or not done:
+        if now_s - self._reported_s < (LINE_EVERY_S if self._live else PLAIN_EVERY_S) or not done:
             return
-        self._told_s = now_s
+        self._reported_s = now_s
         left_s = (now_s - self._began_s) / done * (total - done)
         text = f"{done * 100 // total}% {self._word}, about {left_s:.0f} s left"
         end = "" if self._live else "\n"

@@ -203,7 +203,7 @@ async def _wait_for_engine(client: OperatorClient, timeout_s: float) -> None:
 
 
 async def _restart_installed_units(
-    paths: DataPaths, asking: OperatorClient, within_s: float
+    paths: DataPaths, client: OperatorClient, timeout_s: float
 ) -> None:
     """Restart the units of an installation by root, unless they and the actuator are up to date."""
     if (units := installed_units(paths)) is None:
@@ -215,36 +215,36 @@ async def _restart_installed_units(
         )
     status = await read_actuator_status(paths)
     is_converted = paths.is_isolated and units.notifier.exists()
-    if is_converted and not actuator_problem(status, version_running(), asking.operator.epoch):
+    if is_converted and not actuator_problem(status, version_running(), client.operator.epoch):
         return
     with suppress(FileNotFoundError):
         # The units would not start again with invalid settings.
-        read_settings(Path(paths.settings_place.read_text().strip()))
+        read_settings(Path(paths.settings_origin.read_text().strip()))
     print("restarting the engine, the agents and the actuator with this release", flush=True)
     restart_units(units, paths)
-    await _wait_for_engine(asking, within_s)
-    await _require_current_agents(asking, within_s)
+    await _wait_for_engine(client, timeout_s)
+    await _require_current_agents(client, timeout_s)
 
 
-async def _require_current_actuator(paths: DataPaths, epoch: int, within_s: float) -> None:
+async def _require_current_actuator(paths: DataPaths, epoch: int, timeout_s: float) -> None:
     """Wait until the actuator runs this release in ``epoch``. One on another machine is not checked."""
     if not paths.bus_credential(ACTUATOR).exists():
         return
-    if problem := await wait_for_actuator(paths, version_running(), epoch, within_s):
+    if problem := await wait_for_actuator(paths, version_running(), epoch, timeout_s):
         raise CommandError(
             f"the actuator {problem}. No fix can run. Restart the actuator's process or container "
             "with this release, then repeat this command"
         )
 
 
-async def _restart_with_this_release(asking: OperatorClient, within_s: float) -> None:
+async def _restart_with_this_release(client: OperatorClient, timeout_s: float) -> None:
     """Restart the engine and agents with the same software version as this command.
 
     Open incidents continue afterwards.
     """
     release = release_on_disk()
     try:
-        answer = await asking.ask(SwitchReleaseRequest(*asking.wished(), release))
+        answer = await client.ask(SwitchReleaseRequest(*client.request_header(), release))
     except CommandError as error:
         if "tag" not in str(error):
             raise
@@ -255,21 +255,23 @@ async def _restart_with_this_release(asking: OperatorClient, within_s: float) ->
     if '"anew":true' not in answer:
         return
     print("restarting the engine and the agents with this release", flush=True)
-    deadline = time.monotonic() + within_s
+    deadline = time.monotonic() + timeout_s
     while True:
         await asyncio.sleep(POLL_INTERVAL_S)
         try:
-            if '"anew":false' in await asking.ask(SwitchReleaseRequest(*asking.wished(), release)):
+            if '"anew":false' in await client.ask(
+                SwitchReleaseRequest(*client.request_header(), release)
+            ):
                 return
         except CommandError as error:
             if time.monotonic() >= deadline:
                 raise CommandError(f"the engine did not restart in time: {error}") from None
 
 
-async def _require_current_agents(asking: OperatorClient, within_s: float) -> None:
+async def _require_current_agents(client: OperatorClient, timeout_s: float) -> None:
     """Wait until a quorum of the agents reports that it supports the newest ledger format."""
-    deadline = time.monotonic() + within_s
-    while not (status := await fetch_config_status(asking)).has_upgrade_quorum:
+    deadline = time.monotonic() + timeout_s
+    while not (status := await fetch_config_status(client)).has_upgrade_quorum:
         if time.monotonic() >= deadline:
             raise CommandError(
                 "too many agents are down or run an older release that cannot read the new "

@@ -215,13 +215,13 @@ def _trusted(trust: Path | None) -> tuple[list[Genesis], str]:
     """
     if trust is not None:
         return read_keys(trust), f"in {trust}"
-    folder = trust_directory()
-    pinned = [genesis for path in sorted(folder.glob("*.json")) for genesis in read_keys(path)]
+    directory = trust_directory()
+    pinned = [genesis for path in sorted(directory.glob("*.json")) for genesis in read_keys(path)]
     if not pinned:
         raise VerificationFailed(
-            f"no keys are pinned in {folder}. Select the trusted keys with --trust KEYS"
+            f"no keys are pinned in {directory}. Select the trusted keys with --trust KEYS"
         )
-    return pinned, f"pinned on this machine in {folder}"
+    return pinned, f"pinned on this machine in {directory}"
 
 
 def _trusted_genesis(cluster: bytes, trust: Path | None) -> tuple[Genesis, str]:
@@ -248,22 +248,22 @@ def _epoch_configs(genesis: Genesis, path: Path) -> Sequence[Genesis]:
 
     The later ones are read from the epochs file in the directory of ``path`` or its parent.
     """
-    for folder in (path.absolute().parent, path.absolute().parent.parent):
-        charters = folder / EPOCHS_FILE_NAME
+    for directory in (path.absolute().parent, path.absolute().parent.parent):
+        epochs_file = directory / EPOCHS_FILE_NAME
         # Skip the epoch configurations of another cluster, even a trusted one.
         if any(
-            began.charter.cluster == genesis.cluster
-            for began in read_unverified_epoch_proofs(charters)
+            began.epoch_config.cluster == genesis.cluster
+            for began in read_unverified_epoch_proofs(epochs_file)
         ):
-            return read_epoch_configs(charters, genesis, Ed25519Verifier())
+            return read_epoch_configs(epochs_file, genesis, Ed25519Verifier())
     return [genesis]
 
 
-def _describe_epoch(charter: Genesis, before: Genesis, founding: Rules) -> str:
+def _describe_epoch(epoch_config: Genesis, before: Genesis, bootstrap_rules: Rules) -> str:
     return (
-        f"epoch {charter.epoch} from entry {charter.base[0] + 1}, requested by an "
+        f"epoch {epoch_config.epoch} from entry {epoch_config.base[0] + 1}, requested by an "
         f"operator and signed by a quorum of epoch {before.epoch}: "
-        f"{describe_epoch_changes(charter, before, founding)}"
+        f"{describe_epoch_changes(epoch_config, before, bootstrap_rules)}"
     )
 
 
@@ -294,22 +294,22 @@ def _verify_ledger(
     genesis, trusted = _trusted_genesis(ledger.genesis.cluster, trust)
     yield trusted
     verifier = Ed25519Verifier()
-    founding: tuple[Rules, Manifest] | Exception
+    bootstrap_config: tuple[Rules, Manifest] | Exception
     try:
-        founding = _bootstrap_config(path, genesis)
+        bootstrap_config = _bootstrap_config(path, genesis)
     except (VerificationFailed, Malformed) as error:
-        founding = error  # Raised later, after the ledger itself is verified.
+        bootstrap_config = error  # Raised later, after the ledger itself is verified.
     try:
         checked = LedgerVerifier(genesis, genesis.author_keys(), verifier)
         auditor = None
-        if not isinstance(founding, Exception):
-            auditor = Auditor(genesis, *founding, verifier)
+        if not isinstance(bootstrap_config, Exception):
+            auditor = Auditor(genesis, *bootstrap_config, verifier)
         count = 0
         for entry in ledger:
             for submission in checked.take(entry):
                 count += 1
                 if auditor is not None:
-                    auditor.take(entry.sequence_number, submission, checked.epochs.constitutions)
+                    auditor.take(entry.sequence_number, submission, checked.epochs.epoch_configs)
         report = checked.end(_seal_of(ledger, unsealed=unsealed), require_seal=not unsealed)
     except InvalidProof as error:
         raise VerificationFailed(str(error)) from None
@@ -318,13 +318,13 @@ def _verify_ledger(
         f"{report.entries} entries, each committed by a quorum; hash chain and signatures are "
         f"valid; {end}"
     )
-    if isinstance(founding, Exception):
-        raise founding
+    if isinstance(bootstrap_config, Exception):
+        raise bootstrap_config
     assert auditor is not None, "the auditor exists whenever the bootstrap files do"
     yield "policy, action catalogue and fleet manifest match the hashes in the genesis"
-    for charter in report.constitutions[1:]:
-        before = report.constitutions[charter.epoch - 1]
-        yield _describe_epoch(charter, before, founding[0])
+    for epoch_config in report.epoch_configs[1:]:
+        before = report.epoch_configs[epoch_config.epoch - 1]
+        yield _describe_epoch(epoch_config, before, bootstrap_config[0])
     audit = auditor.result()
     if audit.objections:
         more = len(audit.objections) - 1
@@ -336,7 +336,7 @@ def _verify_ledger(
         f"{len(audit.certificates)} certificates, each signed by a quorum"
     )
     for certificate in audit.certificates:
-        yield _describe_certificate(certificate, report.constitutions[certificate.body.epoch])
+        yield _describe_certificate(certificate, report.epoch_configs[certificate.body.epoch])
     by_node = ", ".join(f"{count} from {node}" for node, count in audit.node_actions)
     nodes = f" and from other nodes ({by_node})" if by_node else ""
     yield (
@@ -352,8 +352,8 @@ def _verify_ledger(
 
 def _bootstrap_config(ledger: Path, genesis: Genesis) -> tuple[Rules, Manifest]:
     """Read the cluster's initial policy and service list from the ledger's directory or its parent."""
-    for folder in (ledger.absolute().parent, ledger.absolute().parent.parent):
-        policy, manifest = folder / "policy.toml", folder / "fleet.toml"
+    for directory in (ledger.absolute().parent, ledger.absolute().parent.parent):
+        policy, manifest = directory / "policy.toml", directory / "fleet.toml"
         if policy.is_file() and manifest.is_file():
             return check_pins(genesis, policy, manifest)
     raise VerificationFailed(
@@ -369,16 +369,16 @@ def _verify_certificate(certificate: Certificate, path: Path, trust: Path | None
     genesis, trusted = _trusted_genesis(certificate.body.cluster, trust)
     yield trusted
     epochs = _epoch_configs(genesis, path)
-    if (constitution := keys_and_policy_in(epochs, certificate.body.epoch)) is None:
+    if (epoch_config := keys_and_policy_in(epochs, certificate.body.epoch)) is None:
         raise VerificationFailed(
             f"the certificate is from epoch {certificate.body.epoch}, but only epochs up "
             f"to {epochs[-1].epoch} can be verified here. Copy {EPOCHS_FILE_NAME} from the "
             "data directory next to the certificate"
         )
-    objection = certificate_rejection_reason(certificate, constitution, Ed25519Verifier())
+    objection = certificate_rejection_reason(certificate, epoch_config, Ed25519Verifier())
     if objection:
         raise VerificationFailed(f"the certificate {objection}")
-    yield _describe_certificate(certificate, constitution)
+    yield _describe_certificate(certificate, epoch_config)
 
 
 def _verify_evidence(evidence: ByzantineEvidence, path: Path, trust: Path | None) -> Iterator[str]:
@@ -388,8 +388,8 @@ def _verify_evidence(evidence: ByzantineEvidence, path: Path, trust: Path | None
     """
     geneses, source = _trusted(trust)
     for genesis in geneses:
-        constitutions = _epoch_configs(genesis, path)
-        if is_valid_evidence(evidence, constitutions, Ed25519Verifier()):
+        epoch_configs = _epoch_configs(genesis, path)
+        if is_valid_evidence(evidence, epoch_configs, Ed25519Verifier()):
             yield (
                 f"the evidence proves {evidence.kind} by {evidence.culprit} of cluster "
                 f"{genesis.cluster.hex()[:12]}; its keys are {source}"
@@ -400,9 +400,9 @@ def _verify_evidence(evidence: ByzantineEvidence, path: Path, trust: Path | None
     )
 
 
-def _describe_certificate(certificate: Certificate, constitution: Genesis) -> str:
+def _describe_certificate(certificate: Certificate, epoch_config: Genesis) -> str:
     body = certificate.body
-    signers = signers_of(certificate, constitution, Ed25519Verifier())
+    signers = signers_of(certificate, epoch_config, Ed25519Verifier())
     return (
         f"certificate {certificate_digest(body).hex()[:12]}: {body.incident}, attempt "
         f"{body.attempt}, decided at entry {body.sequence_number}, "

@@ -163,14 +163,14 @@ def _check(args: argparse.Namespace, outs: Sequence[Path]) -> None:
         )
     # Check the output paths before a run that may take an hour.
     for option, path in [*(("--out", it) for it in outs), ("--settings", _settings_path(args))]:
-        folder = path.absolute().parent
-        if path.is_dir() or not folder.is_dir():
+        directory = path.absolute().parent
+        if path.is_dir() or not directory.is_dir():
             raise CommandError(
                 f"{path}: the path must be a file in an existing directory", exit_code=2
             )
-        if not os.access(folder, os.W_OK):
+        if not os.access(directory, os.W_OK):
             raise CommandError(
-                f"{path}: the directory {folder} is not writable. Choose another file "
+                f"{path}: the directory {directory} is not writable. Choose another file "
                 f"with {option}",
                 exit_code=2,
             )
@@ -360,9 +360,9 @@ def _grid(past: DownloadedHistory, kept: PrometheusResponseCache, stretch: TimeC
 
     plan = past.plan
     answers = (
-        (asked, series)
-        for asked in plan.queries
-        for series in kept.series(asked, stretch, plan.step_s)
+        (query, series)
+        for query in plan.queries
+        for series in kept.series(query, stretch, plan.step_s)
     )
     return build_sample_grid(answers, plan.label, stretch, plan.step_s)
 
@@ -419,10 +419,10 @@ def _alerts_and_starts(
 
     plan, fired, started = past.plan, list["Firing"](), list["PrometheusSeries"]()
     label_sets = list[dict[str, str]]()
-    for asked in plan.beside:
+    for query in plan.beside:
         for stretch in plan.stretches:
-            for found in kept.series(asked, stretch, plan.step_s):
-                if asked.metric == ALERTS:
+            for found in kept.series(query, stretch, plan.step_s):
+                if query.metric == ALERTS:
                     fired += parse_firings(found, names, plan.label)
                     label_sets += (it.metric for it in found)
                 else:
@@ -438,7 +438,7 @@ def _alerts_and_starts(
 def _basis(
     url: str,
     past: DownloadedHistory,
-    asked: TimeChunk,
+    requested_span: TimeChunk,
     notes: Sequence[str],
     reached: Sequence[SourceCoverage],
     history: FleetHistory,
@@ -464,8 +464,8 @@ def _basis(
         tuple((it.metric, it.promql) for it in plan.queries),
         (*left_out, *notes),
         tuple(reached),
-        past.span.to_s - asked.from_s
-        if past.span.from_s - asked.from_s > RETENTION_TOLERANCE_S
+        past.span.to_s - requested_span.from_s
+        if past.span.from_s - requested_span.from_s > RETENTION_TOLERANCE_S
         else 0.0,
         tuple((history.time_of(first - 1), history.time_of(last)) for first, last in history.gaps),
     )
@@ -491,7 +491,7 @@ def _settings(
     kept: PrometheusResponseCache,
     found: Sequence[ComparedIncident],
     starts: Sequence[ChangeEvent],
-    told: Sequence[PastAlert],
+    past_alerts: Sequence[PastAlert],
     label: str,
 ) -> str:
     """Return the text of a TOML settings file that is recommended for the backtested services."""
@@ -507,33 +507,37 @@ def _settings(
         settings_text,
     )
 
-    plan, counted, most = (
+    plan, counted, peaks = (
         past.plan,
         {"requests": 0.0, "errors": 0.0},
         dict[tuple[str, str], float](),
     )
-    for asked in plan.queries:
-        if asked.metric not in counted and not limit_of(asked.metric, 1.0):
+    for query in plan.queries:
+        if query.metric not in counted and not limit_of(query.metric, 1.0):
             continue
         for stretch in plan.stretches:
-            answers = [(asked, it) for it in kept.series(asked, stretch, plan.step_s)]
+            answers = [(query, it) for it in kept.series(query, stretch, plan.step_s)]
             grid = build_sample_grid(answers, plan.label, stretch, plan.step_s)
-            if asked.metric in counted:
-                counted[asked.metric] += float(grid.values[grid.values > 0].sum())
+            if query.metric in counted:
+                counted[query.metric] += float(grid.values[grid.values > 0].sum())
                 continue
             for signal, row in zip(grid.signals, grid.values, strict=True):
-                most[signal] = max(most.get(signal, 0.0), float(row[row >= 0].max(initial=0.0)))
+                peaks[signal] = max(peaks.get(signal, 0.0), float(row[row >= 0].max(initial=0.0)))
     has_both = {"requests", "errors"} <= {it.metric for it in plan.queries}
     permille = achieved_slo_permille(counted["requests"], counted["errors"]) if has_both else 0
     limits = [
         SuggestedLimit(*signal, *bound)
-        for signal, top in most.items()
+        for signal, top in peaks.items()
         if (bound := limit_of(signal[1], top))
     ]
     limits += memory_limits(past.findings)
     known = (server.url, server.token_file, past.services, past.calls, permille)
     fleet = SuggestedFleet(
-        *known, noisy_metrics(found), harmless_restarts(starts, found, told), limits, server.tenant
+        *known,
+        noisy_metrics(found),
+        harmless_restarts(starts, found, past_alerts),
+        limits,
+        server.tenant,
     )
     return settings_text(fleet._replace(username=server.username, label=label), plan)
 
@@ -566,7 +570,7 @@ class _BacktestProgress:
     """The backtest's progress line: updated in place on a terminal, otherwise printed at every 10 %."""
 
     def __init__(self, what: str) -> None:
-        self._what, self._told = what, 0
+        self._what, self._reported_tenths = what, 0
 
     def begin(self, total: int) -> None:
         """Show that a stage has begun, because its first part may take minutes."""
@@ -579,8 +583,8 @@ class _BacktestProgress:
         text = f"{done} of {total} {self._what}, about {left_s:.0f} s left"
         if sys.stderr.isatty():
             print(f"\r\033[K{text}", end="", file=sys.stderr, flush=True)
-        elif 10 * done // total > self._told:
-            self._told = 10 * done // total
+        elif 10 * done // total > self._reported_tenths:
+            self._reported_tenths = 10 * done // total
             print(text, file=sys.stderr, flush=True)
 
 

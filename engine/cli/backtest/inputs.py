@@ -41,7 +41,7 @@ class BacktestInputs:
         from engine.reports.backtest.tables import changes_in, pages_in
         from engine.reports.backtest.tags import releases_in
 
-        changes, told, path = list["ChangeEvent"](), list["PastAlert"](), Path()
+        changes, past_alerts, path = list["ChangeEvent"](), list["PastAlert"](), Path()
         self.notes = []
         for path, tags in self._tags.items():
             changes += releases_in(tags, path.resolve().name, names)
@@ -52,11 +52,11 @@ class BacktestInputs:
                 self.notes += (f"{path.name}: {it}" for it in releases.notes)
             for path, text in self._pages.items():
                 pages = pages_in(text, names, None)
-                told += pages.found
+                past_alerts += pages.found
                 self.notes += (f"{path.name}: {it}" for it in pages.notes)
         except Malformed as error:
             raise CommandError(f"{path}: {error}", exit_code=2) from None
-        return sorted(changes, key=lambda it: it.at_s), told
+        return sorted(changes, key=lambda it: it.at_s), past_alerts
 
 
 def _tags(repository: Path) -> list[tuple[float, str, str]]:
@@ -126,30 +126,30 @@ def read_local_history(
             continue
         events, note = asyncio.run(read_container_events(kind, names, from_s, to_s))
         starts += events.starts
-        for record in events.troubles:
+        for record in events.failures:
             tally.add(record)
         reached.append(SourceCoverage(f"{kind.capitalize()} events", events.first_s, note))
     return LocalHistory(tally.lines(), starts, reached)
 
 
-def _path(said: str) -> Path:
-    return Path(said.partition("=")[2] or said)
+def _path(argument: str) -> Path:
+    return Path(argument.partition("=")[2] or argument)
 
 
-def _service_of_log(said: str, names: ServiceNames) -> str:
+def _service_of_log(argument: str, names: ServiceNames) -> str:
     """Return the service that writes the log file named in a ``--log`` argument.
 
     The argument is ``SERVICE=PATH`` or ``PATH``. In the second form, the service is guessed from
     the file and directory names.
     """
-    named, _, path = said.rpartition("=")
+    named, _, path = argument.rpartition("=")
     parts = (
         [named] if named else [Path(path).name.partition(".")[0], *reversed(Path(path).parts[:-1])]
     )
     service = next(filter(None, map(names.match, parts)), None)
     if service is None:
         raise CommandError(
-            f"--log {said}: cannot determine which service writes this log. Use --log "
+            f"--log {argument}: cannot determine which service writes this log. Use --log "
             f"SERVICE={path} with one of these services: {names}",
             exit_code=2,
         )

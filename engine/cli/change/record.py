@@ -87,7 +87,9 @@ async def _record(client: OperatorClient, args: argparse.Namespace) -> None:
     # A slow submission is signed again, and any of the copies may be the one in the ledger.
     reply, reason = "", ""
     for record in signed:
-        request = DescribeChangeRequest(*client.wished(), record, args.description, args.author)
+        request = DescribeChangeRequest(
+            *client.request_header(), record, args.description, args.author
+        )
         try:
             reply = await client.ask(request)
         except CommandError as error:

@@ -102,10 +102,10 @@ def run(args: argparse.Namespace) -> int:
     async def verify_and_report() -> None:
         progress = Progress()
         operator = OperatorClient(where)
-        standing = await fetch_config_status(operator)
-        args.service = selected_entry(standing.fleet, args.service, own_node(operator, standing))
+        status = await fetch_config_status(operator)
+        args.service = selected_entry(status.fleet, args.service, own_node(operator, status))
         client = ChangeClient(operator, progress)
-        verdicts.append(await _verify_and_report(client, progress, standing.fleet, args))
+        verdicts.append(await _verify_and_report(client, progress, status.fleet, args))
 
     try:
         run_engine_request(verify_and_report)

@@ -62,7 +62,7 @@ class ChangeClient:
         deadline_s = time.monotonic() + RECONNECT_S
         while True:
             try:
-                request = ChangeStatusRequest(*self._client.wished(), service, change)
+                request = ChangeStatusRequest(*self._client.request_header(), service, change)
                 found = msgspec.json.decode(await self._client.ask(request), type=ChangeStatus)
             except (CommandError, EngineUnavailable, msgspec.DecodeError) as error:
                 if not self._has_answered or time.monotonic() >= deadline_s:

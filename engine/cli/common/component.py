@@ -154,14 +154,14 @@ def private_dir_of(args: argparse.Namespace) -> Path | None:
     return private
 
 
-def find_instance(run_dir: Path | None) -> DataPaths:
+def find_instance(data_dir: Path | None) -> DataPaths:
     """Return the paths of the given data directory, by default that of the newest running instance.
 
     Raises:
         CommandError: No instance is running.
     """
-    if run_dir is not None:
-        return DataPaths(run_dir.resolve())
+    if data_dir is not None:
+        return DataPaths(data_dir.resolve())
     live = local_instances.live_instances()
     if not live:
         raise CommandError(
@@ -200,7 +200,7 @@ def run_component(
     # These errors are about damaged files, so one line is more useful than a traceback.
     plain = (Malformed, KeyFileError, LedgerDamaged, VotesDamaged)
     try:
-        run(_until_asked_to_stop(part, outlast))
+        run(_run_until_stopped(part, outlast))
     except plain as error:
         raise CommandError(str(error)) from None
     except BaseExceptionGroup as group:
@@ -211,7 +211,7 @@ def run_component(
     return 0
 
 
-async def _until_asked_to_stop(
+async def _run_until_stopped(
     part: Coroutine[None, None, None], outlast: Callable[[], Awaitable[None]] | None
 ) -> None:
     """Run a coroutine until the process is asked to stop, then cancel it and wait for its cleanup."""
@@ -232,9 +232,9 @@ async def _until_asked_to_stop(
     alone = asyncio.ensure_future(go_on_alone())
     watchdog = asyncio.gather(exit_if_stalled(spares_start=True), feed_watchdog())
     work = asyncio.ensure_future(part)
-    asked = asyncio.ensure_future(stop.wait())
-    await asyncio.wait({work, asked}, return_when=asyncio.FIRST_COMPLETED)
-    asked.cancel()
+    stop_task = asyncio.ensure_future(stop.wait())
+    await asyncio.wait({work, stop_task}, return_when=asyncio.FIRST_COMPLETED)
+    stop_task.cancel()
     alone.cancel()
     work.cancel()
     try:

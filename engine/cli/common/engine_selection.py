@@ -62,17 +62,17 @@ def run_remotely(args: argparse.Namespace) -> int | None:
         CommandError: The engine does not respond, or the command cannot run remotely.
     """
     is_here = args.run_dir is not None or getattr(args, "ledger", None) is not None
-    afar = _remote_engine(args.connect or "", is_here=is_here)
-    if afar is None:
+    remote = _remote_engine(args.connect or "", is_here=is_here)
+    if remote is None:
         return None
     if not args.connect:
-        print(f"no local instance is running; using {afar.known.url}", file=sys.stderr)
+        print(f"no local instance is running; using {remote.known.url}", file=sys.stderr)
     columns = shutil.get_terminal_size().columns if sys.stdout.isatty() else 0
-    sys.stdout.write(remote_output(afar, remote_arguments(args.arguments), columns))
+    sys.stdout.write(remote_output(remote, remote_arguments(args.arguments), columns))
     return 0
 
 
-def remote_output(afar: RemoteEngine, words: Sequence[str], columns: int = 0) -> str:
+def remote_output(remote: RemoteEngine, words: Sequence[str], columns: int = 0) -> str:
     """Run a command line on a remote engine's host and return the command's output.
 
     Raises:
@@ -80,17 +80,17 @@ def remote_output(afar: RemoteEngine, words: Sequence[str], columns: int = 0) ->
     """
     if why := remote_query_error(words):
         raise CommandError(why, exit_code=2)
-    person, cluster = afar.known.person, afar.known.cluster
+    person, cluster = remote.known.person, remote.known.cluster
     east = datetime.now().astimezone().utcoffset() or timedelta()
     minutes = round(east.total_seconds() / 60)
-    wish = ReadOnlyCommandRequest(
+    request = ReadOnlyCommandRequest(
         cluster, person, SystemClock().unix_ms(), tuple(words), minutes, columns
     )
     command = SignedCommand(
-        secrets.token_hex(8), sign_operator_request(wish, afar.signer), about=ABOUT_QUERY
+        secrets.token_hex(8), sign_operator_request(request, remote.signer), about=ABOUT_QUERY
     )
     try:
-        reply = asyncio.run(afar.say(lambda: command, REMOTE_READ_TIMEOUT_S))
+        reply = asyncio.run(remote.send_command(lambda: command, REMOTE_READ_TIMEOUT_S))
     except EngineUnavailable as error:
         raise CommandError(str(error)) from None
     if not reply.accepted:
@@ -104,9 +104,9 @@ def select_engine(args: argparse.Namespace) -> DataPaths | RemoteEngine:
     Raises:
         CommandError: There is no such engine, or the key for it cannot be used.
     """
-    afar = _remote_engine(args.connect, is_here=args.run_dir is not None)
-    if afar is not None:
-        return afar
+    remote = _remote_engine(args.connect, is_here=args.run_dir is not None)
+    if remote is not None:
+        return remote
     from engine.cli.common.component import (
         find_instance,  # Importable only where an engine can run.
     )
@@ -122,13 +122,13 @@ def select_engine(args: argparse.Namespace) -> DataPaths | RemoteEngine:
 
 def _remote_engine(connect: str, *, is_here: bool) -> RemoteEngine | None:
     try:
-        afar = find_remote_engine(connect, is_here=is_here)
+        remote = find_remote_engine(connect, is_here=is_here)
     except EngineUnavailable as error:
         raise CommandError(str(error), exit_code=2) from None
-    if afar is None and connect:
+    if remote is None and connect:
         raise CommandError(
             f"{connect}: you have no key for this engine. Get an invitation on its host: "
             f"{COMMAND} access invite NAME",
             exit_code=2,
         )
-    return afar
+    return remote

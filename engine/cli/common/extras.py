@@ -130,16 +130,16 @@ def ensure(extras: Iterable[str], packages: Iterable[str], *, install: bool) -> 
     lacking = missing(packages)
     if not lacking:
         return
-    said = f"{', '.join(lacking)} missing (extra {', '.join(extras)})"
+    problem = f"{', '.join(lacking)} missing (extra {', '.join(extras)})"
     if INSTALLED:
-        _use_extras_dir(extras, said, install=install)
+        _use_extras_dir(extras, problem, install=install)
     else:
         if not install:
-            raise CommandError(f"{said}: run make venv, or omit --no-install")
+            raise CommandError(f"{problem}: run make venv, or omit --no-install")
         if sys.prefix == sys.base_prefix:
-            raise CommandError(f"{said}: run make venv, then use .venv/bin/python {COMMAND}")
-        print(f"{said}: installing them into {sys.prefix} (once)", flush=True)
-        _install(_pins_of(extras), said, "make venv")
+            raise CommandError(f"{problem}: run make venv, then use .venv/bin/python {COMMAND}")
+        print(f"{problem}: installing them into {sys.prefix} (once)", flush=True)
+        _install(_pins_of(extras), problem, "make venv")
     importlib.invalidate_caches()
     if still := missing(packages):
         raise CommandError(f"{', '.join(still)} still missing after the installation")
@@ -167,7 +167,7 @@ def _name_of(pin: str) -> str:
     return pin.partition("==")[0]
 
 
-def _use_extras_dir(extras: list[str], said: str, *, install: bool) -> None:
+def _use_extras_dir(extras: list[str], problem: str, *, install: bool) -> None:
     """Make the optional ``extras`` importable from a cache directory, installing them on first use.
 
     Raises:
@@ -175,55 +175,55 @@ def _use_extras_dir(extras: list[str], said: str, *, install: bool) -> None:
     """
     remedy = install_command(extras)
     if not all((PINS / f"{extra}.txt").is_file() for extra in extras):
-        raise CommandError(f"{said}: {remedy}")
+        raise CommandError(f"{problem}: {remedy}")
     import platformdirs  # `doctor` imports this module even without dependencies.
 
     pins = _pins_of(extras)
     # Packages are specific to a Python version and a CPU architecture.
     fits = sha256(f"{sysconfig.get_platform()} {pins}".encode()).hexdigest()[:12]
     name = "-".join((*extras, sys.implementation.cache_tag or "", fits))
-    folder = platformdirs.user_cache_path("incident-commander") / "extras" / name
-    if not folder.is_dir():
+    directory = platformdirs.user_cache_path("incident-commander") / "extras" / name
+    if not directory.is_dir():
         if not install:
-            raise CommandError(f"{said}: {remedy}, or omit --no-install")
-        print(f"{said}: downloading them into {folder} (once)", flush=True)
+            raise CommandError(f"{problem}: {remedy}, or omit --no-install")
+        print(f"{problem}: downloading them into {directory} (once)", flush=True)
         try:
-            folder.parent.mkdir(parents=True, exist_ok=True)
-            _install_into(folder, pins, said, remedy)
+            directory.parent.mkdir(parents=True, exist_ok=True)
+            _install_into(directory, pins, problem, remedy)
         except OSError as error:
             raise CommandError(
-                f"{said}, and they cannot be saved: {error}. Set XDG_CACHE_HOME to a "
+                f"{problem}, and they cannot be saved: {error}. Set XDG_CACHE_HOME to a "
                 f"writable directory, or run: {remedy}"
             ) from None
-    sys.path.append(str(folder))
+    sys.path.append(str(directory))
     os.environ["PYTHONPATH"] = os.pathsep.join(
-        filter(None, (os.environ.get("PYTHONPATH"), str(folder)))
+        filter(None, (os.environ.get("PYTHONPATH"), str(directory)))
     )
 
 
-def _install_into(folder: Path, pins: str, said: str, remedy: str) -> None:
+def _install_into(directory: Path, pins: str, problem: str, remedy: str) -> None:
     """Install pinned pip requirements into the given directory atomically."""
-    with tempfile.TemporaryDirectory(dir=folder.parent, prefix="part-") as scratch:
+    with tempfile.TemporaryDirectory(dir=directory.parent, prefix="part-") as scratch:
         whole = Path(scratch, "packages")
-        _install(pins, said, remedy, "--no-deps", "--target", str(whole))
+        _install(pins, problem, remedy, "--no-deps", "--target", str(whole))
         # If another process finished first, use its directory.
         with suppress(OSError):
-            whole.rename(folder)
+            whole.rename(directory)
 
 
-def _install(pins: str, said: str, remedy: str, *options: str) -> None:
+def _install(pins: str, problem: str, remedy: str, *options: str) -> None:
     """Install pinned pip requirements and show the installer's output.
 
     Raises:
         CommandError: There is no installer, or it failed.
     """
-    with tempfile.TemporaryDirectory() as folder:
-        file = Path(folder, "pins.txt")
+    with tempfile.TemporaryDirectory() as directory:
+        file = Path(directory, "pins.txt")
         file.write_text(pins, encoding="utf-8")
         argv = [*installer(remedy), "--require-hashes", "--requirement", str(file), *options]
         if subprocess.run(argv, env={**PIP_ENVIRONMENT, **os.environ}).returncode:
             raise CommandError(
-                f"{said}, and the installation failed (see the output above). Retry when "
+                f"{problem}, and the installation failed (see the output above). Retry when "
                 "this machine can reach its package index"
             )
 
@@ -243,8 +243,8 @@ def installer(remedy: str) -> list[str]:
     bundled = importlib.util.find_spec("ensurepip")
     own = Path(bundled.origin).with_name("_bundled") if bundled and bundled.origin else None
     # Debian and Fedora store the wheel in another directory.
-    folder = sysconfig.get_config_var("WHEEL_PKG_DIR") or own
-    for wheel in Path(folder).glob("pip-*.whl") if folder else ():
+    directory = sysconfig.get_config_var("WHEEL_PKG_DIR") or own
+    for wheel in Path(directory).glob("pip-*.whl") if directory else ():
         return [sys.executable, str(wheel / "pip"), "install"]
     raise CommandError(
         f"cannot install the packages, because neither pip nor uv was found: {remedy}"

@@ -30,5 +30,5 @@ class DoctorFinding:
     name: str
     status: DoctorStatus
     detail: str
-    mend: str = ""
+    fix: str = ""
     """The command that fixes the problem. Empty if there is no problem."""

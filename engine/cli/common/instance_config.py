@@ -67,15 +67,15 @@ def read_active_config(paths: DataPaths) -> ActiveConfig | None:
         return None
     try:
         fleet, policy = read_manifest(paths.manifest), read_rules(paths.policy)
-        constitution = genesis.read(paths.genesis)
+        epoch_config = genesis.read(paths.genesis)
         if paths.engine_ledger.exists():
             store = open_ledger(paths.engine_ledger)
             try:
-                constitution = store.epochs.constitution
+                epoch_config = store.epochs.epoch_config
             finally:
                 store.close()
     except LedgerDamaged, Malformed:
         # The engine reports the damage when it starts.
         return None
-    changed = amendments_of(constitution)
+    changed = amendments_of(epoch_config)
     return ActiveConfig(changed.fleet or fleet, changed.rules or policy, changed.rules is not None)

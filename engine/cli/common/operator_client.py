@@ -57,7 +57,7 @@ class OperatorClient:
         """The current Unix time in milliseconds, for signed messages."""
         return self._clock.unix_ms()
 
-    def wished(self) -> tuple[Digest, AuthorId, int]:
+    def request_header(self) -> tuple[Digest, AuthorId, int]:
         """Return the fields that every request starts with: cluster ID, operator name and time."""
         return self.operator.cluster, self.operator.name, self.now_ms
 
@@ -70,24 +70,24 @@ class OperatorClient:
         """
         if self.is_node:
             # The node's process numbers its submissions in nanoseconds, and lower numbers are dropped.
-            return self.operator.order(make, 1_000_000 * self.now_ms + _NODE_COUNTER_OFFSET)
+            return self.operator.sign_command(make, 1_000_000 * self.now_ms + _NODE_COUNTER_OFFSET)
         if isinstance(self._where, RemoteEngine):
-            return self.operator.order(make, self.now_ms)
+            return self.operator.sign_command(make, self.now_ms)
         import fcntl  # Not available on Windows, where no engine runs.
 
         with self._where.operator_key.open("rb") as key:
             fcntl.flock(key, fcntl.LOCK_EX)
-            command = self.operator.order(make, self.now_ms)
+            command = self.operator.sign_command(make, self.now_ms)
             time.sleep(0.002)
         return command
 
-    async def ask(self, wish: OperatorRequest) -> str:
+    async def ask(self, request: OperatorRequest) -> str:
         """Sign and send the request, and return the engine's reply.
 
         Raises:
             CommandError: The engine rejects the request, has stopped, or does not respond.
         """
-        signed = sign_operator_request(wish, self.operator.signer)
+        signed = sign_operator_request(request, self.operator.signer)
         if isinstance(self._where, RemoteEngine):
             return await _ask_remote_engine(self._where, signed)
         try:
@@ -102,13 +102,13 @@ class OperatorClient:
         return answer.words
 
 
-async def _ask_remote_engine(afar: RemoteEngine, signed: bytes) -> str:
+async def _ask_remote_engine(remote: RemoteEngine, signed: bytes) -> str:
     """Send a signed request to a remote engine and return the reply without control characters."""
     name = secrets.token_hex(8)
     try:
-        reply = await afar.say(lambda: SignedCommand(name, signed, about=ABOUT_REQUEST))
+        reply = await remote.send_command(lambda: SignedCommand(name, signed, about=ABOUT_REQUEST))
     except EngineUnavailable as error:
-        if not afar.is_node or isinstance(error, NotAdmitted):
+        if not remote.is_node or isinstance(error, NotAdmitted):
             raise
         raise EngineUnavailable(
             f"the engine is unreachable ({error}). To see what this node knows, run: {COMMAND} "

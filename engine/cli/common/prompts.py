@@ -22,11 +22,11 @@ class TerminalPrompter:
         shown = "/".join(it.upper() if it == default else it for it in options)
         while True:
             try:
-                said = input(f"{question} [{shown}] ").strip().lower()
+                reply = input(f"{question} [{shown}] ").strip().lower()
             except EOFError:
                 print()
                 return default
-            meant = [it for it in options if it.startswith(said)] if said else [default]
+            meant = [it for it in options if it.startswith(reply)] if reply else [default]
             if len(meant) == 1:
                 return meant[0]
             print(f"  Type {' or '.join(options)}, or press Enter for {default}")

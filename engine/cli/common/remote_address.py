@@ -46,17 +46,17 @@ async def resolve_remote_address(
             raise CommandError("--listen works only on the engine's host", exit_code=2)
         pem = where.known.certificate
         return address_of(at or where.known.url), fingerprint_of(pem) if pem else b""
-    outside = read_remote_listener_status(where)
+    remote_listener = read_remote_listener_status(where)
     if listen is not None:
-        outside = await _open_listener(where, address_of(listen))
-    if not outside.url:
+        remote_listener = await _open_listener(where, address_of(listen))
+    if not remote_listener.url:
         here = next(iter(own_addresses()), "ADDRESS")
         raise CommandError(
             "the engine does not accept remote connections "
-            f"yet{f' ({outside.why})' if outside.why else ''}. Choose a listen address: "
+            f"yet{f' ({remote_listener.why})' if remote_listener.why else ''}. Choose a listen address: "
             f"{command} --listen {here}:{PORT}"
         )
-    host, _, port = address_of(at or outside.url).rpartition(":")
+    host, _, port = address_of(at or remote_listener.url).rpartition(":")
     if host.strip("[]") in WILDCARD_HOSTS:
         known = own_addresses()
         if len(known) != 1:
@@ -66,32 +66,28 @@ async def resolve_remote_address(
                 f"can reach{among}: --address {(known or ['ADDRESS'])[0]}:{port}"
             )
         (host,) = known
-    return f"{host}:{port}", outside.fingerprint
+    return f"{host}:{port}", remote_listener.fingerprint
 
 
 async def _open_listener(paths: DataPaths, wanted: str) -> RemoteListenerStatus:
     """Make the engine accept remote connections at the given address."""
-    if (now := read_remote_listener_status(paths)).url and not now.asked:
+    if (now := read_remote_listener_status(paths)).url and not now.requested_address:
         raise CommandError(
             "the engine was started with --listen and already accepts remote connections "
             f"at {now.url}; omit --listen"
         )
-    if now.url and now.asked != wanted:
+    if now.url and now.requested_address != wanted:
         print(
-            f"the engine now listens at {wanted} instead of {now.asked}. Existing users "
+            f"the engine now listens at {wanted} instead of {now.requested_address}. Existing users "
             f"must give the new address: {PACKAGE} console --connect NAME@wss://{wanted}",
             flush=True,
         )
-        places = [
-            name for name, it in read_remote_bus(paths).members.items() if it.post is not None
-        ]
-        if places:
-            print(
-                f"on {', '.join(places)}, run: {PACKAGE} node join --address {wanted}", flush=True
-            )
+        nodes = [name for name, it in read_remote_bus(paths).members.items() if it.post is not None]
+        if nodes:
+            print(f"on {', '.join(nodes)}, run: {PACKAGE} node join --address {wanted}", flush=True)
     request_remote_listener(paths, wanted)
     deadline = time.monotonic() + OPEN_TIMEOUT_S
-    while (now := read_remote_listener_status(paths)).asked != wanted:
+    while (now := read_remote_listener_status(paths)).requested_address != wanted:
         if time.monotonic() > deadline:
             raise CommandError(
                 f"the engine of {paths.root} did not start listening. Check that it is running"

@@ -42,13 +42,15 @@ CPU_STEP_S = 5
 """CPU seconds that count as progress. An idle agent uses less within ``TIMEOUT_S``."""
 
 
-def replace_agent(paths: DataPaths, agent: AgentId, within_s: float) -> int:
+def replace_agent(paths: DataPaths, agent: AgentId, timeout_s: float) -> int:
     """Replace one agent of a running instance, printing each step. Return the exit code."""
 
-    def tell(line: str) -> None:
+    def on_progress(line: str) -> None:
         print(line, flush=True)
 
-    run_engine_request(lambda: AgentReplacementRequest(paths, agent, tell).carry_out(within_s))
+    run_engine_request(
+        lambda: AgentReplacementRequest(paths, agent, on_progress).carry_out(timeout_s)
+    )
     return 0
 
 
@@ -70,7 +72,7 @@ class AgentReplacementRequest:
         self,
         paths: DataPaths,
         agent: AgentId,
-        tell: Callable[[str], None],
+        on_progress: Callable[[str], None],
         start: Callable[[], int] | None = None,
         watch: SuccessorMonitor | None = None,
     ) -> None:
@@ -86,35 +88,35 @@ class AgentReplacementRequest:
         """
         self._paths = paths
         self._agent = agent
-        self._tell = tell
+        self._on_progress = on_progress
         self._start = start
-        self._asking = OperatorClient(paths)
+        self._client = OperatorClient(paths)
         self._watch = watch
         self._started = self._progressed = time.monotonic()
-        self._within_s = TIMEOUT_S
-        self._generation = self._cpu_s = self._executed = 0
+        self._timeout_s = TIMEOUT_S
+        self._key_version = self._cpu_s = self._executed = 0
 
-    async def carry_out(self, within_s: float) -> ReplacementStatus:
+    async def carry_out(self, timeout_s: float) -> ReplacementStatus:
         """Replace the agent, and return the swarm's status afterwards.
 
         Raises:
             CommandError: The change was rejected or timed out. The message gives its state and the next step.
         """
-        self._within_s = within_s
-        generation = self._generation = await self._start_successor()
-        claimed = await self._claim(generation)
-        self._check_origin(claimed, generation)
-        before = await self._standing()
+        self._timeout_s = timeout_s
+        key_version = self._key_version = await self._start_successor()
+        claimed = await self._claim(key_version)
+        self._check_origin(claimed, key_version)
+        before = await self._fetch_status()
         if before.public_key != claimed.public_key:
-            self._tell(
-                f"replacement {generation} has created its key {fingerprint(claimed.public_key)}"
+            self._on_progress(
+                f"replacement {key_version} has created its key {fingerprint(claimed.public_key)}"
             )
-            await self._order(claimed)
+            await self._submit(claimed)
         after = await self._until_in_office(claimed)
-        self._tell(
+        self._on_progress(
             f"{self._agent} is running with a new key from epoch {after.epoch}; fault "
             f"budget {after.fault_budget}, quarantined: "
-            f"{', '.join(after.convicted) or 'none'} "
+            f"{', '.join(after.quarantined) or 'none'} "
             f"({time.monotonic() - self._started:.1f} s)"
         )
         return after
@@ -124,92 +126,98 @@ class AgentReplacementRequest:
     async def _start_successor(self) -> int:
         if self._start is not None:
             return self._start()
-        answer = await self._asking.ask(StartSuccessorRequest(*self._asking.wished(), self._agent))
+        answer = await self._client.ask(
+            StartSuccessorRequest(*self._client.request_header(), self._agent)
+        )
         return int(msgspec.json.decode(answer, type=dict[str, int])["generation"])
 
-    def _check_origin(self, claimed: SuccessorClaim, generation: int) -> None:
+    def _check_origin(self, claimed: SuccessorClaim, key_version: int) -> None:
         """Check that the engine, which passes on an isolated agent's claim, has not swapped the key."""
         if self._start is None and self._paths.is_isolated:
-            key = self._paths.successor(self._agent, generation) / "key"
+            key = self._paths.successor(self._agent, key_version) / "key"
             if Ed25519Signer.load(key).public_key != claimed.public_key:
                 raise CommandError(
                     f"the engine presents another key than the one in {key}. Nothing was "
                     "replaced. Check whether the engine is compromised"
                 )
 
-    async def _claim(self, generation: int) -> SuccessorClaim:
+    async def _claim(self, key_version: int) -> SuccessorClaim:
         """Wait for the replacement agent to publish its new public key, and return what it published.
 
         That includes a signature which proves that the agent holds the private key.
         """
         while True:
-            standing = await self._standing()
-            found = read_claim(self._paths.claim(self._agent, generation))
-            if found is not None and found.epoch == standing.epoch:
+            status = await self._fetch_status()
+            found = read_claim(self._paths.claim(self._agent, key_version))
+            if found is not None and found.epoch == status.epoch:
                 return found
-            if found is not None and found.public_key == standing.public_key:
+            if found is not None and found.public_key == status.public_key:
                 return found
-            self._check_time(standing, "the replacement has not created its key")
+            self._check_time(status, "the replacement has not created its key")
             await asyncio.sleep(POLL_INTERVAL_S)
 
-    async def _order(self, claimed: SuccessorClaim) -> None:
+    async def _submit(self, claimed: SuccessorClaim) -> None:
         """Submit the agent's new key, repeating until the ledger has it. Raise ``CommandError`` if rejected."""
-        said = -RESUBMIT_AFTER_S
+        submitted_s = -RESUBMIT_AFTER_S
         while True:
-            standing = await self._standing()
-            if claimed.public_key in (standing.pending_key, standing.public_key):
-                self._tell(
-                    f"recorded by ledger entry {standing.executed}; the change takes "
-                    f"effect when epoch {standing.epoch} ends at entry "
-                    f"{standing.boundary or standing.executed}"
+            status = await self._fetch_status()
+            if claimed.public_key in (status.pending_key, status.public_key):
+                self._on_progress(
+                    f"recorded by ledger entry {status.executed}; the change takes "
+                    f"effect when epoch {status.epoch} ends at entry "
+                    f"{status.boundary or status.executed}"
                 )
                 return
-            if standing.objection:
-                raise CommandError(f"the agents rejected the change: {standing.objection}")
-            if time.monotonic() - said >= RESUBMIT_AFTER_S:
-                said = time.monotonic()
-                command = self._asking.operator.replace(
-                    self._agent, claimed.public_key, claimed.signature, self._asking.now_ms
+            if status.objection:
+                raise CommandError(f"the agents rejected the change: {status.objection}")
+            if time.monotonic() - submitted_s >= RESUBMIT_AFTER_S:
+                submitted_s = time.monotonic()
+                command = self._client.operator.replace(
+                    self._agent, claimed.public_key, claimed.signature, self._client.now_ms
                 )
-                await self._asking.ask(SubmitChangeRequest(*self._asking.wished(), command.payload))
+                await self._client.ask(
+                    SubmitChangeRequest(*self._client.request_header(), command.payload)
+                )
             self._check_time(
-                standing,
+                status,
                 "the change is not in the ledger yet (check that the agents have a quorum)",
             )
             await asyncio.sleep(POLL_INTERVAL_S)
 
     async def _until_in_office(self, claimed: SuccessorClaim) -> ReplacementStatus:
-        told = False
+        has_reported = False
         while True:
-            standing = await self._standing()
-            if standing.public_key == claimed.public_key:
-                if not told:
-                    self._tell(f"epoch {standing.epoch} has begun; the replacement is taking over")
-                    told = True
+            status = await self._fetch_status()
+            if status.public_key == claimed.public_key:
+                if not has_reported:
+                    self._on_progress(
+                        f"epoch {status.epoch} has begun; the replacement is taking over"
+                    )
+                    has_reported = True
                     if self._watch is not None:
                         await self._watch.on_key_change()
                         self._progressed = time.monotonic()
-                if standing.ready:
-                    return standing
+                if status.ready:
+                    return status
             self._check_time(
-                standing,
+                status,
                 ("the change is recorded and will still take effect (repeat this command to check)")
-                if not told
+                if not has_reported
                 else "the new key is active, but the new process is not healthy yet",
             )
             await asyncio.sleep(POLL_INTERVAL_S)
 
-    async def _standing(self) -> ReplacementStatus:
-        answer = await self._asking.ask(
-            ReplacementStatusRequest(*self._asking.wished(), self._agent)
+    async def _fetch_status(self) -> ReplacementStatus:
+        answer = await self._client.ask(
+            ReplacementStatusRequest(*self._client.request_header(), self._agent)
         )
         return msgspec.json.decode(answer, type=ReplacementStatus)
 
-    def _check_time(self, standing: ReplacementStatus, state: str) -> None:
+    def _check_time(self, status: ReplacementStatus, state: str) -> None:
         now = time.monotonic()
-        if self._has_progressed(standing) and now < self._started + MAX_WAIT_S:
+        if self._has_progressed(status) and now < self._started + MAX_WAIT_S:
             self._progressed = now
-        if now >= self._progressed + self._within_s:
+        if now >= self._progressed + self._timeout_s:
             advice = (
                 self._watch.advice
                 if self._watch is not None
@@ -217,7 +225,7 @@ class AgentReplacementRequest:
             )
             raise CommandError(f"timed out replacing the agent: {state}; {advice}")
 
-    def _has_progressed(self, standing: ReplacementStatus) -> bool:
+    def _has_progressed(self, status: ReplacementStatus) -> bool:
         """Check whether the agent's replacement has made progress since the last check.
 
         Progress means that the new process has used more CPU time, or that the ledger has advanced
@@ -226,9 +234,9 @@ class AgentReplacementRequest:
         if self._watch is None:
             return False
         # Only a new maximum counts: a process that keeps crashing starts from zero each time.
-        if (cpu_s := self._watch.cpu_s(self._generation)) >= self._cpu_s + CPU_STEP_S:
+        if (cpu_s := self._watch.cpu_s(self._key_version)) >= self._cpu_s + CPU_STEP_S:
             self._cpu_s = cpu_s
-            self._tell(f"{self._agent} is still starting ({cpu_s} s of CPU time so far)")
+            self._on_progress(f"{self._agent} is still starting ({cpu_s} s of CPU time so far)")
             return True
-        executed, self._executed = self._executed, standing.executed
-        return bool(standing.pending_key) and standing.executed > executed
+        executed, self._executed = self._executed, status.executed
+        return bool(status.pending_key) and status.executed > executed

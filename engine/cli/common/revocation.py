@@ -31,7 +31,7 @@ def _print_line(line: str) -> None:
 
 
 async def revoke_operator(
-    asking: OperatorClient, name: AuthorId, kept: Collection[str] = ()
+    client: OperatorClient, name: AuthorId, kept: Collection[str] = ()
 ) -> None:
     """Revoke the key or invitation of the operator ``name``, or that device or API client.
 
@@ -42,27 +42,27 @@ async def revoke_operator(
     Raises:
         CommandError: There is no such operator, or the change was not committed.
     """
-    before = await fetch_config_status(asking)
+    before = await fetch_config_status(client)
     if name in before.join_tokens:
         raise CommandError(
             f"{name} is a join token. To revoke it, run: {COMMAND} node token revoke {name}",
             exit_code=2,
         )
     if name in before.devices:
-        is_own = before.devices[name].operator == asking.operator.name
+        is_own = before.devices[name].operator == client.operator.name
         revoke = partial(KeyRevoked, name=name)
-        ordered = await submit_and_wait(asking, revoke, TIMEOUT_S, any_role=is_own)
-        await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
+        ordered = await submit_and_wait(client, revoke, TIMEOUT_S, any_role=is_own)
+        await wait_for_next_epoch(client, ordered, _print_line, TIMEOUT_S)
         _print_line(f"{name}: the device is revoked, and its sessions are closed")
         return
     if name in before.clients:
-        ordered = await submit_and_wait(asking, partial(KeyRevoked, name=name), TIMEOUT_S)
-        await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
+        ordered = await submit_and_wait(client, partial(KeyRevoked, name=name), TIMEOUT_S)
+        await wait_for_next_epoch(client, ordered, _print_line, TIMEOUT_S)
         _print_line(f"{name}: the API client is revoked, and can make no further proposal")
         return
     if name not in {*before.people, *before.invited}:
         if _guests_of({name}, before):  # An earlier revocation was interrupted.
-            await _revoke_guests(asking, name, before, kept)
+            await _revoke_guests(client, name, before, kept)
             return
         known = ", ".join([*before.people, *before.invited])
         devices = f". Known devices: {', '.join(before.devices)}" if before.devices else ""
@@ -71,19 +71,19 @@ async def revoke_operator(
             f"unknown operator {name!r}. Known operators: {known}{devices}{clients}", exit_code=2
         )
     was_admin = before.people.get(name) is OperatorRole.GOVERN
-    ordered = await submit_and_wait(asking, partial(KeyRevoked, name=name), TIMEOUT_S)
+    ordered = await submit_and_wait(client, partial(KeyRevoked, name=name), TIMEOUT_S)
     unattributed: set[AuthorId] = set()
     if was_admin:
-        ordered = await _void_unattributed(asking, before, unattributed) or ordered
-    after = await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
+        ordered = await _void_unattributed(client, before, unattributed) or ordered
+    after = await wait_for_next_epoch(client, ordered, _print_line, TIMEOUT_S)
     _print_line(f"{name}: the key is revoked, and its console and window sessions are closed")
     _print_line(
         f"personal links in the name {name} are revoked. For links under another name or a mail "
         f"address, run: {COMMAND} notify link NAME --revoke"
     )
-    if name != asking.operator.name:  # An admin who gives up the own key hands over to the others.
-        after = await _revoke_guests(asking, name, after, kept)
-    for line in _report(name, asking.operator.name, before, after, unattributed):
+    if name != client.operator.name:  # An admin who gives up the own key hands over to the others.
+        after = await _revoke_guests(client, name, after, kept)
+    for line in _report(name, client.operator.name, before, after, unattributed):
         _print_line(line)
 
 
@@ -92,35 +92,35 @@ def _guests_of(issuers: Collection[str], status: ClusterConfigStatus) -> set[Aut
 
 
 async def _revoke_guests(
-    asking: OperatorClient, name: AuthorId, status: ClusterConfigStatus, kept: Collection[str]
+    client: OperatorClient, name: AuthorId, status: ClusterConfigStatus, kept: Collection[str]
 ) -> ClusterConfigStatus:
     """Revoke everybody whose access goes back to ``name``, and return the status after that.
 
     A guest can add others until the epoch ends, so each round reads the status again.
     """
-    revoked, spared = {name}, {*kept, asking.operator.name}
+    revoked, spared = {name}, {*kept, client.operator.name}
     while guests := sorted(_guests_of(revoked, status) - spared - revoked):
         ordered = status
         for guest in guests:
-            ordered = await submit_and_wait(asking, partial(KeyRevoked, name=guest), TIMEOUT_S)
+            ordered = await submit_and_wait(client, partial(KeyRevoked, name=guest), TIMEOUT_S)
             _print_line(f"{guest}: revoked too, because {status.issuers[guest]} added this key")
         revoked.update(guests)
-        status = await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
+        status = await wait_for_next_epoch(client, ordered, _print_line, TIMEOUT_S)
     return status
 
 
 async def _void_unattributed(
-    asking: OperatorClient, standing: ClusterConfigStatus, voided: set[AuthorId]
+    client: OperatorClient, status: ClusterConfigStatus, voided: set[AuthorId]
 ) -> ClusterConfigStatus | None:
     """Revoke each open invitation whose issuer is unknown, and add the invitee's name to the given list.
 
     Return the cluster's status after the last revocation, or None if nothing was revoked.
     """
     ordered = None
-    for name in sorted(standing.invited.keys() - standing.issuers.keys()):
+    for name in sorted(status.invited.keys() - status.issuers.keys()):
         try:
             # This also revokes the key of a guest who has accepted in the meantime.
-            ordered = await submit_and_wait(asking, partial(KeyRevoked, name=name), TIMEOUT_S)
+            ordered = await submit_and_wait(client, partial(KeyRevoked, name=name), TIMEOUT_S)
         except CommandError as error:
             # An unknown operator has expired, or is revoked already.
             if not is_rejection(str(error), Rejection.UNKNOWN_OPERATOR):

@@ -45,7 +45,7 @@ def selected_entry(fleet: Manifest, name: str, node: str = "") -> str:
     entry = entry_for(fleet, name, node)
     others = [it.name for it in namesakes_of(fleet, entry) if it.name != entry]
     spec = fleet.spec(entry)
-    is_local = bool(node) and spec is not None and spec.place == node
+    is_local = bool(node) and spec is not None and spec.node == node
     if name == service_name(fleet, entry) and not is_local:
         print_selection(name, label_of(fleet, entry), (command_name(fleet, it) for it in others))
     return entry

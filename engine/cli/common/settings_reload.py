@@ -35,11 +35,11 @@ def reload_settings(
     key = read_aliased_toml(file, "settings").key
     make_private(file)
     copy_settings(toml_text(file), paths)
-    replace_file(paths.settings_place, f"{file.resolve()}\n")
+    replace_file(paths.settings_origin, f"{file.resolve()}\n")
     if now := changed & _RELOADED_LIVE:
         yield f"reloaded within seconds: {', '.join(sorted(map(key, now)))}"
-    if law := changed & _POLICY_SECTIONS:
-        yield f"not applied yet: {', '.join(sorted(law))}. To apply: {COMMAND} policy set {file}"
+    if policy_sections := changed & _POLICY_SECTIONS:
+        yield f"not applied yet: {', '.join(sorted(policy_sections))}. To apply: {COMMAND} policy set {file}"
     if later := changed - _RELOADED_LIVE - _POLICY_SECTIONS:
         yield (
             f"takes effect after an engine restart: {', '.join(sorted(map(key, later)))}. "

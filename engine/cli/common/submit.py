@@ -54,32 +54,32 @@ ROLES = {
 """Each role by the name that users type and see."""
 
 
-async def fetch_config_status(asking: OperatorClient, command: str = "") -> ClusterConfigStatus:
+async def fetch_config_status(client: OperatorClient, command: str = "") -> ClusterConfigStatus:
     """Fetch the engine's effective configuration, and the outcome of ``command`` if one is given."""
-    answer = await asking.ask(ClusterStatusRequest(*asking.wished(), CommandId(command)))
+    answer = await client.ask(ClusterStatusRequest(*client.request_header(), CommandId(command)))
     return msgspec.json.decode(answer, type=ClusterConfigStatus)
 
 
-async def resolve_service(asking: OperatorClient, name: str) -> str:
+async def resolve_service(client: OperatorClient, name: str) -> str:
     """Return the fleet's entry that a SERVICE argument stands for on this machine."""
-    standing = await fetch_config_status(asking)
-    return selected_entry(standing.fleet, name, own_node(asking, standing))
+    status = await fetch_config_status(client)
+    return selected_entry(status.fleet, name, own_node(client, status))
 
 
-def own_node(asking: OperatorClient, standing: ClusterConfigStatus) -> str:
+def own_node(client: OperatorClient, status: ClusterConfigStatus) -> str:
     """Return the node of this swarm that this machine is, or "" if it is none."""
-    if asking.is_node:
-        return standing.posts.get(asking.operator.name, "")
+    if client.is_node:
+        return status.posts.get(client.operator.name, "")
     for directory in local_node_dirs():
         with suppress(OSError, msgspec.DecodeError):
             data = DataPaths(directory).node_membership.read_bytes()
             known = msgspec.json.decode(data, type=SavedEngine)
-            if known.cluster == asking.operator.cluster:
-                return standing.posts.get(known.person, "")
+            if known.cluster == client.operator.cluster:
+                return status.posts.get(known.person, "")
     return ""
 
 
-def _require_node_right(standing: ClusterConfigStatus, node: str, operation: Operation) -> None:
+def _require_node_right(status: ClusterConfigStatus, node: str, operation: Operation) -> None:
     """Raise ``CommandError`` with the remedy if the agents would reject a node's command."""
     advice = (
         f"Run the command on the engine's host, or get a key there: {COMMAND} access invite NAME"
@@ -89,22 +89,22 @@ def _require_node_right(standing: ClusterConfigStatus, node: str, operation: Ope
     for name in (
         (operation.service,) if isinstance(operation, ChangeDeclared) else operation.services
     ):
-        if (spec := standing.fleet.spec(name)) is None:
+        if (spec := status.fleet.spec(name)) is None:
             raise CommandError(f"not a monitored service: {name}")
-        if spec.place != node:
+        if spec.node != node:
             raise CommandError(
-                f"{command_name(standing.fleet, name)} runs on {spec.place or 'the engine'}, and the "
+                f"{command_name(status.fleet, name)} runs on {spec.node or 'the engine'}, and the "
                 f"key of {node} may do this only for its own services. {advice}"
             )
 
 
-def fleet_change(standing: ClusterConfigStatus, wanted: Manifest) -> OperationFactory:
+def fleet_change(status: ClusterConfigStatus, wanted: Manifest) -> OperationFactory:
     """Return a function that builds the ledger operation which changes the list of monitored services.
 
     The operation holds only the differences between the current list and the new one, so
     concurrent changes do not overwrite each other.
     """
-    edits = encode(Edits(edits_between(standing.fleet, wanted), standing.founding))
+    edits = encode(Edits(edits_between(status.fleet, wanted), status.bootstrap_fleet))
     if len(edits) > MAX_FLEET_BYTES:
         return lambda command: FleetReplaced(
             command, encode(wanted)
@@ -118,18 +118,18 @@ def role_name(role: OperatorRole) -> str:
 
 
 def require_role(
-    standing: ClusterConfigStatus, operator: AuthorId, takes: OperatorRole | None
+    status: ClusterConfigStatus, operator: AuthorId, takes: OperatorRole | None
 ) -> None:
     """Check that ``operator`` has at least the required role, so that a command can fail early.
 
     Raises:
         CommandError: The role is too low. The message names both roles.
     """
-    duty = standing.people.get(operator, OperatorRole.GOVERN)
-    if takes is not None and [*OperatorRole].index(takes) > [*OperatorRole].index(duty):
+    role = status.people.get(operator, OperatorRole.GOVERN)
+    if takes is not None and [*OperatorRole].index(takes) > [*OperatorRole].index(role):
         raise CommandError(
             f"this command requires the role {role_name(takes)}, but your role is "
-            f"{role_name(duty)}. To list the roles, run: {COMMAND} access list"
+            f"{role_name(role)}. To list the roles, run: {COMMAND} access list"
         )
 
 
@@ -137,7 +137,7 @@ def catalogue_in(status: ClusterConfigStatus) -> Catalogue:
     """Return the catalogue in effect. The engines of formats 1 to 3 report only the format's number."""
     if status.catalogue:
         return decode_catalogue(status.catalogue)
-    return [it for it in RELEASED if it.version == (status.fold, 0)][-1]
+    return [it for it in RELEASED if it.version == (status.format_version, 0)][-1]
 
 
 def require_current_format(status: ClusterConfigStatus) -> None:
@@ -168,7 +168,7 @@ def is_postponed(objection: str) -> bool:
 
 
 async def submit_and_wait(
-    asking: OperatorClient, make: OperationFactory, within_s: float, *, any_role: bool = False
+    client: OperatorClient, make: OperationFactory, timeout_s: float, *, any_role: bool = False
 ) -> ClusterConfigStatus:
     """Build an operation with the given function, submit it and wait until the ledger has recorded it.
 
@@ -180,35 +180,35 @@ async def submit_and_wait(
             timeout expires.
     """
     # A remote client learns from this response which epoch to sign for.
-    standing = await fetch_config_status(asking)
-    _require_permitted(asking, standing, make(CommandId("")), any_role=any_role)
-    deadline, said, commands = time.monotonic() + within_s, -RESUBMIT_AFTER_S, list[str]()
+    status = await fetch_config_status(client)
+    _require_permitted(client, status, make(CommandId("")), any_role=any_role)
+    deadline, submitted_s, commands = time.monotonic() + timeout_s, -RESUBMIT_AFTER_S, list[str]()
     full_epochs: set[int | None] = set()
     while True:
         for name in tuple(commands):
-            standing = await fetch_config_status(asking, name)
-            if standing.answered and is_postponed(standing.objection):
+            status = await fetch_config_status(client, name)
+            if status.answered and is_postponed(status.objection):
                 commands.remove(name)  # Sign it again for the epoch that is about to begin.
-                full_epochs.add(standing.ordered_in)
+                full_epochs.add(status.ordered_in)
                 if len(full_epochs) <= MAX_POSTPONEMENTS:
-                    deadline = time.monotonic() + within_s
-            elif standing.answered and standing.objection:
-                is_old = asking.is_node and is_rejection(standing.objection, Rejection.UNAUTHORIZED)
+                    deadline = time.monotonic() + timeout_s
+            elif status.answered and status.objection:
+                is_old = client.is_node and is_rejection(status.objection, Rejection.UNAUTHORIZED)
                 advice = f". On the engine's host, run: {COMMAND} admin upgrade" * is_old
-                raise CommandError(f"the agents rejected the change: {standing.objection}{advice}")
-            elif standing.answered:
-                return standing
+                raise CommandError(f"the agents rejected the change: {status.objection}{advice}")
+            elif status.answered:
+                return status
         if time.monotonic() >= deadline:
             raise CommandError(
                 f"the change is not in the ledger yet. Check in {COMMAND} console that the "
                 "agents have a quorum"
             )
-        if time.monotonic() - said >= RESUBMIT_AFTER_S:
+        if time.monotonic() - submitted_s >= RESUBMIT_AFTER_S:
             # Sign again each time, because a new epoch may have begun.
-            said = time.monotonic()
-            command = asking.sign(make)
+            submitted_s = time.monotonic()
+            command = client.sign(make)
             try:
-                await asking.ask(SubmitChangeRequest(*asking.wished(), command.payload))
+                await client.ask(SubmitChangeRequest(*client.request_header(), command.payload))
             except CommandError as error:
                 if not commands and not is_rejection(str(error), Rejection.SIGN_AGAIN):
                     raise
@@ -218,10 +218,10 @@ async def submit_and_wait(
 
 
 async def wait_for_next_epoch(
-    asking: OperatorClient,
+    client: OperatorClient,
     ordered: ClusterConfigStatus,
-    tell: Callable[[str], None],
-    within_s: float,
+    on_progress: Callable[[str], None],
+    timeout_s: float,
 ) -> ClusterConfigStatus:
     """Wait until a submitted change takes effect, when the next epoch (configuration period) begins.
 
@@ -233,17 +233,17 @@ async def wait_for_next_epoch(
     # A nearly full epoch may have ended before the change was first seen in the log.
     before = ordered.epoch if ordered.ordered_in is None else ordered.ordered_in
     started = time.monotonic()
-    deadline, executed, told = started + within_s, ordered.executed, False
-    while (now := await fetch_config_status(asking)).epoch <= before:
+    deadline, executed, has_reported = started + timeout_s, ordered.executed, False
+    while (now := await fetch_config_status(client)).epoch <= before:
         if executed < now.executed <= now.boundary:
-            deadline, executed = time.monotonic() + within_s, now.executed
+            deadline, executed = time.monotonic() + timeout_s, now.executed
         if time.monotonic() >= deadline:
             raise CommandError(
                 "the change is recorded and takes effect after ledger entry "
                 f"{now.boundary}, but the ledger is still at entry {now.executed}"
             )
-        if not told and time.monotonic() - started >= PROGRESS_INTERVAL_S:
-            told = True
-            tell("the change is recorded; waiting for the agents to apply it")
+        if not has_reported and time.monotonic() - started >= PROGRESS_INTERVAL_S:
+            has_reported = True
+            on_progress("the change is recorded; waiting for the agents to apply it")
         await asyncio.sleep(POLL_INTERVAL_S)
     return now

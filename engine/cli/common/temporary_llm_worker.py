@@ -39,7 +39,7 @@ async def temporary_llm_worker(settings: Path) -> AsyncGenerator[Path]:
     with tempfile.TemporaryDirectory() as directory, withhold_api_key(config) as key:
         paths = DataPaths(Path(directory))
         write_worker_config(paths, config)
-        child, errors = llm_worker_child(paths, key), paths.scribe / "errors"
+        child, errors = llm_worker_child(paths, key), paths.llm_worker / "errors"
         with errors.open("wb") as file:
             # The worker exits when its standard input closes. Ctrl-C does not reach its session.
             process = await asyncio.create_subprocess_exec(
@@ -52,13 +52,13 @@ async def temporary_llm_worker(settings: Path) -> AsyncGenerator[Path]:
             )
         try:
             for _ in range(round(START_TIMEOUT_S / POLL_INTERVAL_S)):
-                if paths.scribe_socket.exists() or process.returncode is not None:
+                if paths.llm_worker_socket.exists() or process.returncode is not None:
                     break
                 await asyncio.sleep(POLL_INTERVAL_S)
-            if not paths.scribe_socket.exists():
+            if not paths.llm_worker_socket.exists():
                 last = errors.read_text(errors="replace").strip().rpartition("\n")[2]
                 raise CommandError(f"the LLM worker did not start: {last or 'it gave no reason'}")
-            yield paths.scribe_socket
+            yield paths.llm_worker_socket
         finally:
             if process.returncode is None:
                 process.terminate()

@@ -59,7 +59,7 @@ def mounts_for(read: Iterable[Path], write: Iterable[Path]) -> UnitMounts:
     return UnitMounts(*(tuple(sorted(map(str, it))) for it in (closed, *shown)))
 
 
-def unit_text(argv: Sequence[str], user: str, places: Mapping[str, str]) -> str:
+def unit_text(argv: Sequence[str], user: str, environment: Mapping[str, str]) -> str:
     """Return the text of a systemd unit that runs ``argv`` with the given environment variables.
 
     It is a system unit that runs as ``user``, or a user unit if ``user`` is empty. Stopping the
@@ -73,7 +73,7 @@ def unit_text(argv: Sequence[str], user: str, places: Mapping[str, str]) -> str:
         ("After=network-online.target", "Wants=network-online.target") if user else (),
         (
             f"ExecStart={_line(argv)}",
-            *_environment(places),
+            *_environment(environment),
             *owner,
             *EXPENDABLE,
             "KillMode=process",
@@ -87,7 +87,7 @@ def engine_text(
     actuator: str,
     groups: Iterable[str],
     seen: UnitMounts,
-    places: Mapping[str, str],
+    environment: Mapping[str, str],
 ) -> str:
     """Return the text of the systemd unit that runs the engine and agents as an unprivileged user."""
     needs = f"network-online.target {actuator}"
@@ -96,7 +96,7 @@ def engine_text(
         (f"After={needs}", f"Wants={needs}"),
         (
             f"ExecStart={_line(argv)}",
-            *_environment(places),
+            *_environment(environment),
             # With --isolate, the engine changes its user itself, after it has started the launcher.
             *(() if "--isolate" in argv else (f"User={USER}",)),
             f"SupplementaryGroups={' '.join(groups)}",
@@ -112,7 +112,7 @@ def engine_text(
 
 
 def actuator_text(
-    prepare: Sequence[str], argv: Sequence[str], engine: str, places: Mapping[str, str]
+    prepare: Sequence[str], argv: Sequence[str], engine: str, environment: Mapping[str, str]
 ) -> str:
     """Return the text of the actuator's systemd unit, which starts and stops with the engine's unit.
 
@@ -125,7 +125,7 @@ def actuator_text(
         (
             f"ExecStartPre={_line(prepare)}",
             f"ExecStart={_line(argv)}",
-            *_environment(places),
+            *_environment(environment),
             "KillMode=process",
             "TimeoutStartSec=infinity",
             *PRIORITY,
@@ -159,8 +159,8 @@ def with_external_notifier(engine: str, notifier: str) -> str:
     return engine.replace("[Unit]\n", f"[Unit]\nWants={notifier}\n")
 
 
-def _text(does: str, order: Iterable[str], service: Iterable[str], target: str) -> str:
-    lines = ["[Unit]", f"Description=Incident Commander: {does}", *order, NO_START_LIMIT]
+def _text(does: str, dependencies: Iterable[str], service: Iterable[str], target: str) -> str:
+    lines = ["[Unit]", f"Description=Incident Commander: {does}", *dependencies, NO_START_LIMIT]
     lines += ["", "[Service]"]
     lines += [*service, "Restart=always", "RestartSec=5"]
     if target:
@@ -168,8 +168,10 @@ def _text(does: str, order: Iterable[str], service: Iterable[str], target: str) 
     return "\n".join([*lines, ""])
 
 
-def _environment(places: Mapping[str, str]) -> Iterable[str]:
-    return (f"Environment={systemd_quote(f'{name}={value}')}" for name, value in places.items())
+def _environment(environment: Mapping[str, str]) -> Iterable[str]:
+    return (
+        f"Environment={systemd_quote(f'{name}={value}')}" for name, value in environment.items()
+    )
 
 
 def _line(argv: Sequence[str]) -> str:

@@ -8,15 +8,15 @@ from engine.core.installation import PACKAGE
 SYSTEM = Path("/etc/systemd/system")
 
 
-def engine_unit_path(config: Path, folder: Path) -> Path:
+def engine_unit_path(config: Path, directory: Path) -> Path:
     """Return the path of the engine's systemd unit for a settings file, in the given unit directory."""
     stem = "".join(it if it.isalnum() or it in "-_." else "-" for it in config.stem)
-    return folder / f"{'' if stem.startswith(PACKAGE) else f'{PACKAGE}-'}{stem}.service"
+    return directory / f"{'' if stem.startswith(PACKAGE) else f'{PACKAGE}-'}{stem}.service"
 
 
-def node_unit_path(folder: Path, units: Path) -> Path:
+def node_unit_path(directory: Path, units: Path) -> Path:
     """Return the path of a node's systemd unit file, given the node's data directory and the unit directory."""
-    return units / f"{PACKAGE}-place-{folder.name}.service"
+    return units / f"{PACKAGE}-place-{directory.name}.service"
 
 
 def user_unit_dir() -> Path:

@@ -101,38 +101,38 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def add_discovery_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the options that select where to discover services."""
-    look = parser.add_argument_group("service discovery")
-    look.add_argument(
+    discovery_group = parser.add_argument_group("service discovery")
+    discovery_group.add_argument(
         "--only",
         action="append",
         choices=TOOLS,
         metavar="TOOL",
         help=f"discover services only with this tool: {', '.join(TOOLS)}; can be repeated (default: all)",
     )
-    look.add_argument(
+    discovery_group.add_argument(
         "--supervisord",
         action="append",
         default=[],
         metavar="SOCKET",
         help="also query the supervisord at this socket, if discovery does not find it",
     )
-    look.add_argument(
+    discovery_group.add_argument(
         "--prometheus",
         metavar="URL",
         help="use this Prometheus server (default: port 9090 on this machine)",
     )
-    add_access_arguments(look, "prometheus-")
-    look.add_argument(
+    add_access_arguments(discovery_group, "prometheus-")
+    discovery_group.add_argument(
         "--context", metavar="NAME", help="use this kubectl context (default: the current context)"
     )
-    look.add_argument(
+    discovery_group.add_argument(
         "--namespace",
         action="append",
         default=[],
         metavar="NAME",
         help="search only this Kubernetes namespace; can be repeated (default: all that you can read)",
     )
-    look.add_argument(
+    discovery_group.add_argument(
         "--remote",
         action="store_true",
         help="query a remote Kubernetes cluster or Docker host without asking first",
@@ -192,16 +192,20 @@ def _connect_machine(args: argparse.Namespace) -> int:
 
     results: list[DiscoveryResult] = []
 
-    def tell(looked: DiscoveryResult) -> None:
-        results.append(looked)
-        print(*tool_status_lines(looked), sep="\n", file=progress, flush=True)
+    def on_result(discovery: DiscoveryResult) -> None:
+        results.append(discovery)
+        print(*tool_status_lines(discovery), sep="\n", file=progress, flush=True)
 
     is_new = not (args.file.exists() or args.rights or args.keep)
     from_metrics = is_new and bool(args.prometheus)
     configured = _configured_services(args.file)
     found = asyncio.run(
         discover_services(
-            where, tell, configured, from_metrics=from_metrics, sites=_configured_sites(args.file)
+            where,
+            on_result,
+            configured,
+            from_metrics=from_metrics,
+            sites=_configured_sites(args.file),
         )
     )
     # A settings file written by a backtest may describe a fleet that runs elsewhere.
@@ -224,8 +228,8 @@ def _connect_machine(args: argparse.Namespace) -> int:
         # here.
         from engine.cli.install.service import probe_for_target
 
-        there = probe_for_target(found.promise, found.services, where.context)
-        found = msgspec.structs.replace(found, promise=there)
+        there = probe_for_target(found.probe, found.services, where.context)
+        found = msgspec.structs.replace(found, probe=there)
     if found.services:
         _print_lines("", *table_lines(found.services, found.metrics), "")
     else:
@@ -233,7 +237,7 @@ def _connect_machine(args: argparse.Namespace) -> int:
             f"no services were found on this machine. The services in {args.file} will be "
             "monitored, but cannot be restarted"
         )
-    promise, has_calls = _configured_probe(args.file, found)
+    entry_point, has_calls = _configured_probe(args.file, found)
     silent = () if has_calls or found.calls else found.services
     guesses = [it for it in found.calls if it.known_by == "guess"]
     left_out = (it for result in results for it in result.omissions)
@@ -241,11 +245,11 @@ def _connect_machine(args: argparse.Namespace) -> int:
         *map_lines(found.system_map, found.sites, left_out),
         *(_job_lines() if found.system_map.services else ()),
         *calls_lines(guesses, silent),
-        *probe_lines(promise),
+        *probe_lines(entry_point),
         "",
     )
-    if found.promise and not found.promise.is_reached:
-        found = msgspec.structs.replace(found, promise=None)
+    if found.probe and not found.probe.is_reached:
+        found = msgspec.structs.replace(found, probe=None)
     if args.keep:
         from engine.cli.install.service import check_installable as check_keeping
 
@@ -283,7 +287,7 @@ def _configured_services(file: Path) -> list[DiscoveredService]:
     except Malformed, OSError:
         return []
     return [
-        DiscoveredService(name=it.name, place="", resource={}, aliases=tuple(it.aliases))
+        DiscoveredService(name=it.name, location="", resource={}, aliases=tuple(it.aliases))
         for it in manifest.service
     ]
 
@@ -345,8 +349,8 @@ async def discovery_scope(
     docker = await docker_host() if "docker" in tools else ""
     remote = {}
     if context is not None and not (is_local_host(context.server) or args.context):
-        places = ", ".join(args.namespace) or "all that you can read"
-        remote["kubernetes"] = f"the cluster {context.account} (namespaces: {places})"
+        namespaces = ", ".join(args.namespace) or "all that you can read"
+        remote["kubernetes"] = f"the cluster {context.account} (namespaces: {namespaces})"
     if docker:
         remote["docker"] = f"Docker on {docker}"
     if remote and not args.remote:
@@ -389,7 +393,7 @@ def _write(
     port = free_ports(taken_ports(), PORTS)
     text = new_settings_text(
         *(_fleet_name(found.services), mode, port, found.services, found.calls, found.metrics),
-        found.promise,
+        found.probe,
         args.namespace,
     )
     text += known_problems_text(found.services, int(time.time()), is_first=True)
@@ -409,8 +413,10 @@ def _write(
 
 def _fleet_name(services: Sequence[DiscoveredService]) -> str:
     """Return the Compose project or namespace that all services share, or else the host name."""
-    places = {it.place.partition(" ")[2] for it in services}
-    return (places.pop() if len(places) == 1 else "") or socket.gethostname().partition(".")[0]
+    locations = {it.location.partition(" ")[2] for it in services}
+    return (locations.pop() if len(locations) == 1 else "") or socket.gethostname().partition(".")[
+        0
+    ]
 
 
 def _job_lines() -> list[str]:
@@ -436,14 +442,14 @@ def _configured_probe(file: Path, found: ScanResult) -> tuple[DiscoveredEntryPoi
     try:
         settings, manifest, _ = read_settings(file)
     except Malformed, OSError:
-        return found.promise, False
-    promise, has_calls = settings.promise, bool(manifest.call)
-    if promise is None:
-        return found.promise, has_calls
-    host = promise.host or ""
-    who = promise.service or service_for_url(promise.url, host, found.services)
-    warning = _probe_warning(promise, found, {it.name for it in manifest.service})
-    return DiscoveredEntryPoint(promise.url, who, host, warning=warning), has_calls
+        return found.probe, False
+    probe_config, has_calls = settings.probe, bool(manifest.call)
+    if probe_config is None:
+        return found.probe, has_calls
+    host = probe_config.host or ""
+    who = probe_config.service or service_for_url(probe_config.url, host, found.services)
+    warning = _probe_warning(probe_config, found, {it.name for it in manifest.service})
+    return DiscoveredEntryPoint(probe_config.url, who, host, warning=warning), has_calls
 
 
 def _probe_warning(written: ProbeConfig, found: ScanResult, known: Container[str] = ()) -> str:
@@ -456,7 +462,7 @@ def _probe_warning(written: ProbeConfig, found: ScanResult, known: Container[str
     from engine.config.discovery.settings_text import probe_table_text
     from engine.config.discovery.site_requests import is_local
 
-    better = found.promise
+    better = found.probe
     if better is None or not written.url:
         return ""
     is_same_page = (written.url, written.host or "") == (better.url, better.host)
@@ -527,8 +533,8 @@ def add_to_settings(
             found.calls, manifest, [it.name for it in new], follows_host=bool(settings.discovery)
         )
         more |= {f"{it.caller} calls {it.callee}": call_text(it) for it in seen}
-    if settings.promise is None and found.promise is not None:
-        more["[probe]"] = probe_table_text(found.promise, known)
+    if settings.probe is None and found.probe is not None:
+        more["[probe]"] = probe_table_text(found.probe, known)
     is_listed = any(it.url.rstrip("/") == found.metrics.url for it in settings.prometheus)
     if getattr(args, "prometheus", None) and found.metrics.label and not is_listed:
         more["[[prometheus]]"] = prometheus_table_text(found.metrics)

@@ -43,7 +43,9 @@ _PREFIXES = {
 """The IAM prefixes that differ from the kind's value."""
 
 
-def examine_aws_rights(settings: EngineSettings, deployment: str = "") -> Iterator[DoctorFinding]:
+def examine_aws_permissions(
+    settings: EngineSettings, deployment: str = ""
+) -> Iterator[DoctorFinding]:
     """Judge the roles of the environment ``deployment``, or else the caller. Nothing is changed."""
     bound = by_region(
         {name: it for name, it in settings.resources.items() if isinstance(it, AwsResource)}
@@ -53,7 +55,7 @@ def examine_aws_rights(settings: EngineSettings, deployment: str = "") -> Iterat
     home = regions[0] if deployment and regions else Region("")
     for region in dict.fromkeys((*regions, home) if handwritten else regions):
         try:
-            check = _RightsCheck(region, deployment)
+            check = _PermissionsCheck(region, deployment)
             if region.name:
                 only_bound = AwsConfig(
                     region.name, region.profile, exclude_names=("*",), account=region.account
@@ -74,7 +76,7 @@ def _not_checked(error: Exception) -> str:
     return f"not checked: {operation} failed ({clients.error_code(error)})"
 
 
-class _RightsCheck:
+class _PermissionsCheck:
     """Collects the resources of one region by their problem."""
 
     def __init__(self, region: Region, deployment: str) -> None:

@@ -91,7 +91,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _all_findings(
-    config: Path | None, run_dir: Path | None, deployment: str
+    config: Path | None, data_dir: Path | None, deployment: str
 ) -> Iterator[DoctorFinding]:
     yield from examine()
     if sys.platform != "linux":
@@ -109,7 +109,7 @@ def _all_findings(
         yield from examine_settings(config, deployment)
     from engine.cli.doctor.instance import examine_absence, examine_instance, newest_data_dir
 
-    root = run_dir or newest_data_dir()
+    root = data_dir or newest_data_dir()
     if root is not None:
         from engine.cli.doctor.heartbeats import examine_heartbeats
         from engine.cli.doctor.ledger import examine_ledger
@@ -123,10 +123,10 @@ def _all_findings(
         yield from heartbeats
     else:
         yield from examine_absence()
-    if run_dir is not None:
+    if data_dir is not None:
         from engine.cli.doctor.disk import examine_disk
 
-        yield from examine_disk(run_dir)
+        yield from examine_disk(data_dir)
 
 
 def format_finding(finding: DoctorFinding, *, plain: bool) -> str:
@@ -134,8 +134,8 @@ def format_finding(finding: DoctorFinding, *, plain: bool) -> str:
     glyph = "" if plain else f"{finding.status.glyph} "
     # The detail contains untrusted text from services, tools and files.
     line = f"{glyph}{finding.status.word:<9}{finding.name:<16} {one_line(finding.detail)}"
-    hint = f"{'':{len(glyph)}}{'fix:':<9}{one_line(finding.mend)}"
-    return f"{line}\n{hint}" if finding.mend else line
+    hint = f"{'':{len(glyph)}}{'fix:':<9}{one_line(finding.fix)}"
+    return f"{line}\n{hint}" if finding.fix else line
 
 
 def examine() -> Iterator[DoctorFinding]:
@@ -182,16 +182,16 @@ def _check_demo() -> Iterator[DoctorFinding]:
 
 
 def _server(
-    name: str, program: Path | None, mend: str, lacking: DoctorStatus = DoctorStatus.MISSING
+    name: str, program: Path | None, remedy: str, lacking: DoctorStatus = DoctorStatus.MISSING
 ) -> DoctorFinding:
     """Check that the server binary ``program`` (such as NATS or Redis) starts, with ``--version``.
 
-    ``mend`` is the fix to suggest and ``lacking`` the status to report if it does not start. Read
+    ``remedy`` is the fix to suggest and ``lacking`` the status to report if it does not start. Read
     permission for the server's user is not checked: the instance copies an unreadable binary at
     startup.
     """
     if program is None:
-        return DoctorFinding(name, lacking, "no binary found", mend)
+        return DoctorFinding(name, lacking, "no binary found", remedy)
     try:
         answer = subprocess.run(
             [program, "--version"],
@@ -202,22 +202,22 @@ def _server(
             cwd="/",
         )
     except (OSError, subprocess.SubprocessError) as error:
-        return DoctorFinding(name, lacking, f"does not start: {error}", mend)
+        return DoctorFinding(name, lacking, f"does not start: {error}", remedy)
     return DoctorFinding(name, DoctorStatus.OK, answer.stdout.strip().partition(" sha=")[0])
 
 
 def _check_temp_dir() -> DoctorFinding:
     """Check that a temporary directory with a Unix socket in it can be created."""
-    place = tempfile.gettempdir()
+    directory = tempfile.gettempdir()
     try:
-        with tempfile.TemporaryDirectory(prefix="ic-doctor-") as folder:
+        with tempfile.TemporaryDirectory(prefix="ic-doctor-") as scratch:
             with socket.socket(socket.AF_UNIX) as listener:
-                listener.bind(str(Path(folder) / "a.sock"))
-            free_mb = shutil.disk_usage(folder).free // 1_000_000
+                listener.bind(str(Path(scratch) / "a.sock"))
+            free_mb = shutil.disk_usage(scratch).free // 1_000_000
     except OSError as error:
         hint = "export TMPDIR=DIR (a writable directory with a short path)"
-        return DoctorFinding("temp directory", DoctorStatus.MISSING, f"{place}: {error}", hint)
-    return DoctorFinding("temp directory", DoctorStatus.OK, f"{place}, {free_mb} MB free")
+        return DoctorFinding("temp directory", DoctorStatus.MISSING, f"{directory}: {error}", hint)
+    return DoctorFinding("temp directory", DoctorStatus.OK, f"{directory}, {free_mb} MB free")
 
 
 def _loopback() -> DoctorFinding:

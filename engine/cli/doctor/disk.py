@@ -32,11 +32,11 @@ def examine_disk(root: Path) -> Iterator[DoctorFinding]:
         raise CommandError(f"{root}: no such directory", exit_code=2)
     found = usage_by_file(files_below(root))
     usage = shutil.disk_usage(root)
-    trouble = describe_low_disk(DiskCapacity(usage.free, usage.total), str(root))
+    problem = describe_low_disk(DiskCapacity(usage.free, usage.total), str(root))
     free = f"{format_size(usage.free)} of {format_size(usage.total)} free"
-    if trouble:
+    if problem:
         yield DoctorFinding(
-            "disk", DoctorStatus.MISSING, f"{free}: {trouble}", _disk_usage_hint(root)
+            "disk", DoctorStatus.MISSING, f"{free}: {problem}", _disk_usage_hint(root)
         )
     else:
         yield DoctorFinding("disk", DoctorStatus.OK, free)
@@ -70,8 +70,8 @@ def _usage_finding(share: FileKindUsage, root: Path) -> DoctorFinding:
             DoctorStatus.OK,
             f"{share.name}{many}: {kind.holds}, {bound}",
         )
-    most = format_size(kind.limit * share.files)
-    detail = f"{share.name}{many}: {kind.holds}, at most {most} ({kind.bounded_by})"
+    max_size = format_size(kind.limit * share.files)
+    detail = f"{share.name}{many}: {kind.holds}, at most {max_size} ({kind.bounded_by})"
     if share.is_over:
         return DoctorFinding(
             format_size(share.size), DoctorStatus.MISSING, detail, _restart_hint(root)

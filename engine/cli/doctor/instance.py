@@ -49,7 +49,7 @@ STATUSES = {
 _INSTALLED_HINT = f"systemctl status --all '{PACKAGE}*'"
 
 
-def database_rights(paths: DataPaths) -> Iterator[DoctorFinding]:
+def database_permissions(paths: DataPaths) -> Iterator[DoctorFinding]:
     """Report for each SQL database on this machine whether a fix may end its sessions."""
     report = asyncio.run(read_report(paths.checks_socket))
     if report is None:
@@ -65,7 +65,7 @@ def database_rights(paths: DataPaths) -> Iterator[DoctorFinding]:
 
 def newest_data_dir() -> Path | None:
     """Return the data directory of the newest running instance that is not a demo."""
-    roots = (run.paths for run in live_instances())
+    roots = (instance.paths for instance in live_instances())
     return next((paths.root for paths in roots if paths.settings.exists()), None)
 
 
@@ -101,7 +101,7 @@ def examine_instance(root: Path) -> Iterator[DoctorFinding]:
     yield from (_source(row, now_ms) for row in state.sources.values())
     yield from (_unparsed_lines(row) for row in state.sources.values() if row.unread)
     for row in state.questions.values():
-        yield DoctorFinding("unknown service", DoctorStatus.WARN, row.text, row.order)
+        yield DoctorFinding("unknown service", DoctorStatus.WARN, row.text, row.command)
     yield from site_findings(state)
     yield from (_service(row) for row in state.services.values())
     yield from outage_findings(state, now_ms)
@@ -110,14 +110,14 @@ def examine_instance(root: Path) -> Iterator[DoctorFinding]:
     yield from _swarm(state)
     yield from (_with_release(it, paths, state) for it in _actuator(paths))
     yield from isolation_findings(paths)
-    yield from database_rights(paths)
+    yield from database_permissions(paths)
     yield from node_findings(state)
     yield _check_notifications(paths, state.notices)
     yield from redundancy_findings(state, paths)
 
 
 def _restart_loops(paths: DataPaths) -> Iterator[DoctorFinding]:
-    for process, record in read_all_exits(paths.teller).items():
+    for process, record in read_all_exits(paths.notifier_dir).items():
         if error := record.loop_error(time.time_ns() // 1_000_000):
             yield DoctorFinding(process, DoctorStatus.MISSING, f"keeps restarting: {plain(error)}")
 
@@ -187,23 +187,23 @@ def _ago(ms: int) -> str:
 
 def _service(row: ServiceRow) -> DoctorFinding:
     hand = (
-        f"restarted by {row.mended_by}"
-        if row.mended_by
+        f"restarted by {row.managed_by}"
+        if row.managed_by
         else "monitored only: no restart is configured"
     )
     if row.seen_by:
-        at = f" on {row.place}" if row.place else ""
+        at = f" on {row.node_name}" if row.node_name else ""
         detail = f"{row.name:<28} monitored{at} through {row.seen_by}; {hand}"
         if row.health in (Health.WARN, Health.BROKEN):
             detail += f"; now {SERVICE_WORDS[row.health]}" + (row.note and f": {plain(row.note)}")
             return DoctorFinding("service", DoctorStatus.WARN, detail, f"{COMMAND} status")
         return DoctorFinding("service", DoctorStatus.OK, detail)
-    if row.place:
+    if row.node_name:
         detail = (
-            f"{row.name:<28} no data from node {row.place}: a fault there would not be detected"
+            f"{row.name:<28} no data from node {row.node_name}: a fault there would not be detected"
         )
         return DoctorFinding(
-            "service", DoctorStatus.MISSING, detail, f"on {row.place}: {COMMAND} node join"
+            "service", DoctorStatus.MISSING, detail, f"on {row.node_name}: {COMMAND} node join"
         )
     return DoctorFinding(
         "service",
@@ -219,8 +219,8 @@ def _swarm(state: ScreenState) -> Iterator[DoctorFinding]:
     swarm = state.swarm
     if swarm is None:
         return
-    well = sum(agent.health is Health.OK for agent in state.agents.values())
-    detail = f"{well} of {swarm.n} agents are healthy; {swarm.quorum} are required"
+    healthy_count = sum(agent.health is Health.OK for agent in state.agents.values())
+    detail = f"{healthy_count} of {swarm.n} agents are healthy; {swarm.quorum} are required"
     # Without a quorum, the agents that still work are not ready either.
     silent = [name for name, it in state.agents.items() if it.health is Health.BROKEN]
     if silent and not swarm.ready:
@@ -284,20 +284,22 @@ def _check_notifications(paths: DataPaths, notices: Sequence[str]) -> DoctorFind
             "(docs/how-to/notifications.md)",
         )
     problem = NOTIFIER_SILENT if any(it.startswith(NOTIFIER_SILENT) for it in notices) else ""
-    if not is_locked(paths.teller):
+    if not is_locked(paths.notifier_dir):
         problem = "the notifier is not running: no notifications are sent"
     if problem:
         units = installed_units(paths)
-        log = f"tail {paths.teller}/teller.err"
+        log = f"tail {paths.notifier_dir}/teller.err"
         if units is not None and units.notifier.exists():
             log = f"journalctl --unit {units.notifier.name}"
         return DoctorFinding("notifications", DoctorStatus.MISSING, problem, log)
     referenced = settings.secret_references("notify") if (settings := settings_of(paths)) else {}
-    if orders.tell is not None and (
-        unusable := unusable_secret(orders.tell, lock_holder_pid(paths.teller), referenced)
+    if orders.notify is not None and (
+        unusable := unusable_secret(orders.notify, lock_holder_pid(paths.notifier_dir), referenced)
     ):
         return unusable
     if failing := [plain(it) for it in notices if FAILING_CHANNEL in it or FAILING_HANDOVER in it]:
         retry = f"repair the channel, then run {COMMAND} notify test"
         return DoctorFinding("notifications", DoctorStatus.MISSING, "; ".join(failing), retry)
-    return DoctorFinding("notifications", DoctorStatus.OK, f"sent through {', '.join(orders.ways)}")
+    return DoctorFinding(
+        "notifications", DoctorStatus.OK, f"sent through {', '.join(orders.channel_names)}"
+    )

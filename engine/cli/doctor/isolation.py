@@ -40,7 +40,7 @@ def isolation_findings(paths: DataPaths) -> Iterator[DoctorFinding]:
         yield DoctorFinding("units", DoctorStatus.WARN, detail, f"sudo {COMMAND} admin upgrade")
     trusted = [units.code / "engine", Path(sys.executable), paths.root.parent]
     with suppress(OSError):
-        trusted.append(Path(paths.settings_place.read_text().strip()))
+        trusted.append(Path(paths.settings_origin.read_text().strip()))
     yield from replaceable_files(trusted)
 
 

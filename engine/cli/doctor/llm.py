@@ -15,26 +15,26 @@ from engine.llm.prices import KNOWLEDGE_BASE, price_of
 from engine.llm.settings import LlmConfig
 
 
-def examine_llm(models: LlmConfig) -> Iterator[DoctorFinding]:
+def examine_llm(llm: LlmConfig) -> Iterator[DoctorFinding]:
     """Check the API key, and report each model with its price."""
     try:
-        read_key(models)
+        read_key(llm)
     except Malformed as error:
         yield DoctorFinding("LLM", DoctorStatus.MISSING, str(error), "see docs/how-to/llm.md")
         return
-    yield from asyncio.run(_check_chat_models(models))
-    yield from _check_search_models(models)
+    yield from asyncio.run(_check_chat_models(llm))
+    yield from _check_search_models(llm)
 
 
-def _check_search_models(models: LlmConfig) -> Iterator[DoctorFinding]:
+def _check_search_models(llm: LlmConfig) -> Iterator[DoctorFinding]:
     """Report the models that are used for semantic runbook search."""
     for who, priced in (
-        (models.knowledge_base, KNOWLEDGE_BASE),
-        (models.embedding, models.embedding),
+        (llm.knowledge_base, KNOWLEDGE_BASE),
+        (llm.embedding, llm.embedding),
     ):
         if not who:
             continue
-        price = price_of(priced, models.price, is_here=models.embeds_here)
+        price = price_of(priced, llm.price, is_here=llm.embeds_here)
         if price is None:
             detail = f"the price of {who} is unknown, so runbook search uses keywords only"
             remedy = f'[llm.price] "{who}" = {{ input = 0.1, output = 0 }}'
@@ -44,9 +44,9 @@ def _check_search_models(models: LlmConfig) -> Iterator[DoctorFinding]:
             yield DoctorFinding("LLM, runbooks", DoctorStatus.OK, detail)
 
 
-async def _check_chat_models(models: LlmConfig) -> list[DoctorFinding]:
+async def _check_chat_models(llm: LlmConfig) -> list[DoctorFinding]:
     async with http_session() as session:
-        offers, why = await priced_models(models, create_model_clients(models, session))
+        offers, why = await priced_models(llm, create_model_clients(llm, session))
     found = [
         DoctorFinding(
             f"LLM, {'fallback' if tier == 'strong' else tier}",

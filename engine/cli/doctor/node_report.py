@@ -136,7 +136,7 @@ def move_warnings(
     service: str, target: str, fleet: Manifest, state: ScreenState | None, now_ms: int
 ) -> Iterator[str]:
     """Yield warnings that ``service`` may keep running on its old node after a move to ``target``."""
-    old = next(it.place or ENGINE for it in fleet.service if it.name == service)
+    old = next(it.node or ENGINE for it in fleet.service if it.name == service)
     if old == target:
         return
     row = state.nodes.get(old) if state is not None else None

@@ -23,24 +23,24 @@ _OPTIONAL_SECRETS = {
 
 
 def examine_notify(
-    tell: NotifyConfig, handover: EscalationConfig | None = None
+    notify: NotifyConfig, handover: EscalationConfig | None = None
 ) -> Iterator[DoctorFinding]:
     """Check each notification channel and the on-call schedule in the ``[notify]`` settings.
 
     A channel in the escalation settings (``[handover]``) also counts as a way to page someone.
     """
-    secrets, called = ReferencedSecrets(tell.secrets), {step.by for step in tell.steps}
-    for way in NotifierProcessConfig(tell).ways:
-        yield from _check_channel(way, tell, secrets)
-    if tell.heartbeat:
+    secrets, called = ReferencedSecrets(notify.secrets), {step.by for step in notify.steps}
+    for channel in NotifierProcessConfig(notify).channel_names:
+        yield from _check_channel(channel, notify, secrets)
+    if notify.heartbeat:
         yield _secret("heartbeat", "heartbeat-url", secrets)
     yield from _exposed(secrets)
-    if tell.skipped:
-        detail = f"paging steps without a recipient are skipped ({tell.skipped} in page)"
+    if notify.skipped:
+        detail = f"paging steps without a recipient are skipped ({notify.skipped} in page)"
         yield DoctorFinding(
             "notify", DoctorStatus.MISSING, detail, 'in [notify]: mail = "name@example.com"'
         )
-    if free := schedule_gaps(step.when for step in tell.steps):
+    if free := schedule_gaps(step.when for step in notify.steps):
         detail = (
             f"the on-call schedule has gaps: {', '.join(free)}. During a gap, everyone is paged"
         )
@@ -50,12 +50,12 @@ def examine_notify(
             detail,
             "in [notify] page: extend the when of a step to cover the gaps",
         )
-    if any(step.when for step in tell.steps) and not tell.zone:
+    if any(step.when for step in notify.steps) and not notify.zone:
         detail = "the on-call schedule uses this machine's time zone"
         yield DoctorFinding(
             "notify", DoctorStatus.OPTIONAL, detail, 'in [notify]: timezone = "Europe/London"'
         )
-    if tell.discord and not tell.discord_mention:
+    if notify.discord and not notify.discord_mention:
         detail = (
             "pages do not mention a role, so they are silent on a server that notifies "
             "only for mentions"
@@ -71,17 +71,17 @@ def examine_notify(
         yield DoctorFinding(
             "notify teams", DoctorStatus.OPTIONAL, detail, 'in [notify]: page = ["teams", "mail"]'
         )
-    if not called and not (handover and NotifierProcessConfig(handover=handover).ways):
+    if not called and not (handover and NotifierProcessConfig(handover=handover).channel_names):
         detail = "nobody is paged: [notify] has no paging channel"
         fix = 'in [notify]: page = "pagerduty", or "mail"'
-        if tell.webhook:
+        if notify.webhook:
             detail = "the webhook receives notifications, but nobody is paged: page is not set"
             fix = 'in [notify]: page = "webhook", "pagerduty" or "mail"'
         yield DoctorFinding("notify", DoctorStatus.MISSING, detail, fix)
 
 
 def unusable_secret(
-    tell: NotifyConfig, notifier_pid: int, referenced: Collection[str] = ()
+    notify: NotifyConfig, notifier_pid: int, referenced: Collection[str] = ()
 ) -> DoctorFinding | None:
     """Return the first secret that the running notifier needs and cannot read.
 
@@ -92,18 +92,18 @@ def unusable_secret(
         notifier = ProcessView(notifier_pid)
     except OSError:
         return None
-    folder = notifier.config_directory(tell.secrets)
-    for way in NotifierProcessConfig(tell).ways:
-        for name in needed_secrets(way, tell):
+    directory = notifier.config_directory(notify.secrets)
+    for channel in NotifierProcessConfig(notify).channel_names:
+        for name in needed_secrets(channel, notify):
             variable = variable_of(name)
             if variable in referenced or notifier.environment.get(variable, "").strip():
                 continue
-            if problem := notifier.secret_file_problem(folder / name):
+            if problem := notifier.secret_file_problem(directory / name):
                 return DoctorFinding(
-                    f"notify {way}",
+                    f"notify {channel}",
                     DoctorStatus.MISSING,
                     f"the notifier cannot use the secret {name}: {problem}",
-                    f"write it to {folder / name}, with the owner {notifier.user} and mode 0600, "
+                    f"write it to {directory / name}, with the owner {notifier.user} and mode 0600, "
                     "or name another directory with secrets in [notify]",
                 )
     return None
@@ -111,13 +111,15 @@ def unusable_secret(
 
 def examine_handover(handover: EscalationConfig) -> Iterator[DoctorFinding]:
     """Report the escalation channel in the ``[handover]`` settings, if there is one. It needs no secret."""
-    if NotifierProcessConfig(handover=handover).ways:
+    if NotifierProcessConfig(handover=handover).channel_names:
         yield from _check_channel(HANDOVER, NotifyConfig(), Secrets())
 
 
-def _check_channel(way: str, tell: NotifyConfig, secrets: Secrets) -> Iterator[DoctorFinding]:
-    found = [_secret(f"notify {way}", name, secrets) for name in needed_secrets(way, tell)]
-    if way == "command" and (objection := objection_to(tell.command)):
+def _check_channel(channel: str, notify: NotifyConfig, secrets: Secrets) -> Iterator[DoctorFinding]:
+    found = [
+        _secret(f"notify {channel}", name, secrets) for name in needed_secrets(channel, notify)
+    ]
+    if channel == "command" and (objection := objection_to(notify.command)):
         found.append(
             DoctorFinding(
                 "notify command", DoctorStatus.MISSING, objection, "edit command in [notify]"
@@ -128,17 +130,17 @@ def _check_channel(way: str, tell: NotifyConfig, secrets: Secrets) -> Iterator[D
         yield from wrong
         return
     yield DoctorFinding(
-        f"notify {way}",
+        f"notify {channel}",
         DoctorStatus.OK,
-        f"configured; to test it, run: {COMMAND} notify test {way}",
+        f"configured; to test it, run: {COMMAND} notify test {channel}",
     )
-    for name, without in _OPTIONAL_SECRETS.get(way, ()):
-        if _secret(way, name, secrets).status is not DoctorStatus.OK:
+    for name, without in _OPTIONAL_SECRETS.get(channel, ()):
+        if _secret(channel, name, secrets).status is not DoctorStatus.OK:
             yield DoctorFinding(
-                f"notify {way}",
+                f"notify {channel}",
                 DoctorStatus.OPTIONAL,
                 f"{without}: {name} is missing",
-                f"write {SECRETS[name]} to {secrets.folder / name}, with mode 0600",
+                f"write {SECRETS[name]} to {secrets.directory / name}, with mode 0600",
             )
 
 
@@ -152,7 +154,7 @@ def _exposed(secrets: Secrets) -> Iterator[DoctorFinding]:
             f"{', '.join(map(variable_of, named))}: while the engine runs, every process "
             "of this user can read these secrets from /proc",
             "write each secret to a file with mode 0600, such as "
-            f"{secrets.folder / named[0]}, and unset the variable",
+            f"{secrets.directory / named[0]}, and unset the variable",
         )
 
 

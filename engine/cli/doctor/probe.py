@@ -18,14 +18,18 @@ async def examine_probe(settings: ProbeConfig) -> DoctorFinding:
     trust = Trust(settings.ca_file, settings.verify_tls)
     timeout = aiohttp.ClientTimeout(total=REQUEST_TIMEOUT_MS / 1_000)
     async with http_session(timeout=timeout) as session:
-        said = await probe(session, settings.url, settings.host or "", trust, settings.expect)
+        response = await probe(session, settings.url, settings.host or "", trust, settings.expect)
     route = (
-        f"{settings.url} redirects to {said.redirected_to}" if said.redirected_to else settings.url
+        f"{settings.url} redirects to {response.redirected_to}"
+        if response.redirected_to
+        else settings.url
     )
-    if said.answer is not HealthCheckResult.WELL:
+    if response.answer is not HealthCheckResult.HEALTHY:
         return DoctorFinding(
-            "probe", DoctorStatus.WARN, redact(f"{route}: {said.reason}"), f"{COMMAND} connect"
+            "probe", DoctorStatus.WARN, redact(f"{route}: {response.reason}"), f"{COMMAND} connect"
         )
-    if said.warning:
-        return DoctorFinding("probe", DoctorStatus.WARN, redact(said.warning), f"{COMMAND} connect")
+    if response.warning:
+        return DoctorFinding(
+            "probe", DoctorStatus.WARN, redact(response.warning), f"{COMMAND} connect"
+        )
     return DoctorFinding("probe", DoctorStatus.OK, redact(f"{route}: responds"))

@@ -27,7 +27,7 @@ def layout_of(state: ScreenState, paths: DataPaths) -> Layout:
     healthy = (it for it in state.agents.values() if it.health is Health.OK)
     registry = StandbyRegistry(paths)
     return Layout(
-        {AgentId(AuthorId(it.id)): it.place for it in healthy},
+        {AgentId(AuthorId(it.id)): it.node_name for it in healthy},
         state.swarm.quorum if state.swarm is not None else 0,
         (ENGINE_HOST, *(it.name for it in nodes if it.bus_server and _accepts(paths, it.name))),
         tuple(it.name for it in nodes),
@@ -93,7 +93,7 @@ def _paging(
         config = notify_settings_of(paths)
     except Malformed:
         return  # The check of the notifications reports it.
-    has_heartbeat = config is not None and config.tell is not None and config.tell.heartbeat
+    has_heartbeat = config is not None and config.notify is not None and config.notify.heartbeat
     finding = paging_finding(state, has_heartbeat=has_heartbeat, standby=standby)
     registry = StandbyRegistry(paths)
     if (assigned := registry.node()) and not standby:

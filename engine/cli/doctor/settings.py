@@ -81,31 +81,31 @@ def examine_settings(file: Path, deployment: str = "") -> Iterator[DoctorFinding
     for service, binding in on_this_machine(settings.resources).items():
         spec = manifest.spec(service)
         yield asyncio.run(_state(service, binding, is_job=spec is not None and spec.job))
-        for dial in binding.dial:
-            yield asyncio.run(_check_parameter(service, dial))
+        for parameter in binding.parameters:
+            yield asyncio.run(_check_parameter(service, parameter))
     yield from (_check_action(it, settings) for it in settings.action)
     if (
-        settings.tell is not None and not deployment
+        settings.notify is not None and not deployment
     ):  # `deploy health` checks a deployment's channels.
-        yield from examine_notify(settings.tell, rules.handover)
+        yield from examine_notify(settings.notify, rules.handover)
     yield from examine_handover(rules.handover)
     yield from _check_runbooks_and_repository(settings, file)
     for name, foreign in settings.mcp.items():
         yield asyncio.run(_check_mcp_server(name, foreign))
-    if settings.models is not None:
-        yield from examine_llm(settings.models)
+    if settings.llm is not None:
+        yield from examine_llm(settings.llm)
     if settings.cloudwatch or on_aws(settings.resources) or settings.mirror or settings.events:
         yield from _aws(settings)
-    yield from _aws_rights(settings, deployment)
+    yield from _aws_permissions(settings, deployment)
 
 
-def _aws_rights(settings: EngineSettings, deployment: str) -> Iterator[DoctorFinding]:
+def _aws_permissions(settings: EngineSettings, deployment: str) -> Iterator[DoctorFinding]:
     if (settings.aws or in_cloud(settings.resources) or on_aws(settings.resources)) and find_spec(
         "boto3"
     ):
-        from engine.cli.doctor.aws import examine_aws_rights
+        from engine.cli.doctor.aws import examine_aws_permissions
 
-        yield from examine_aws_rights(settings, deployment)
+        yield from examine_aws_permissions(settings, deployment)
     elif deployment:
         detail = "not checked: the settings name no AWS resource, or boto3 is not installed"
         yield DoctorFinding("AWS rights", DoctorStatus.WARN, detail)
@@ -121,7 +121,7 @@ def _check_action(action: UserAction, settings: EngineSettings) -> DoctorFinding
         if missing := missing_interpreter(argv[0]):
             detail = f"{key}: {argv[0]} needs {missing}, which is not installed"
             return DoctorFinding(name, DoctorStatus.MISSING, detail, f"edit line 1 of {argv[0]}")
-    if action.alert and settings.doors is None and settings.cloudwatch is None:
+    if action.alert and settings.ingest is None and settings.cloudwatch is None:
         detail = f"no source of alerts is configured, so {action.alert} cannot arrive"
         return DoctorFinding(name, DoctorStatus.OPTIONAL, detail, "add [ingest] to the settings")
     if action.finding and (not settings.checks.enabled):
@@ -153,22 +153,22 @@ def _old_names(settings: EngineSettings, file: Path) -> Iterator[DoctorFinding]:
 
 
 def _probe(settings: EngineSettings) -> Iterator[DoctorFinding]:
-    if settings.promise is not None and settings.promise.url:
+    if settings.probe is not None and settings.probe.url:
         from engine.cli.doctor.probe import examine_probe  # Loads aiohttp.
 
-        yield asyncio.run(examine_probe(settings.promise))
+        yield asyncio.run(examine_probe(settings.probe))
 
 
 def _check_ingest(settings: EngineSettings) -> Iterator[DoctorFinding]:
-    doors = settings.doors
-    if doors is None or not doors.port:
+    ingest = settings.ingest
+    if ingest is None or not ingest.port:
         return
     open_now = [
         port
-        for port in range(doors.port, doors.port + settings.agents + 1)
-        if _listens(doors.host, port)
+        for port in range(ingest.port, ingest.port + settings.agents + 1)
+        if _listens(ingest.host, port)
     ]
-    wanted = f"{doors.host}:{doors.port} and the next {settings.agents} ports"
+    wanted = f"{ingest.host}:{ingest.port} and the next {settings.agents} ports"
     if len(open_now) == settings.agents + 1:
         yield DoctorFinding("ingest", DoctorStatus.OK, f"{wanted} are open")
     else:
@@ -269,26 +269,26 @@ def _check_runbooks_and_repository(settings: EngineSettings, file: Path) -> Iter
         yield _repository(settings.changes.beside(file))
 
 
-def _runbooks(folder: Path) -> DoctorFinding:
+def _runbooks(directory: Path) -> DoctorFinding:
     from engine.reports.incidents.runbooks.directory import list_runbook_files
 
     try:
-        found = list_runbook_files(folder)
+        found = list_runbook_files(directory)
     except Malformed as error:
         return DoctorFinding("runbooks", DoctorStatus.MISSING, str(error), "edit [runbooks] folder")
     if found.left_out:
         return DoctorFinding(
-            "runbooks", DoctorStatus.WARN, "; ".join(found.left_out[:3]), f"ls -l {folder}"
+            "runbooks", DoctorStatus.WARN, "; ".join(found.left_out[:3]), f"ls -l {directory}"
         )
-    return DoctorFinding("runbooks", DoctorStatus.OK, f"{len(found.files)} in {folder}")
+    return DoctorFinding("runbooks", DoctorStatus.OK, f"{len(found.files)} in {directory}")
 
 
-def _repository(place: Path) -> DoctorFinding:
-    if why := repository_error(place):
+def _repository(path: Path) -> DoctorFinding:
+    if why := repository_error(path):
         return DoctorFinding(
-            "repository", DoctorStatus.MISSING, f"{place}: {why}", "edit [changes] repository"
+            "repository", DoctorStatus.MISSING, f"{path}: {why}", "edit [changes] repository"
         )
-    return DoctorFinding("repository", DoctorStatus.OK, str(place))
+    return DoctorFinding("repository", DoctorStatus.OK, str(path))
 
 
 async def _check_mcp_server(name: str, server: ExternalMcpServerConfig) -> DoctorFinding:
@@ -315,7 +315,7 @@ async def _state(service: str, binding: LocalBinding, *, is_job: bool) -> Doctor
     try:
         seen = await read_service_state(binding)
     except StateUnavailableError as error:
-        return DoctorFinding(name, DoctorStatus.MISSING, str(error), error.mend)
+        return DoctorFinding(name, DoctorStatus.MISSING, str(error), error.fix)
     if not seen.alive:
         is_wanted = seen.on_purpose or (is_job and seen.phase is OrchestratorPhase.ENDED)
         start = "" if is_wanted or is_job else binding.start_line
@@ -340,7 +340,7 @@ async def _check_parameter(service: str, own: CustomParameter) -> DoctorFinding:
     try:
         value, is_full = await read_parameter(own)
     except StateUnavailableError as error:
-        return DoctorFinding(name, DoctorStatus.MISSING, f"{own.title}: {error}", error.mend)
+        return DoctorFinding(name, DoctorStatus.MISSING, f"{own.title}: {error}", error.fix)
     if own.steps and value not in own.steps:
         why = (
             f"{own.title} is {value}, which is not one of its configured values, so it will "
@@ -374,8 +374,12 @@ def _aws(settings: EngineSettings) -> Iterator[DoctorFinding]:
     runs = AwsInstanceReader(client)
 
     def live(binding: Binding) -> str:
-        run = runs.live(binding)
-        return f"{run.id}, {'running' if run.alive else 'stopped'}" if run else "no instance"
+        instance = runs.live(binding)
+        return (
+            f"{instance.id}, {'running' if instance.alive else 'stopped'}"
+            if instance
+            else "no instance"
+        )
 
     for service, binding in on_aws(settings.resources).items():
         yield ask(f"{service} on AWS", partial(live, binding))

@@ -175,8 +175,8 @@ def add_service_alias(
     service: str,
     alias: str,
     config: Path | None = None,
-    run_dir: Path | None = None,
-    tell: Callable[[str], None] | None = None,
+    data_dir: Path | None = None,
+    on_progress: Callable[[str], None] | None = None,
 ) -> None:
     """Add ``alias`` as another name of ``service``, in the settings file and the running instance.
 
@@ -191,12 +191,12 @@ def add_service_alias(
             "a service and an alias are required. Example: fleet alias orders orders-api",
             exit_code=2,
         )
-    tell = tell or _print_line
-    config = config or _default_settings_path(run_dir)
+    on_progress = on_progress or _print_line
+    config = config or _default_settings_path(data_dir)
     try:
         settings, manifest, _ = read_settings(config)
         holder = config.parent / settings.fleet if settings.fleet else config
-        before, told = toml_text(holder), toml_text(config)
+        before, config_text = toml_text(holder), toml_text(config)
     except (OSError, Malformed) as error:
         raise CommandError(
             f"{error}; select your settings file with --config", exit_code=2
@@ -205,8 +205,8 @@ def add_service_alias(
     known, taken = names.match(service), names.match(alias)
     if known is None:
         raise CommandError(f"unknown service {service!r}. Known services: {names}", exit_code=2)
-    running = [DataPaths(run_dir)] if run_dir else [it.paths for it in live_instances()]
-    goes_by_it = next((it for it in running if _uses_settings(it, config, told)), None)
+    running = [DataPaths(data_dir)] if data_dir else [it.paths for it in live_instances()]
+    goes_by_it = next((it for it in running if _uses_settings(it, config, config_text)), None)
     if taken is None:
         text = with_alias(before, known, alias)
         if text is None:
@@ -216,20 +216,20 @@ def add_service_alias(
             )
         validate_settings_text(text, holder, read_fleet if settings.fleet else None)
         replace_toml(holder, text)
-        tell(f"wrote {holder}")
+        on_progress(f"wrote {holder}")
     elif taken != known or goes_by_it is None:
         raise CommandError(f"{alias} is already a name of {taken}", exit_code=2)
     if goes_by_it is not None:
         # Also applies an alias that an earlier attempt wrote to the file but failed to apply.
-        run_engine_request(partial(_apply_alias, goes_by_it, known, alias, tell))
+        run_engine_request(partial(_apply_alias, goes_by_it, known, alias, on_progress))
         return
-    tell(
+    on_progress(
         "the alias takes effect at the next start. To apply it to a running instance: "
         f"{COMMAND} fleet set {config}"
     )
 
 
-def resolve_unknown_name(run_dir: Path, service: str, name: str) -> str:
+def resolve_unknown_name(data_dir: Path, service: str, name: str) -> str:
     """Make ``name``, an unknown service name seen in telemetry, an alias of ``service``.
 
     If ``service`` is empty, ignore the name from now on instead. Return a message for the user.
@@ -238,23 +238,23 @@ def resolve_unknown_name(run_dir: Path, service: str, name: str) -> str:
         CommandError: The change cannot be applied or written to the settings.
     """
     if not service:
-        add_ignored_service(DataPaths(run_dir), name)
+        add_ignored_service(DataPaths(data_dir), name)
         return f"{name} is now ignored"
-    said: list[str] = []
-    add_service_alias(service, name, None, run_dir, said.append)
-    return f"{name} is now an alias of {service}: {said[-1]}"
+    messages: list[str] = []
+    add_service_alias(service, name, None, data_dir, messages.append)
+    return f"{name} is now an alias of {service}: {messages[-1]}"
 
 
 def _print_line(line: str) -> None:
     print(line, flush=True)
 
 
-def _default_settings_path(run_dir: Path | None) -> Path:
+def _default_settings_path(data_dir: Path | None) -> Path:
     """Return the settings file to use when ``--config`` is not given."""
     here = Path(DEFAULT_SETTINGS_FILE)
-    if run_dir is None and here.exists():
+    if data_dir is None and here.exists():
         return here
-    runs = [DataPaths(run_dir)] if run_dir else [it.paths for it in live_instances()]
+    runs = [DataPaths(data_dir)] if data_dir else [it.paths for it in live_instances()]
     return next(filter(None, map(_original_settings_path, runs)), here)
 
 
@@ -262,7 +262,7 @@ def _original_settings_path(paths: DataPaths) -> Path | None:
     """Return the user's settings file that the instance was started with, or None for a demo."""
     try:
         return Path(
-            read_bounded_text(paths.settings_place, MAX_PATH_BYTES, "restart the engine").strip()
+            read_bounded_text(paths.settings_origin, MAX_PATH_BYTES, "restart the engine").strip()
         )
     except OSError, Malformed:
         return None
@@ -280,32 +280,32 @@ def _uses_settings(paths: DataPaths, config: Path, text: str) -> bool:
 
 
 async def _apply_alias(
-    paths: DataPaths, service: str, alias: str, tell: Callable[[str], None]
+    paths: DataPaths, service: str, alias: str, on_progress: Callable[[str], None]
 ) -> None:
     """Add a service alias to the running instance, ignoring any other edits in the settings file."""
-    asking = OperatorClient(paths)
-    standing = await fetch_config_status(asking)
-    if standing.fleet.spec(service) is None:
+    client = OperatorClient(paths)
+    status = await fetch_config_status(client)
+    if status.fleet.spec(service) is None:
         raise CommandError(
             f"the running instance does not monitor {service} yet. First run: {COMMAND} fleet "
             "set FILE"
         )
-    if taken := ServiceNames.of(standing.fleet.service).match(alias):
+    if taken := ServiceNames.of(status.fleet.service).match(alias):
         raise CommandError(f"{alias} is already a name of {taken}", exit_code=2)
     services = tuple(
         msgspec.structs.replace(it, aliases=(*it.aliases, alias)) if it.name == service else it
-        for it in standing.fleet.service
+        for it in status.fleet.service
     )
-    wanted = msgspec.structs.replace(standing.fleet, service=services)
+    wanted = msgspec.structs.replace(status.fleet, service=services)
     copy = toml_text(paths.settings)
     settings = with_alias(copy, service, alias) or copy
-    await _apply_fleet(asking, paths, settings, standing, wanted, tell)
+    await _apply_fleet(client, paths, settings, status, wanted, on_progress)
 
 
-async def _add_call(asking: OperatorClient, caller: str, callee: str) -> None:
+async def _add_call(client: OperatorClient, caller: str, callee: str) -> None:
     """Record in the fleet that ``caller`` calls ``callee``. They may run on different nodes."""
-    standing = await fetch_config_status(asking)
-    fleet = standing.fleet
+    status = await fetch_config_status(client)
+    fleet = status.fleet
     names = ServiceNames.of(fleet.service)
     known = [names.match(entry_for(fleet, it)) for it in (caller, callee)]
     if None in known or known[0] == known[1]:
@@ -317,14 +317,14 @@ async def _add_call(asking: OperatorClient, caller: str, callee: str) -> None:
         print(f"{call.caller} already calls {call.callee}")
         return
     wanted = msgspec.structs.replace(fleet, call=(*fleet.call, call))
-    ordered = await submit_and_wait(asking, fleet_change(standing, wanted), TIMEOUT_S)
-    after = await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
+    ordered = await submit_and_wait(client, fleet_change(status, wanted), TIMEOUT_S)
+    after = await wait_for_next_epoch(client, ordered, _print_line, TIMEOUT_S)
     print(f"{call.caller} calls {call.callee}: in effect from epoch {after.epoch}")
 
 
-async def _show(asking: OperatorClient) -> None:
-    standing = await fetch_config_status(asking)
-    for line in format_fleet(standing.fleet):
+async def _show(client: OperatorClient) -> None:
+    status = await fetch_config_status(client)
+    for line in format_fleet(status.fleet):
         print(line)
 
 
@@ -332,15 +332,15 @@ def format_fleet(fleet: Manifest) -> Iterator[str]:
     """Yield a description of the fleet, with one line per service."""
     yield f"{fleet.name}: {len(fleet.service)} services"
     width = max(len(label_of(fleet, spec.name)) for spec in fleet.service)
-    has_nodes = any(spec.place for spec in fleet.service)
+    has_nodes = any(spec.node for spec in fleet.service)
     by_label = sorted(fleet.service, key=lambda it: label_of(fleet, it.name))
     for spec in by_label if has_nodes else fleet.service:
-        may = ", ".join(f"{repair} {mode}" for repair, mode in spec.may.items())
-        may = may.replace("* ", "") or "policy default"
+        modes = ", ".join(f"{repair} {mode}" for repair, mode in spec.modes.items())
+        modes = modes.replace("* ", "") or "policy default"
         also = f"; aliases: {', '.join(spec.aliases)}" if spec.aliases else ""
         also += "; discovered" if spec.found else ""
         also += "; port {} moved to {}".format(*spec.moved_port) if spec.moved_port else ""
-        yield f"  {label_of(fleet, spec.name):<{width}}  {spec.kind:<8}  {may}{also}"
+        yield f"  {label_of(fleet, spec.name):<{width}}  {spec.kind:<8}  {modes}{also}"
     if has_nodes:
         yield from _node_and_call_lines(fleet)
     if fleet.host_watch:
@@ -351,8 +351,8 @@ def format_fleet(fleet: Manifest) -> Iterator[str]:
 
 def _node_and_call_lines(fleet: Manifest) -> Iterator[str]:
     yield "nodes:"
-    for node in sorted({it.place for it in fleet.service}):
-        names = sorted(service_name(fleet, it.name) for it in fleet.service if it.place == node)
+    for node in sorted({it.node for it in fleet.service}):
+        names = sorted(service_name(fleet, it.name) for it in fleet.service if it.node == node)
         yield f"  {node or ENGINE_NODE}: {', '.join(names)}"
     calls = (it for it in fleet.call if fleet.spec(it.caller) is not None)
     lines = sorted(
@@ -368,9 +368,9 @@ def _with_previous_modes(wanted: Manifest, before: Manifest) -> Manifest:
 
     A service that has no modes (observe, ask or auto) in the new list keeps those it had before.
     """
-    old = {spec.name: spec.may for spec in before.service}
+    old = {spec.name: spec.modes for spec in before.service}
     services = tuple(
-        msgspec.structs.replace(spec, may=spec.may or old.get(spec.name, {}))
+        msgspec.structs.replace(spec, modes=spec.modes or old.get(spec.name, {}))
         for spec in wanted.service
     )
     return msgspec.structs.replace(wanted, service=services)
@@ -383,10 +383,10 @@ def _merged(wanted: Manifest, before: Manifest) -> Manifest:
 
 
 async def _apply_remotely(
-    asking: OperatorClient, file: Path, wanted: Manifest, settings: EngineSettings
+    client: OperatorClient, file: Path, wanted: Manifest, settings: EngineSettings
 ) -> None:
     """Record the service list in the ledger of an engine that already has these settings."""
-    before = await fetch_config_status(asking)
+    before = await fetch_config_status(client)
     if not before.settings_digest:
         print(
             f"warning: the engine does not report its settings, and {file} is not copied to it. "
@@ -402,35 +402,35 @@ async def _apply_remotely(
     changes = list(differences(before.fleet, wanted))
     _print_line("\n".join(changes) or NO_CHANGES)
     if changes:
-        ordered = await submit_and_wait(asking, fleet_change(before, wanted), TIMEOUT_S)
-        after = await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
+        ordered = await submit_and_wait(client, fleet_change(before, wanted), TIMEOUT_S)
+        after = await wait_for_next_epoch(client, ordered, _print_line, TIMEOUT_S)
         print(f"in effect from epoch {after.epoch}")
 
 
 async def _apply_settings(
-    asking: OperatorClient, paths: DataPaths, file: Path, wanted: Manifest, settings: EngineSettings
+    client: OperatorClient, paths: DataPaths, file: Path, wanted: Manifest, settings: EngineSettings
 ) -> None:
     from engine.cli.common.settings_reload import reload_settings  # Needs a local instance.
 
-    before = await fetch_config_status(asking)
+    before = await fetch_config_status(client)
     wanted = _merged(wanted, before.fleet)
     changes = list(differences(before.fleet, wanted))
     former = settings_of(paths)
     if changes:
         print("\n".join(changes), flush=True)
-        await _apply_fleet(asking, paths, toml_text(file), before, wanted, _print_line)
+        await _apply_fleet(client, paths, toml_text(file), before, wanted, _print_line)
     taken = list(reload_settings(paths, file, former, settings))
     for line in taken if taken or changes else [NO_CHANGES]:
         print(line)
 
 
 async def _apply_fleet(
-    asking: OperatorClient,
+    client: OperatorClient,
     paths: DataPaths,
     settings: str,
     before: ClusterConfigStatus,
     wanted: Manifest,
-    tell: Callable[[str], None],
+    on_progress: Callable[[str], None],
 ) -> None:
     """Give the running instance a new service list, and wait until the change takes effect.
 
@@ -440,10 +440,10 @@ async def _apply_fleet(
     # Write the settings first, because processes read them as soon as the new epoch begins.
     copy_settings(settings, paths)
     try:
-        ordered = await submit_and_wait(asking, fleet_change(before, wanted), TIMEOUT_S)
+        ordered = await submit_and_wait(client, fleet_change(before, wanted), TIMEOUT_S)
     except CommandError:
         if former is not None:
             copy_settings(former, paths)
         raise
-    after = await wait_for_next_epoch(asking, ordered, tell, TIMEOUT_S)
-    tell(f"in effect from epoch {after.epoch}")
+    after = await wait_for_next_epoch(client, ordered, on_progress, TIMEOUT_S)
+    on_progress(f"in effect from epoch {after.epoch}")

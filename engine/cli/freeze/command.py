@@ -15,7 +15,7 @@ from engine.cli import CommandError
 from engine.cli.common.component import address
 from engine.cli.common.engine_selection import add_engine_arguments, select_engine
 from engine.cli.common.engine_state import read_state
-from engine.cli.freeze.confirmations import Confirmations, newest_constitution, print_confirmations
+from engine.cli.freeze.confirmations import Confirmations, newest_epoch_config, print_confirmations
 from engine.consensus.clients import submission_in
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.cluster.genesis import read as read_genesis
@@ -104,7 +104,7 @@ def _node_here(args: argparse.Namespace) -> list[Path] | None:
     return local_node_dirs() or None
 
 
-def _freeze_on_node(folders: list[Path], args: argparse.Namespace) -> int:
+def _freeze_on_node(directories: list[Path], args: argparse.Namespace) -> int:
     from engine.cli.freeze.on_node import freeze_from_node  # Importable only on a node.
     from engine.server.nodes.membership import NodeCredentials
 
@@ -113,25 +113,25 @@ def _freeze_on_node(folders: list[Path], args: argparse.Namespace) -> int:
             "a node's key can freeze but not unfreeze. Run unfreeze on the engine's host "
             "or on an operator's machine while the engine is running."
         )
-    if len(folders) > 1:
-        choices = " or ".join(f"--data-dir {it}" for it in folders)
+    if len(directories) > 1:
+        choices = " or ".join(f"--data-dir {it}" for it in directories)
         raise CommandError(f"this host is a node of several swarms; add {choices}", exit_code=2)
     try:
-        return asyncio.run(freeze_from_node(NodeCredentials(DataPaths(folders[0]))))
+        return asyncio.run(freeze_from_node(NodeCredentials(DataPaths(directories[0]))))
     except (Malformed, KeyFileError) as error:
         raise CommandError(str(error)) from None
 
 
-def _send_remote(afar: RemoteEngine, args: argparse.Namespace, node: list[Path] | None) -> int:
+def _send_remote(remote: RemoteEngine, args: argparse.Namespace, node: list[Path] | None) -> int:
     """Send the freeze or unfreeze to a remote engine, which passes it to the actuator and the agents."""
     if args.actuator or args.key:
         raise CommandError(
             "--actuator and --key need a local data directory. Add --data-dir DIR", exit_code=2
         )
-    operator, now_ms = afar.operator(), SystemClock().unix_ms()
-    say = operator.freeze if args.command == "freeze" else operator.thaw
+    operator, now_ms = remote.operator(), SystemClock().unix_ms()
+    build_command = operator.freeze if args.command == "freeze" else operator.unfreeze
     try:
-        reply = asyncio.run(afar.say(lambda: say(now_ms)))
+        reply = asyncio.run(remote.send_command(lambda: build_command(now_ms)))
     except EngineUnavailable as error:
         if args.command != "freeze":
             raise CommandError(str(error)) from None
@@ -143,20 +143,20 @@ def _send_remote(afar: RemoteEngine, args: argparse.Namespace, node: list[Path] 
         print(f"{error}; freezing with this node's key instead.", file=sys.stderr)
         return _freeze_on_node(node, args)
     word = "frozen" if args.command == "freeze" else "unfrozen"
-    print(f"{word if reply.accepted else reply.reason} ({afar.known.url})", flush=True)
+    print(f"{word if reply.accepted else reply.reason} ({remote.known.url})", flush=True)
     if reply.accepted:
-        asyncio.run(_confirm_remote(afar, frozen=args.command == "freeze"))
+        asyncio.run(_confirm_remote(remote, frozen=args.command == "freeze"))
     return int(not reply.accepted)
 
 
-async def _confirm_remote(afar: RemoteEngine, *, frozen: bool) -> None:
+async def _confirm_remote(remote: RemoteEngine, *, frozen: bool) -> None:
     """Print which nodes have confirmed the freeze or unfreeze, according to the remote engine."""
 
     def result(state: ScreenState) -> dict[str, bool]:
         nodes = (it for it in state.nodes.values() if it.role is NodeRole.NODE)
         return {it.name: it.reachable and it.frozen == frozen for it in nodes}
 
-    state, why = await read_state(afar, lambda it: all(result(it).values()))
+    state, why = await read_state(remote, lambda it: all(result(it).values()))
     if state is None:
         print(f"Cannot check which nodes confirmed: {why or 'no reply'}", file=sys.stderr)
     elif nodes := result(state):
@@ -173,7 +173,7 @@ async def _send_local(
 ) -> SocketReply:
     operator = Operator.load(key, paths.genesis)
     now_ms = SystemClock().unix_ms()
-    command = operator.freeze(now_ms) if freeze else operator.thaw(now_ms)
+    command = operator.freeze(now_ms) if freeze else operator.unfreeze(now_ms)
     if actuator is not None:
         public_key = read_genesis(paths.genesis).actuator
         line = await send_remote_freeze_command(
@@ -216,9 +216,9 @@ async def _record(paths: DataPaths, operator: Operator, signed: bytes, *, frozen
             await bus.publish(f"freeze.{operator.name}", signed)
             await bus.publish(f"submit.{operator.name}", signed)
             await bus.flush()
-        constitution = newest_constitution(paths)
-        if len(actuator_keys(constitution)) > 1:
-            confirmations = Confirmations(constitution)
+        epoch_config = newest_epoch_config(paths)
+        if len(actuator_keys(epoch_config)) > 1:
+            confirmations = Confirmations(epoch_config)
             await confirmations.listen(bus)
             counter = submission_in(signed).counter
             result = await confirmations.wait(frozen=frozen, counter=counter, known=ACTUATOR)

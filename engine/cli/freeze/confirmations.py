@@ -26,9 +26,11 @@ CONFIRM_TIMEOUT_S = 5.0
 REPEAT_EVERY_S = 0.25
 
 
-def newest_constitution(paths: DataPaths) -> Genesis:
+def newest_epoch_config(paths: DataPaths) -> Genesis:
     """Return the newest cluster configuration (members and keys) that the data directory can verify."""
-    return read_epoch_configs(paths.charters, read_genesis(paths.genesis), Ed25519Verifier())[-1]
+    return read_epoch_configs(paths.epoch_configs, read_genesis(paths.genesis), Ed25519Verifier())[
+        -1
+    ]
 
 
 def print_confirmations(result: Mapping[str, bool], *, frozen: bool) -> None:
@@ -57,9 +59,9 @@ def print_confirmations(result: Mapping[str, bool], *, frozen: bool) -> None:
 class Confirmations:
     """A collector of the signed messages in which each node's actuator reports whether it is frozen."""
 
-    def __init__(self, constitution: Genesis) -> None:
+    def __init__(self, epoch_config: Genesis) -> None:
         """Expect a freeze status from each actuator listed in the given cluster configuration."""
-        self._constitution = constitution
+        self._epoch_config = epoch_config
         self.statuses: dict[AuthorId, FreezeStatus] = {}
 
     async def listen(self, bus: Bus) -> None:
@@ -68,7 +70,7 @@ class Confirmations:
 
     def _receive(self, _subject: str, payload: bytes) -> None:
         with suppress(Malformed):  # An invalid status confirms nothing.
-            status = read_status(payload, FreezeStatus, self._constitution, Ed25519Verifier())
+            status = read_status(payload, FreezeStatus, self._epoch_config, Ed25519Verifier())
             self.statuses[status.author] = status
 
     def result(self, *, frozen: bool, counter: int) -> dict[str, bool]:
@@ -79,7 +81,7 @@ class Confirmations:
         return {
             node_name(author): author in self.statuses
             and self.statuses[author].confirms(frozen=frozen, counter=counter)
-            for author in actuator_keys(self._constitution)
+            for author in actuator_keys(self._epoch_config)
         }
 
     async def wait(self, *, frozen: bool, counter: int, known: AuthorId) -> dict[str, bool]:

@@ -14,7 +14,7 @@ from engine.cli.freeze.confirmations import (
     CONFIRM_TIMEOUT_S,
     REPEAT_EVERY_S,
     Confirmations,
-    newest_constitution,
+    newest_epoch_config,
     print_confirmations,
 )
 from engine.consensus.clients import submission_in
@@ -41,22 +41,22 @@ CONNECT_TIMEOUT_S = 15.0
 class NodeFreeze:
     """A command to stop all automation, signed with a node's key. A node's key can never unfreeze."""
 
-    def __init__(self, papers: NodeCredentials) -> None:
+    def __init__(self, credentials: NodeCredentials) -> None:
         """Load the node's key and the list of its peers.
 
         Raises:
             CommandError: this host is an external monitor, or is not enrolled.
         """
-        self._paths, self._signer = papers.paths, papers.signer
-        self.name = papers.known.person
-        self._constitution = newest_constitution(papers.paths)
-        if actuator_keys(self._constitution).get(self.name) != self._signer.public_key:
+        self._paths, self._signer = credentials.paths, credentials.signer
+        self.name = credentials.known.person
+        self._epoch_config = newest_epoch_config(credentials.paths)
+        if actuator_keys(self._epoch_config).get(self.name) != self._signer.public_key:
             raise CommandError(
                 f"{self.name} runs no services of the fleet, so its key cannot freeze. "
                 "Run freeze on the engine's host or on a node that is listed with services."
             )
         self._author = Operator(
-            self.name, self._signer, self._constitution.cluster, self._constitution.epoch
+            self.name, self._signer, self._epoch_config.cluster, self._epoch_config.epoch
         )
         self._signed, self._counter = b"", 0
         self.is_stored = False
@@ -86,7 +86,7 @@ class NodeFreeze:
 
     async def spread(self, bus: Bus | None) -> dict[str, bool]:
         """Send the freeze to all actuators, and return for each whether it confirmed."""
-        confirmations, loop = Confirmations(self._constitution), asyncio.get_running_loop()
+        confirmations, loop = Confirmations(self._epoch_config), asyncio.get_running_loop()
         deadline_s = loop.time() + CONFIRM_TIMEOUT_S
         if bus is not None:
             await confirmations.listen(bus)
@@ -97,7 +97,7 @@ class NodeFreeze:
                 return result
             self._overtake(confirmations.statuses.values())
             status = FreezeStatus(
-                self._constitution.cluster, self.name, True, self._counter, self._signed
+                self._epoch_config.cluster, self.name, True, self._counter, self._signed
             )
             await bus.publish(f"{FREEZE_SUBJECT}.{self.name}", sign_status(status, self._signer))
             await asyncio.sleep(REPEAT_EVERY_S)
@@ -113,9 +113,9 @@ class NodeFreeze:
             self.freeze_here(newest)
 
 
-async def freeze_from_node(papers: NodeCredentials) -> int:
+async def freeze_from_node(credentials: NodeCredentials) -> int:
     """Freeze this node and every node that it can reach; return the exit code."""
-    freeze = NodeFreeze(papers)
+    freeze = NodeFreeze(credentials)
     freeze.freeze_here()
     if freeze.is_stored:
         print(f"frozen (node {freeze.name})", flush=True)
@@ -126,7 +126,7 @@ async def freeze_from_node(papers: NodeCredentials) -> int:
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.ERROR))
     try:
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
-            bus = await connect_to_bus(papers.paths, freeze.name)
+            bus = await connect_to_bus(credentials.paths, freeze.name)
     except TimeoutError, OSError, Malformed:
         print("No bus server responds, so no other node can be reached now.", file=sys.stderr)
         result = await freeze.spread(None)

@@ -23,7 +23,9 @@ class IncidentClient:
         Raises:
             CommandError: The engine does not respond, or its reply is invalid.
         """
-        reply = await self._client.ask(IncidentStatusRequest(*self._client.wished(), service, plan))
+        reply = await self._client.ask(
+            IncidentStatusRequest(*self._client.request_header(), service, plan)
+        )
         try:
             return msgspec.json.decode(reply, type=ControlStatus)
         except msgspec.DecodeError as error:

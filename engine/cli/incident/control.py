@@ -62,7 +62,7 @@ def add_note_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def add_resolve_arguments(parser: argparse.ArgumentParser) -> None:
-    _add_closing(parser, ManualResolution.MENDED)
+    _add_closing(parser, ManualResolution.FIXED)
 
 
 def add_false_alarm_arguments(parser: argparse.ArgumentParser) -> None:

@@ -70,10 +70,10 @@ def _read_steps(ledger: Path, key: str) -> list[Step]:
     genesis, entries = read_stamped(ledger)
     rules, manifest, _ = read_bootstrap_files(ledger, genesis)
     verifier = Ed25519Verifier()
-    machine = IncidentStateMachine(
+    state_machine = IncidentStateMachine(
         genesis, rules, manifest, verifier, make_evidence_checker(verifier)
     )
-    replay, explainer = Replay(machine), Explainer(key, machine)
+    replay, explainer = Replay(state_machine), Explainer(key, state_machine)
     for entry, _, received_ms in entries:
         explainer.add(replay.apply(entry), received_ms)
     return explainer.steps

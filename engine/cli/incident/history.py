@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 STDOUT = "-"
 MAX_TEMPLATE_BYTES = 1 << 20
 """Maximum size of a postmortem template. It allows for an embedded image."""
-LEAST_WIDTH, WIDEST = 60, 140
+MIN_WIDTH, WIDEST = 60, 140
 """Minimum and maximum width of an incident's text on a terminal."""
 _NOISE = frozenset({"claimed", "unfounded"})
 """Statuses of incidents that only one agent has observed."""
@@ -158,8 +158,8 @@ def add_ledger_arguments(parser: argparse.ArgumentParser, *, elsewhere: bool = F
 
     If ``elsewhere`` is true, also add ``--connect``, which selects a remote engine.
     """
-    place = parser.add_mutually_exclusive_group()
-    place.add_argument(
+    source_group = parser.add_mutually_exclusive_group()
+    source_group.add_argument(
         "--data-dir",
         dest="run_dir",
         type=Path,
@@ -169,7 +169,7 @@ def add_ledger_arguments(parser: argparse.ArgumentParser, *, elsewhere: bool = F
             "(default: the newest running instance, else the newest stopped one)"
         ),
     )
-    place.add_argument(
+    source_group.add_argument(
         "--ledger",
         type=Path,
         metavar="LEDGER",
@@ -179,7 +179,7 @@ def add_ledger_arguments(parser: argparse.ArgumentParser, *, elsewhere: bool = F
         ),
     )
     if elsewhere:
-        add_connect(place)
+        add_connect(source_group)
 
 
 def run(args: argparse.Namespace) -> int:
@@ -224,8 +224,8 @@ def terminal_width(piped: int) -> int:
     """
     if sys.stdout.isatty():
         return shutil.get_terminal_size().columns
-    asked = os.environ.get(CLIENT_COLUMNS_ENV, "")
-    return int(asked) if asked.isdecimal() else piped
+    requested_columns = os.environ.get(CLIENT_COLUMNS_ENV, "")
+    return int(requested_columns) if requested_columns.isdecimal() else piped
 
 
 def _progress(line: str) -> None:
@@ -251,9 +251,9 @@ def default_data_dir() -> Path:
             f"--data-dir, or start the demo: {COMMAND} demo"
         )
     newest = max(ledgers, key=lambda path: path.stat().st_mtime)
-    folder = newest.parent.parent if newest.parent.name == "engine" else newest.parent
-    print(f"no instance is running; using the newest stopped one: {folder}", file=sys.stderr)
-    return folder
+    directory = newest.parent.parent if newest.parent.name == "engine" else newest.parent
+    print(f"no instance is running; using the newest stopped one: {directory}", file=sys.stderr)
+    return directory
 
 
 def find_incident_key(rows: Sequence[PastIncident], wanted: str | None) -> str:
@@ -265,10 +265,10 @@ def find_incident_key(rows: Sequence[PastIncident], wanted: str | None) -> str:
         CommandError: No incident matches, or several do.
     """
     if wanted is None:
-        founded = [row for row in rows if row.status not in _NOISE]
-        if not founded:
+        real_incidents = [row for row in rows if row.status not in _NOISE]
+        if not real_incidents:
             raise CommandError("there are no incidents yet")
-        return founded[0].key
+        return real_incidents[0].key
     found = [row.key for row in rows if wanted in (row.key, row.number, f"#{row.number}")]
     if len(found) == 1:
         return found[0]
@@ -359,36 +359,36 @@ def _show_or_export(past: IncidentHistory, key: str, args: argparse.Namespace) -
     from engine.reports.incidents.postmortem.stored_opinions import with_opinion
     from engine.reports.incidents.postmortem.template import DocumentFormat, render_postmortem
 
-    told = with_snapshots(with_log_examples(past.postmortem(key), past.ledger), past.ledger)
-    told = with_opinion(told, past.ledger)
-    zone = UTC if args.utc else zone_at(told.began_ms)
+    postmortem = with_snapshots(with_log_examples(past.postmortem(key), past.ledger), past.ledger)
+    postmortem = with_opinion(postmortem, past.ledger)
+    zone = UTC if args.utc else zone_at(postmortem.began_ms)
     if args.action == "show" and args.evidence and not args.json:
-        print(snapshots_as_text(told.snapshots, zone))
+        print(snapshots_as_text(postmortem.snapshots, zone))
         return
     if args.action == "show" and args.json:
-        print(_as_json(told), end="")
+        print(_as_json(postmortem), end="")
         return
     if args.action == "show":
         width = terminal_width(WIDTH)
         print(
             render_postmortem(
-                told, DocumentFormat.TEXT, zone, width=min(max(width, LEAST_WIDTH), WIDEST)
+                postmortem, DocumentFormat.TEXT, zone, width=min(max(width, MIN_WIDTH), WIDEST)
             ),
             end="",
         )
         return
     if args.certificates is not None:
-        _write_certificates(told, past.ledger, args.certificates)
+        _write_certificates(postmortem, past.ledger, args.certificates)
     if args.format == "json":
         if args.template is not None:
             raise CommandError(
                 "--template works with Markdown and HTML, not with JSON", exit_code=2
             )
-        text = _as_json(told)
+        text = _as_json(postmortem)
     else:
         own = _template(args.template)
         try:
-            text = render_postmortem(told, DocumentFormat(args.format), zone, own)
+            text = render_postmortem(postmortem, DocumentFormat(args.format), zone, own)
         except Malformed as error:
             where = "" if args.template is None else f"{args.template}: "
             raise CommandError(f"{where}{error}", exit_code=2) from None
@@ -404,28 +404,28 @@ def _template(path: Path | None) -> str | None:
         raise CommandError(str(error), exit_code=2) from None
 
 
-def _write_certificates(told: Postmortem, ledger: Path, folder: Path) -> None:
-    """Write the certificates (the agents' signed decisions) of the postmortem ``told`` to ``folder``.
+def _write_certificates(postmortem: Postmortem, ledger: Path, directory: Path) -> None:
+    """Write the certificates (the agents' signed decisions) of the postmortem ``postmortem`` to ``directory``.
 
     The cluster configurations that are needed to verify them are written too.
     """
     from engine.consensus.ledger.epoch_file import EPOCHS_FILE_NAME
     from engine.reports.incidents.postmortem.sections import certificate_file
 
-    folder.mkdir(parents=True, exist_ok=True)
+    directory.mkdir(parents=True, exist_ok=True)
     files = {
         f"certificate-{it.digest[:12]}.json": certificate_file(it.certificate)
-        for it in told.certificates
+        for it in postmortem.certificates
     }
-    if any(it.certificate.body.epoch for it in told.certificates):
+    if any(it.certificate.body.epoch for it in postmortem.certificates):
         beside = (
             ledger.absolute().parent / EPOCHS_FILE_NAME,
             ledger.absolute().parent.parent / EPOCHS_FILE_NAME,
         )
         files |= {path.name: path.read_text() for path in beside if path.is_file()}
     for name, content in files.items():
-        replace_file(folder / name, content)
-        print(f"wrote {folder / name}", file=sys.stderr)
+        replace_file(directory / name, content)
+        print(f"wrote {directory / name}", file=sys.stderr)
     if not files:
         print(
             "the incident has no certificates, because the agents agreed on no action",

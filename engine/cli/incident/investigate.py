@@ -79,12 +79,12 @@ def run(args: argparse.Namespace) -> int:
         args.arguments = [*args.arguments, "--background"]
     if (code := run_remotely(args)) is not None:
         return code
-    place = args.ledger or args.run_dir or default_data_dir()
+    path = args.ledger or args.run_dir or default_data_dir()
     if args.background:
-        print(_enqueue(place, args.incident, fallback_only=args.fallback_model))
+        print(_enqueue(path, args.incident, fallback_only=args.fallback_model))
         print(f"To see the result, run: {COMMAND} incident show {args.incident or ''}".rstrip())
         return 0
-    record = asyncio.run(_investigate(args, place))
+    record = asyncio.run(_investigate(args, path))
     if args.json:
         print(msgspec.json.format(msgspec.json.encode(record)).decode())
     else:
@@ -95,21 +95,21 @@ def run(args: argparse.Namespace) -> int:
     return 0 if record.report is not None else NO_REPORT
 
 
-def request_in_background(place: Path | RemoteEngine, incident: str) -> str:
+def request_in_background(location: Path | RemoteEngine, incident: str) -> str:
     """Ask a local or remote engine to investigate ``incident``, and return a message for the user.
 
     Raises:
         CommandError: There is no such incident, or the engine has no LLM.
     """
-    if isinstance(place, Path):
-        return _enqueue(place, incident, fallback_only=False)
-    output = remote_output(place, ("incident", "investigate", incident, "--background"))
+    if isinstance(location, Path):
+        return _enqueue(location, incident, fallback_only=False)
+    output = remote_output(location, ("incident", "investigate", incident, "--background"))
     return output.partition("\n")[0]
 
 
-def _enqueue(place: Path, wanted: str | None, *, fallback_only: bool) -> str:
-    ledger, incident = _find_incident(place, wanted)
-    _worker_socket(place)
+def _enqueue(path: Path, wanted: str | None, *, fallback_only: bool) -> str:
+    ledger, incident = _find_incident(path, wanted)
+    _worker_socket(path)
     try:
         is_new = InvestigationStore(ledger).enqueue(
             incident.key, SystemClock().unix_ms(), fallback_only=fallback_only
@@ -121,11 +121,11 @@ def _enqueue(place: Path, wanted: str | None, *, fallback_only: bool) -> str:
     )
 
 
-def _find_incident(place: Path, wanted: str | None) -> tuple[Path, PastIncident]:
+def _find_incident(path: Path, wanted: str | None) -> tuple[Path, PastIncident]:
     """Return the ledger file and the selected incident."""
     from engine.reports.incidents.postmortem.history import IncidentHistory, ledger_at
 
-    ledger = ledger_at(place)
+    ledger = ledger_at(path)
     try:
         with closing(IncidentHistory(ledger)) as history:
             rows = history.all()
@@ -135,8 +135,8 @@ def _find_incident(place: Path, wanted: str | None) -> tuple[Path, PastIncident]
     return ledger, next(it for it in rows if it.key == key)
 
 
-def _worker_socket(place: Path) -> Path:
-    socket = DataPaths(place).scribe_socket
+def _worker_socket(path: Path) -> Path:
+    socket = DataPaths(path).llm_worker_socket
     if not socket.exists():
         raise CommandError(
             "no LLM is available: add an [llm] table to the settings and restart the engine, or "
@@ -145,32 +145,32 @@ def _worker_socket(place: Path) -> Path:
     return socket
 
 
-def _queued(place: Path, wanted: str) -> Investigation:
-    for record in InvestigationStore(DataPaths(place).engine_ledger).read():
+def _queued(path: Path, wanted: str) -> Investigation:
+    for record in InvestigationStore(DataPaths(path).engine_ledger).read():
         if record.id == wanted:
             return record
     raise CommandError(f"there is no queued investigation {wanted!r}")
 
 
-async def _investigate(args: argparse.Namespace, place: Path) -> Investigation:
+async def _investigate(args: argparse.Namespace, path: Path) -> Investigation:
     from engine.reports.assistant.investigations.runner import new_investigation, run_investigation
 
-    queued = _queued(place, args.queued) if args.queued else None
-    ledger, incident = _find_incident(place, queued.incident if queued else args.incident)
+    queued = _queued(path, args.queued) if args.queued else None
+    ledger, incident = _find_incident(path, queued.incident if queued else args.incident)
     record = queued or new_investigation(incident.key, fallback_only=args.fallback_model)
     # A recording or a copied ledger is left unchanged.
-    is_instance = ledger == DataPaths(place).engine_ledger
+    is_instance = ledger == DataPaths(path).engine_ledger
     reporter = _ProgressReporter(InvestigationStore(ledger) if is_instance else None)
     async with AsyncExitStack() as stack:
         if args.llm is None:
-            worker = _worker_socket(place)
+            worker = _worker_socket(path)
         else:
             from engine.cli.common.temporary_llm_worker import temporary_llm_worker
 
             worker = await stack.enter_async_context(temporary_llm_worker(args.llm))
         print(f"Investigating {record.incident}. Press Ctrl-C to stop.", file=sys.stderr)
         return await run_investigation(
-            record, place, worker, reporter.update, may_propose=not incident.closed_ms
+            record, path, worker, reporter.update, may_propose=not incident.closed_ms
         )
 
 

@@ -82,11 +82,11 @@ def run(args: argparse.Namespace) -> int:
     if start_ms is None:
         start_ms = now_ms - 1_000 * DAY_S * (7 if args.week else 1)
     try:
-        told = read_report_rows(paths, start_ms, now_ms)
+        report_rows = read_report_rows(paths, start_ms, now_ms)
     except Malformed as error:
         raise CommandError(str(error)) from None
     lines = format_markdown if args.format == "md" else format_text
-    print("\n".join(lines(told, start_ms)))
+    print("\n".join(lines(report_rows, start_ms)))
     from engine.cli.incident.host_outages import describe_outage, outage_rows
 
     for row in outage_rows(paths.engine_ledger):
@@ -122,7 +122,7 @@ def read_report_rows(paths: DataPaths, start_ms: int, now_ms: int) -> ReportRows
     )
     settings = settings_of(paths)
     accounts = IncidentReportBuilder(
-        replay.council, settings.resources if settings is not None else {}
+        replay.state_machine, settings.resources if settings is not None else {}
     )
     for entry, timestamp, _ in with_timestamps(
         ((entry, at_ms, None) for entry, _, at_ms in entries), genesis
@@ -130,7 +130,7 @@ def read_report_rows(paths: DataPaths, start_ms: int, now_ms: int) -> ReportRows
         accounts.take(replay.apply(entry), timestamp)
     if not all(it.times_observed for it in accounts.since(start_ms)):
         print(f"report: some {RECEIPT_NOTE}", file=sys.stderr)
-    runs = read_process_changes(paths.sightings)
+    runs = read_process_changes(paths.state_history)
     ours = frozenset[int]().union(*(it.own_pids for it in accounts.found.values()))
     return [(it, actual_outcome(it, runs, now_ms, ours)) for it in accounts.since(start_ms)]
 
@@ -138,15 +138,15 @@ def read_report_rows(paths: DataPaths, start_ms: int, now_ms: int) -> ReportRows
 # --- Formatting -----------------------------------------------------------------------------------
 
 
-def format_text(told: ReportRows, start_ms: int) -> Iterator[str]:
+def format_text(report_rows: ReportRows, start_ms: int) -> Iterator[str]:
     """Yield the lines of the report as plain text."""
-    yield _summary(told, start_ms)
-    for account, other in told:
+    yield _summary(report_rows, start_ms)
+    for account, other in report_rows:
         yield ""
         yield _plain(f"{_span(account)}  {account.title}  ({account.key})")
         for name, words in _facts(account, other):
             yield f"  {name:<12}{_plain(words)}"
-    fits = _fits(told)
+    fits = _fits(report_rows)
     if fits:
         yield ""
         width = max(len(name) for name, _ in fits)
@@ -155,23 +155,23 @@ def format_text(told: ReportRows, start_ms: int) -> Iterator[str]:
             yield f"{name:<{width}}  {fit.fits:>5}  {fit.fails:>5}  {fit.unknown:>7}"
 
 
-def format_markdown(told: ReportRows, start_ms: int) -> Iterator[str]:
+def format_markdown(report_rows: ReportRows, start_ms: int) -> Iterator[str]:
     """Yield the lines of the report as Markdown."""
-    yield f"# {_summary(told, start_ms)}"
-    for account, other in told:
+    yield f"# {_summary(report_rows, start_ms)}"
+    for account, other in report_rows:
         yield f"\n## {_escaped(f'{_span(account)} {account.title}')}\n"
         yield f"- incident: {_escaped(account.key)}"
         for name, words in _facts(account, other):
             yield f"- {name}: {_escaped(words)}"
-    fits = _fits(told)
+    fits = _fits(report_rows)
     if fits:
         yield "\n| proposed fix | right | wrong | unknown |\n| --- | --- | --- | --- |"
         for name, fit in fits:
             yield f"| {_escaped(name)} | {fit.fits} | {fit.fails} | {fit.unknown} |"
 
 
-def _summary(told: ReportRows, start_ms: int) -> str:
-    count = f"{len(told) or 'no'} incident{'' if len(told) == 1 else 's'}"
+def _summary(report_rows: ReportRows, start_ms: int) -> str:
+    count = f"{len(report_rows) or 'no'} incident{'' if len(report_rows) == 1 else 's'}"
     return f"{count} since {_clock(start_ms, '%a %d %b %H:%M')}"
 
 
@@ -186,16 +186,17 @@ def _facts(account: IncidentReportRow, other: ActualOutcome) -> Iterator[tuple[s
         yield "", "the fix was attempted, but failed"
     for words in other.words:
         yield "observed", words
-    for words in account.said:
+    for words in account.notes:
         yield "responders", words
     yield "outcome" if account.closed_ms else "status", status_label(account.shown_status)
 
 
-def _fits(told: ReportRows) -> list[tuple[str, PlanAccuracy]]:
+def _fits(report_rows: ReportRows) -> list[tuple[str, PlanAccuracy]]:
     from engine.reports.incidents.views.report import tally_plan_accuracy
 
     return [
-        (f"{service} {repair}", fit) for (service, repair), fit in tally_plan_accuracy(told).items()
+        (f"{service} {repair}", fit)
+        for (service, repair), fit in tally_plan_accuracy(report_rows).items()
     ]
 
 

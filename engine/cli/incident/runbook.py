@@ -11,7 +11,7 @@ import msgspec
 from engine.cli import CommandError
 from engine.cli.common.engine_selection import run_remotely
 from engine.cli.incident.history import (
-    LEAST_WIDTH,
+    MIN_WIDTH,
     WIDEST,
     add_ledger_arguments,
     default_data_dir,
@@ -178,7 +178,7 @@ def _question(
 
 
 def _search_each_source(
-    library: InstanceRunbookSearch, question: RunbookQuery, most: int
+    library: InstanceRunbookSearch, question: RunbookQuery, limit: int
 ) -> list[SearchMatch]:
     """Search runbooks, past incidents and recurring patterns separately, with a result limit for each.
 
@@ -189,7 +189,7 @@ def _search_each_source(
     return [
         it
         for source in SearchEntrySource
-        for it in library.find(msgspec.structs.replace(question, source=source), most)
+        for it in library.find(msgspec.structs.replace(question, source=source), limit)
     ]
 
 
@@ -212,7 +212,7 @@ def _show(
     from engine.reports.incidents.runbooks.entry import SearchEntrySource
 
     width = terminal_width(PIPED_WIDTH)
-    width = min(max(width, LEAST_WIDTH), WIDEST)
+    width = min(max(width, MIN_WIDTH), WIDEST)
     titles = {
         SearchEntrySource.RUNBOOK: "RUNBOOKS",
         SearchEntrySource.INCIDENT: "SIMILAR PAST INCIDENTS",
@@ -225,7 +225,7 @@ def _show(
         for it in them:
             print(textwrap.shorten(plain(it.entry.title), width))
             command = where if source is not SearchEntrySource.RUNBOOK else ""
-            print(f"  {plain(library.place_of(it.entry))}{command}")
+            print(f"  {plain(library.location_of(it.entry))}{command}")
             print(textwrap.indent(textwrap.fill(plain(it.excerpt), width - 2), "  "), end="\n\n")
     if not found:
         print(f"no matches for “{plain(question.text)}” in {len(library)} entries")
@@ -235,8 +235,8 @@ def _show(
             '"..." in the settings'
         )
         print(hint, file=sys.stderr)
-    if library.said:
-        print(f"semantic search: {plain(library.said)}", file=sys.stderr)
+    if library.status_text:
+        print(f"semantic search: {plain(library.status_text)}", file=sys.stderr)
     for file in library.left_out[:MAX_LEFT_OUT]:
         print(f"skipped: {plain(file)}", file=sys.stderr)
     if len(library.left_out) > MAX_LEFT_OUT:

@@ -95,7 +95,7 @@ def _instance_directory(config: Path | None, name: str) -> Path | None:
 
     running = [it.paths for it in live_instances()]
     if config is not None:
-        running = [it for it in running if _names(it.settings_place, config)]
+        running = [it for it in running if _names(it.settings_origin, config)]
     default = DataPaths(data_dir_for(config or Path("incident-commander.toml")))
     directories = (it.actuator / name for it in (*running, default))
     return next((it for it in directories if os.access(it, os.R_OK | os.X_OK)), None)
@@ -146,10 +146,10 @@ def run(args: argparse.Namespace) -> int:
         listed = (f"{it} (stopped)" if it in found.stopped else it for it in names)
         services = f"Services: {', '.join(listed) or 'none found'}."
         chains = cause_lines(found.causes, found.walks)
-        is_asked = bool(found.walks) or status is InspectionStatus.CRITICAL or args.verbose
+        wants_changes = bool(found.walks) or status is InspectionStatus.CRITICAL or args.verbose
         changes = (
             (*describe_host_changes(found.changes, now_ms), "")
-            if is_asked and found.is_of_machine
+            if wants_changes and found.is_of_machine
             else ()
         )
         print(printable("\n".join((*chains, *changes, *findings, services, summary))))

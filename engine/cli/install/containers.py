@@ -46,19 +46,19 @@ def install_with_compose(config: Path, questions: TerminalPrompter) -> int:
     seat = host_view_for(config)
     docker = asyncio.run(docker_address())
     if docker.startswith(UNIX):
-        docker = UNIX + seat.outside(docker.removeprefix(UNIX))
-    place = seat.outside(config.absolute())
-    text = compose_text(str(MAIN.parent), place, config.stem, docker, seat.image)
+        docker = UNIX + seat.host_path(docker.removeprefix(UNIX))
+    host_path = seat.host_path(config.absolute())
+    text = compose_text(str(MAIN.parent), host_path, config.stem, docker, seat.image)
     build = () if seat.image else ("--build",)
     what = "Write this file, build the image," if build else "Write this file,"
     if not _agreed(file, text, f"{what} and start the engine now and at every boot?", questions):
         return 0
     replace_file(file, text)
     _run("docker", "compose", "--file", str(file), "up", "--detach", *build)
-    there = shlex.quote(seat.outside(file.absolute()))
-    look = f"docker compose --file {there} exec {PROJECT} {PROJECT} console"
+    there = shlex.quote(seat.host_path(file.absolute()))
+    console_command = f"docker compose --file {there} exec {PROJECT} {PROJECT} console"
     print(
-        f"monitoring has started. Console: {look}; to uninstall: {COMMAND} admin uninstall {config}"
+        f"monitoring has started. Console: {console_command}; to uninstall: {COMMAND} admin uninstall {config}"
     )
     return 0
 
@@ -70,7 +70,7 @@ def host_view_for(config: Path) -> HostView:
         CommandError: ``config`` exists only inside this container and would be lost with it.
     """
     seat = asyncio.run(current_host_view())
-    if not seat.outside(config.absolute()):
+    if not seat.host_path(config.absolute()):
         raise CommandError(
             f"{config} exists only inside this container. Start the container with "
             f"{DOCKER_RUN_OPTIONS}",
@@ -126,9 +126,9 @@ def install_in_cluster(
     replace_file(file, f"# {shlex.join(kubectl)}\n{text}")
     _run(*kubectl, "apply", "--filename", "-", given=claim)
     _run(*_without_namespace(kubectl), "apply", "--filename", str(file))
-    look = shlex.join((*kubectl, "exec", "-it", f"deployment/{PROJECT}", "--"))
+    exec_command = shlex.join((*kubectl, "exec", "-it", f"deployment/{PROJECT}", "--"))
     print(
-        f"monitoring has started. Console: {look} {PROJECT} console; to uninstall: {COMMAND} "
+        f"monitoring has started. Console: {exec_command} {PROJECT} console; to uninstall: {COMMAND} "
         f"admin uninstall {config}"
     )
     return 0
@@ -140,10 +140,10 @@ def _engine_namespace(workloads: Sequence[Kubernetes], context: KubeContext) -> 
     It is the kubectl context's namespace if a monitored workload runs there, or else the namespace
     with the most workloads.
     """
-    places = [it.namespace for it in workloads]
-    if context.namespace in places or not places:
+    namespaces = [it.namespace for it in workloads]
+    if context.namespace in namespaces or not namespaces:
         return context.namespace
-    return max(places, key=places.count)
+    return max(namespaces, key=namespaces.count)
 
 
 def _without_namespace(kubectl: Sequence[str]) -> Sequence[str]:

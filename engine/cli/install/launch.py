@@ -49,7 +49,7 @@ def launch_engine(config: Path, args: argparse.Namespace, *, again: bool = False
     """
     paths = DataPaths(data_dir_for(config))
     already = is_locked(paths.engine) or any(
-        Path(run.root) == paths.root.resolve() for run in local_instances.live_instances()
+        Path(instance.root) == paths.root.resolve() for instance in local_instances.live_instances()
     )
     if not all(it.isatty() for it in (sys.stdin, sys.stdout, sys.stderr)):
         if already:
@@ -133,9 +133,9 @@ def _apply_mode(config: Path, paths: DataPaths, mode: str | None, *, again: bool
         return
     wanted = automation_for(Policy(mode), now.rules.automation if again and now.ordered else None)
     if wanted != now.rules.automation:
-        with tempfile.TemporaryDirectory(prefix="ic-policy-") as folder:
+        with tempfile.TemporaryDirectory(prefix="ic-policy-") as directory:
             # Keep the rest of the current policy.
-            policy = Path(folder) / "policy.toml"
+            policy = Path(directory) / "policy.toml"
             write_rules(msgspec.structs.replace(now.rules, automation=wanted).ordered, policy)
             run_set_command("policy", policy, paths)
         return
@@ -204,18 +204,18 @@ def _how_it_ended(engine: asyncio.subprocess.Process | None, paths: DataPaths) -
 
 
 def _last_log_line(paths: DataPaths) -> str:
-    said = read_file(_log(paths)).decode(errors="replace").strip().splitlines()
-    return f"{format_log_line(said[-1]) if said else 'its log is empty'}; see {_log(paths)}"
+    lines = read_file(_log(paths)).decode(errors="replace").strip().splitlines()
+    return f"{format_log_line(lines[-1]) if lines else 'its log is empty'}; see {_log(paths)}"
 
 
 def format_log_line(line: str) -> str:
     """Convert a JSON log line to readable text. Other lines are returned unchanged."""
     try:
-        told = msgspec.json.decode(line, type=dict[str, object])
+        record = msgspec.json.decode(line, type=dict[str, object])
     except msgspec.DecodeError, RecursionError:
         return line
-    why = told.get("why") or told.get("error")
-    return f"{str(told.get('event', 'something')).replace('_', ' ')}{f': {why}' if why else ''}"
+    why = record.get("why") or record.get("error")
+    return f"{str(record.get('event', 'something')).replace('_', ' ')}{f': {why}' if why else ''}"
 
 
 async def _until_up(paths: DataPaths) -> None:

@@ -41,7 +41,7 @@ def may_exist(path: Path) -> bool:
 
 def secret_copies(config: Path, paths: DataPaths) -> Iterator[tuple[Path, str]]:
     """Yield each place that has unencrypted secrets, with what it has. One that cannot be read may have some."""
-    places = {
+    contents_by_path = {
         paths.saved_states: "copies of your services' configuration and variables, with their passwords",
         paths.actuator / "replaced": "the files that fixes replaced, with their passwords and keys",
         paths.credentials: "the passwords of the monitoring accounts",
@@ -49,22 +49,24 @@ def secret_copies(config: Path, paths: DataPaths) -> Iterator[tuple[Path, str]]:
         paths.settings: "a copy of the settings",
         paths.policy: "a copy of the policy, with any webhook URL in [handover]",
         paths.root / ISOLATION_DIR: "copies of the tokens and TLS keys that the agents use",
-        paths.teller_orders: "the notifier's settings, with any webhook URL",
+        paths.notifier_config: "the notifier's settings, with any webhook URL",
     }
-    places |= dict.fromkeys(
+    contents_by_path |= dict.fromkeys(
         _drop_ins(config), "your drop-in for a unit, with any tokens that it sets"
     )
     with suppress(Malformed):
-        if (notify := read_settings(config)[0].tell) is not None:
-            folder = Secrets(notify.secrets).folder
-            places |= {folder / it: "a channel's secret" for it in used_secrets(notify)}
-    for place, content in places.items():
+        if (notify := read_settings(config)[0].notify) is not None:
+            directory = Secrets(notify.secrets).directory
+            contents_by_path |= {
+                directory / it: "a channel's secret" for it in used_secrets(notify)
+            }
+    for path, content in contents_by_path.items():
         try:
-            is_there = any(place.iterdir()) if StrictPath(place).is_dir() else place.exists()
+            is_there = any(path.iterdir()) if StrictPath(path).is_dir() else path.exists()
         except PermissionError:
             is_there = True
         if is_there:
-            yield place, content
+            yield path, content
 
 
 def shared_directories() -> list[Path]:

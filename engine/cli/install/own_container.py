@@ -25,12 +25,12 @@ class HostView(NamedTuple):
     lent: Mapping[str, str]
     """The bind mounts, as a mapping from container path to host path."""
 
-    def outside(self, path: str | Path) -> str:
+    def host_path(self, path: str | Path) -> str:
         """Return the host path for ``path``, or "" if it exists only in the container."""
         here = PurePosixPath(path)
-        for folder in (here, *here.parents):
-            if there := self.lent.get(str(folder)):
-                return str(PurePosixPath(there) / here.relative_to(folder))
+        for directory in (here, *here.parents):
+            if there := self.lent.get(str(directory)):
+                return str(PurePosixPath(there) / here.relative_to(directory))
         return ""
 
 

@@ -39,7 +39,7 @@ def check_installable(
 
 
 def _is_cluster(services: Sequence[DiscoveredService], context: KubeContext | None) -> bool:
-    return context is not None and all(it.place.startswith("kubernetes") for it in services)
+    return context is not None and all(it.location.startswith("kubernetes") for it in services)
 
 
 def _is_docker(services: Sequence[DiscoveredService]) -> bool:
@@ -67,7 +67,7 @@ def install_engine(
 
 
 def probe_for_target(
-    promise: DiscoveredEntryPoint | None,
+    entry_point: DiscoveredEntryPoint | None,
     services: Sequence[DiscoveredService],
     context: KubeContext | None,
 ) -> DiscoveredEntryPoint | None:
@@ -75,7 +75,11 @@ def probe_for_target(
 
     The URL changes only if the engine will be installed inside a Kubernetes cluster.
     """
-    return for_in_cluster_engine(promise) if promise and _is_cluster(services, context) else promise
+    return (
+        for_in_cluster_engine(entry_point)
+        if entry_point and _is_cluster(services, context)
+        else entry_point
+    )
 
 
 def uninstall_engine(config: Path) -> int:
@@ -97,8 +101,8 @@ def uninstall_engine(config: Path) -> int:
         print(_how_to_remove(config, left))
     if copies := list(leftovers.secret_copies(config, paths)):
         print("these can contain unencrypted secrets:")
-        for place, content in copies:
-            print(f"  {place}: {content}")
+        for path, content in copies:
+            print(f"  {path}: {content}")
     if os.access(paths.credentials, os.R_OK) and any(paths.credentials.iterdir()):
         print(
             "not removed: the monitoring accounts in your data stores. docs/how-to/datastores.md "

@@ -84,7 +84,7 @@ def install_units(config: Path, questions: TerminalPrompter) -> int:
     new_user = is_root and not _has_user()
     more = f"unprivileged system users ({USER}, {user_name(paths, '*')}) and " if is_root else ""
     for finding in replaceable_files([MAIN, Path(sys.executable), config]) if is_root else ():
-        print(f"warning: {finding.detail}; {finding.mend}")
+        print(f"warning: {finding.detail}; {finding.fix}")
     if not questions.agreed(
         f"Create {more}this service, and start it now and at every boot?", default=True
     ):
@@ -94,7 +94,9 @@ def install_units(config: Path, questions: TerminalPrompter) -> int:
     main = units[0].file
     if main.exists():
         _systemctl(*mode, "stop", *(it.file.name for it in units if it.file.exists()))
-    if any(Path(run.root) == paths.root.resolve() for run in local_instances.live_instances()):
+    if any(
+        Path(instance.root) == paths.root.resolve() for instance in local_instances.live_instances()
+    ):
         raise CommandError("an engine is already running in another terminal. Stop it first")
     if new_user:
         _run(
@@ -158,7 +160,7 @@ def restart_units(units: InstalledUnits, paths: DataPaths) -> None:
     _wait_until_up(paths, units.engine.name, ())
 
 
-def install_node(folder: Path, questions: TerminalPrompter) -> int:
+def install_node(directory: Path, questions: TerminalPrompter) -> int:
     """Install and start a systemd unit for the node with the given data directory.
 
     The unit file is first shown to the user for confirmation.
@@ -172,10 +174,10 @@ def install_node(folder: Path, questions: TerminalPrompter) -> int:
             f"'{COMMAND} node join' at boot"
         )
     is_root = os.geteuid() == 0
-    unit = node_unit_path(folder, SYSTEM if is_root else user_unit_dir())
+    unit = node_unit_path(directory, SYSTEM if is_root else user_unit_dir())
     argv = (sys.executable, str(MAIN), "node", "join")
     # The unit's home directory may differ from this command's, as after ``sudo -E``.
-    variables = dict(_unit_environment()) | {"XDG_STATE_HOME": str(folder.parent.parent.parent)}
+    variables = dict(_unit_environment()) | {"XDG_STATE_HOME": str(directory.parent.parent.parent)}
     text = unit_text(argv, "root" if is_root else "", variables)
     print(f"\n{unit}:\n\n{reveal(text)}", flush=True)
     if not questions.agreed(
@@ -193,7 +195,7 @@ def install_node(folder: Path, questions: TerminalPrompter) -> int:
     return 0
 
 
-def uninstall_node(folder: Path) -> bool:
+def uninstall_node(directory: Path) -> bool:
     """Stop and remove the systemd unit of the node with the given data directory.
 
     Return whether there was such a unit.
@@ -202,8 +204,8 @@ def uninstall_node(folder: Path) -> bool:
         CommandError: ``systemctl`` fails.
     """
     units = [
-        (node_unit_path(folder, SYSTEM), ()),
-        (node_unit_path(folder, user_unit_dir()), ("--user",)),
+        (node_unit_path(directory, SYSTEM), ()),
+        (node_unit_path(directory, user_unit_dir()), ("--user",)),
     ]
     there = [(unit, mode) for unit, mode in units if unit.exists()]
     for unit, mode in there:
@@ -212,7 +214,7 @@ def uninstall_node(folder: Path) -> bool:
         _systemctl(*mode, "daemon-reload")
         print(f"stopped and removed {unit}")
         if not mode:
-            _remove_users(DataPaths(folder))
+            _remove_users(DataPaths(directory))
     return bool(there)
 
 
@@ -270,15 +272,15 @@ def _system_units(config: Path, paths: DataPaths) -> list[Unit]:
         *(*run, "--owner", USER, "--isolate"),
     )
     # Register the instance in the state directory where commands look for it.
-    places = dict(_unit_environment()) | {"XDG_STATE_HOME": str(paths.root.parent.parent)}
+    environment = dict(_unit_environment()) | {"XDG_STATE_HOME": str(paths.root.parent.parent)}
     # Only the actuator gets the variables that point to credentials for fixes.
-    for_eyes = {"PATH": places["PATH"], "XDG_STATE_HOME": str(paths.engine)}
+    for_eyes = {"PATH": environment["PATH"], "XDG_STATE_HOME": str(paths.engine)}
     watching = (*ours, "serve", "engine", *run, "--external", "actuator", "--isolate")
     seen = mounts_for(needed, [paths.root])
-    mending = (*ours, "serve", "actuator", *run, "--register")
+    actuator_argv = (*ours, "serve", "actuator", *run, "--register")
     return _with_notifier(
         Unit(engine, engine_text(watching, actuator.name, groups, seen, for_eyes)),
-        Unit(actuator, actuator_text(prepare, mending, engine.name, places)),
+        Unit(actuator, actuator_text(prepare, actuator_argv, engine.name, environment)),
         *(ours, paths),
     )
 
@@ -323,8 +325,8 @@ def _has_user() -> bool:
 def _unit_environment() -> Iterator[tuple[str, str]]:
     others = (it.tool for one in ORCHESTRATORS for it in binding_types(one) if it.tool)
     found = (shutil.which(tool) for tool in (*TOOLS, *others))
-    folders = [str(Path(it).parent) for it in found if it is not None]
-    yield "PATH", ":".join(dict.fromkeys([*SEARCH, *folders]))
+    directories = [str(Path(it).parent) for it in found if it is not None]
+    yield "PATH", ":".join(dict.fromkeys([*SEARCH, *directories]))
     for name in INHERITED_VARIABLES:
         value = os.environ.get(name, "")
         # Do not write a URL that contains a password to the unit file.

@@ -94,47 +94,51 @@ def run(args: argparse.Namespace) -> int:
     where = select_engine_or_node(args)
     if len(args.why) > MAX_TEXT:
         raise CommandError(f"--reason has {len(args.why)} characters; the limit is {MAX_TEXT}")
-    run_engine_request(lambda: _pause(OperatorClient(where), args.service, args.span, args.why))
+    run_engine_request(
+        lambda: _start_maintenance(OperatorClient(where), args.service, args.span, args.why)
+    )
     return 0
 
 
-async def _pause(asking: OperatorClient, services: list[str], for_s: int, why: str) -> None:
+async def _start_maintenance(
+    client: OperatorClient, services: list[str], for_s: int, why: str
+) -> None:
     if services:
-        if asking.is_node and 1_000 * for_s > MAX_NODE_WINDOW_MS:
+        if client.is_node and 1_000 * for_s > MAX_NODE_WINDOW_MS:
             raise CommandError(
                 "a node's key may start a maintenance window of at most 24 hours. Shorten --for, "
                 "or run the command on the engine's host"
             )
-        services = [await resolve_service(asking, it) for it in services]
-        until_ms = asking.now_ms + 1_000 * for_s
+        services = [await resolve_service(client, it) for it in services]
+        until_ms = client.now_ms + 1_000 * for_s
 
-        def order(command: CommandId) -> MaintenanceStarted:
+        def make_operation(command: CommandId) -> MaintenanceStarted:
             return MaintenanceStarted(command, tuple(map(ServiceName, services)), until_ms, why)
 
-        await submit_and_wait(asking, order, TIMEOUT_S)
-    standing = await fetch_config_status(asking)
-    windows = ((label_of(standing.fleet, it), ms) for it, ms in standing.paused.items())
+        await submit_and_wait(client, make_operation, TIMEOUT_S)
+    status = await fetch_config_status(client)
+    windows = ((label_of(status.fleet, it), ms) for it, ms in status.maintenance_until_ms.items())
     for service, until_ms in sorted(windows):
         until = datetime.fromtimestamp(until_ms / 1_000).astimezone()
         print(f"{service}: in maintenance until {until:%a %H:%M}; monitored, but not fixed")
-    if not standing.paused:
+    if not status.maintenance_until_ms:
         print("no active maintenance windows")
 
 
-async def resume(asking: OperatorClient, services: list[str]) -> None:
+async def resume(client: OperatorClient, services: list[str]) -> None:
     """End the maintenance windows of ``services`` early, or all windows if the list is empty."""
-    standing = await fetch_config_status(asking)
-    node = own_node(asking, standing)
-    own = {it.name for it in standing.fleet.service if it.place == node}
-    named = [selected_entry(standing.fleet, it, node) for it in services] or sorted(
-        it for it in standing.paused if it in own or not asking.is_node
+    status = await fetch_config_status(client)
+    node = own_node(client, status)
+    own = {it.name for it in status.fleet.service if it.node == node}
+    named = [selected_entry(status.fleet, it, node) for it in services] or sorted(
+        it for it in status.maintenance_until_ms if it in own or not client.is_node
     )
     if not named:
-        print("no active maintenance windows" + f" on node {node}" * asking.is_node)
+        print("no active maintenance windows" + f" on node {node}" * client.is_node)
         return
 
-    def order(command: CommandId) -> MaintenanceEnded:
+    def make_operation(command: CommandId) -> MaintenanceEnded:
         return MaintenanceEnded(command, tuple(map(ServiceName, named)))
 
-    await submit_and_wait(asking, order, TIMEOUT_S)
-    print(f"{', '.join(sorted(label_of(standing.fleet, it) for it in named))}: maintenance ended")
+    await submit_and_wait(client, make_operation, TIMEOUT_S)
+    print(f"{', '.join(sorted(label_of(status.fleet, it) for it in named))}: maintenance ended")

@@ -69,29 +69,29 @@ async def add_node(paths: DataPaths, args: argparse.Namespace) -> None:
     Raises:
         CommandError: The node cannot be added, or does not join in time.
     """
-    name, asking = AuthorId(args.name), OperatorClient(paths)
-    standing = await fetch_config_status(asking)
-    require_current_format(standing)
-    if name in standing.posts:
-        await _add_new_services(paths, asking, standing, name, args.may)
+    name, client = AuthorId(args.name), OperatorClient(paths)
+    status = await fetch_config_status(client)
+    require_current_format(status)
+    if name in status.posts:
+        await _add_new_services(paths, client, status, name, args.may)
         if getattr(args, "bus", False):
             await allow_bus_server(paths, name)
         return
-    if name in {*standing.people, *standing.invited, *standing.join_tokens, *standing.agents}:
+    if name in {*status.people, *status.invited, *status.join_tokens, *status.agents}:
         raise CommandError(
             f"{name} is the name of an operator, an agent or a join token; choose another name",
             exit_code=2,
         )
-    require_role(standing, asking.operator.name, OperatorRole.GOVERN)
+    require_role(status, client.operator.name, OperatorRole.GOVERN)
     at, fingerprint = await resolve_remote_address(
         paths, args.listen, args.at, name, f"{COMMAND} node add {name}"
     )
     seed = secrets.token_bytes(32)
-    once, until_ms = Ed25519Signer.from_seed(seed), asking.now_ms + INVITATION_TTL_MS
-    expect_node(paths, name, ExpectedNode(once.public_key, until_ms, asking.operator.name))
-    cluster = asking.operator.cluster
+    once, until_ms = Ed25519Signer.from_seed(seed), client.now_ms + INVITATION_TTL_MS
+    expect_node(paths, name, ExpectedNode(once.public_key, until_ms, client.operator.name))
+    cluster = client.operator.cluster
     word = OperatorInvitation(
-        name, at, cluster, standing.fleet.name, seed, until_ms, fingerprint
+        name, at, cluster, status.fleet.name, seed, until_ms, fingerprint
     ).word
     _print_line(
         f"Run this command on {name} within an hour:\n\n  {PACKAGE} node join {shlex.quote(word)}\n"
@@ -99,41 +99,43 @@ async def add_node(paths: DataPaths, args: argparse.Namespace) -> None:
     _print_line(f"waiting for {name} to join; press Ctrl-C to cancel")
     verifier = Ed25519Verifier()
 
-    def said(key: bytes = once.public_key) -> NodeRequest | None:
+    def joined_request(key: bytes = once.public_key) -> NodeRequest | None:
         raw = request_of(paths, name)
         if not raw or not is_signed_by(raw, key, verifier):
             return None
         try:
-            return read_request(raw, key, cluster, verifier, asking.now_ms)
+            return read_request(raw, key, cluster, verifier, client.now_ms)
         except Malformed:
             return None  # The engine checked it on arrival, so it is only stale.
 
     try:
-        request = await _wait_for_request(said, until_ms, asking)
+        request = await _wait_for_request(joined_request, until_ms, client)
         found = _services_on_node(request, name)
-        _print_line(f"{name} has connected: {_names(found, outside=request.outside)}")
-        await _enrol(asking, name, said, request.public_key)
+        _print_line(
+            f"{name} has connected: {_names(found, is_external_monitor=request.is_external_monitor)}"
+        )
+        await _enrol(client, name, joined_request, request.public_key)
         if getattr(args, "bus", False):
             await allow_bus_server(paths, name)
-        await _add_services(paths, asking, name, found, args.may)
+        await _add_services(paths, client, name, found, args.may)
     finally:
         forget_expected_node(paths, name)
 
 
 async def _wait_for_request(
-    said: Callable[[], NodeRequest | None], until_ms: int, asking: OperatorClient
+    read_request: Callable[[], NodeRequest | None], until_ms: int, client: OperatorClient
 ) -> NodeRequest:
-    while (request := said()) is None:
-        if asking.now_ms > until_ms:
+    while (request := read_request()) is None:
+        if client.now_ms > until_ms:
             raise CommandError("no node joined within an hour. Run this command again")
         await asyncio.sleep(POLL_INTERVAL_S)
     return request
 
 
 async def _enrol(
-    asking: OperatorClient,
+    client: OperatorClient,
     name: AuthorId,
-    said: Callable[[], NodeRequest | None],
+    read_request: Callable[[], NodeRequest | None],
     public_key: bytes,
 ) -> None:
     """Register the joining node's public key in the ledger, and wait until the key takes effect.
@@ -147,20 +149,24 @@ async def _enrol(
     """
     deadline, attempts = time.monotonic() + TIMEOUT_S, 0
     while True:
-        standing = await fetch_config_status(asking)
-        if name in standing.posts:
-            if standing.node_keys.get(name, public_key) != public_key:
+        status = await fetch_config_status(client)
+        if name in status.posts:
+            if status.node_keys.get(name, public_key) != public_key:
                 raise CommandError(f"another node has joined as {name}; choose another name")
             return
-        request = said()
+        request = read_request()
         if request is not None and request.public_key != public_key:
             raise CommandError(
                 f"two machines used this join command, so {name} was not added. Find out "
                 "who else has the join command, then run this command again for a new one"
             )
-        if request is not None and request.epoch == standing.epoch:
+        if request is not None and request.epoch == status.epoch:
             key, claim = request.public_key, request.claim
-            post = EnrolledRole.WATCHER if request.outside else EnrolledRole.HANDS
+            post = (
+                EnrolledRole.EXTERNAL_MONITOR
+                if request.is_external_monitor
+                else EnrolledRole.EXECUTOR
+            )
 
             def enrolled(
                 command: CommandId,
@@ -171,7 +177,7 @@ async def _enrol(
                 return MemberEnrolled(command, name, post, key, claim, str(name))
 
             try:
-                ordered = await submit_and_wait(asking, enrolled, TIMEOUT_S)
+                ordered = await submit_and_wait(client, enrolled, TIMEOUT_S)
             except CommandError as error:
                 # The node signs its claim for one epoch, and other commands may have ended that
                 # epoch.
@@ -179,7 +185,7 @@ async def _enrol(
                 if not is_rejection(str(error), Rejection.UNPROVEN_KEY) or attempts > MAX_ATTEMPTS:
                     raise
             else:
-                await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
+                await wait_for_next_epoch(client, ordered, _print_line, TIMEOUT_S)
             deadline = time.monotonic() + TIMEOUT_S
         if time.monotonic() > deadline:
             raise CommandError(f"{name} disconnected before it was added. Run this command again")
@@ -192,37 +198,37 @@ def _services_on_node(request: NodeRequest, name: AuthorId) -> NodeInventory:
     Any other node name in the request is overwritten.
     """
     found = request.what_runs()
-    services = tuple(msgspec.structs.replace(it, place=str(name)) for it in found.service)
+    services = tuple(msgspec.structs.replace(it, node=str(name)) for it in found.service)
     return NodeInventory(services, found.call)
 
 
-def _names(found: NodeInventory, *, outside: bool) -> str:
-    if outside:
+def _names(found: NodeInventory, *, is_external_monitor: bool) -> str:
+    if is_external_monitor:
         return f"an external monitor; check with {COMMAND} doctor that it runs"
     return ", ".join(str(it.name) for it in found.service) or "no services"
 
 
 async def _add_new_services(
     paths: DataPaths,
-    asking: OperatorClient,
-    standing: ClusterConfigStatus,
+    client: OperatorClient,
+    status: ClusterConfigStatus,
     name: AuthorId,
-    may: Policy,
+    mode: Policy,
 ) -> None:
     """Add the services that an existing node has discovered since it joined, and apply its edited actions."""
     raw = request_of(paths, name)
-    known = {str(it.name) for it in standing.fleet.service if it.place == standing.posts[name]}
+    known = {str(it.name) for it in status.fleet.service if it.node == status.posts[name]}
     found = NodeInventory()
     if raw:
         found = _services_on_node(decode_unverified_request(raw), name)
     new = NodeInventory(tuple(it for it in found.service if str(it.name) not in known), found.call)
-    wanted = with_node_actions(standing.fleet, standing.posts[name], found.service)
-    if changes := list(differences(standing.fleet, wanted)):
+    wanted = with_node_actions(status.fleet, status.posts[name], found.service)
+    if changes := list(differences(status.fleet, wanted)):
         _print_line("\n".join(changes))
-        ordered = await submit_and_wait(asking, fleet_change(standing, wanted), TIMEOUT_S)
-        standing = await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
+        ordered = await submit_and_wait(client, fleet_change(status, wanted), TIMEOUT_S)
+        status = await wait_for_next_epoch(client, ordered, _print_line, TIMEOUT_S)
     if new.service:
-        await _submit_services(asking, standing, name, new, may)
+        await _submit_services(client, status, name, new, mode)
     elif not changes:
         _print_line(
             f"{name} is already a node, with {', '.join(sorted(known)) or 'no services'}. "
@@ -232,13 +238,13 @@ async def _add_new_services(
 
 
 async def _add_services(
-    paths: DataPaths, asking: OperatorClient, name: AuthorId, found: NodeInventory, may: Policy
+    paths: DataPaths, client: OperatorClient, name: AuthorId, found: NodeInventory, mode: Policy
 ) -> None:
     """Add a joining node's services to the fleet. Retry if another node registers the same names first."""
     for attempt in range(MAX_ATTEMPTS + 1):
-        standing, found = await _wait_for_unique_names(paths, asking, name, found)
+        status, found = await _wait_for_unique_names(paths, client, name, found)
         try:
-            await _submit_services(asking, standing, name, found, may)
+            await _submit_services(client, status, name, found, mode)
         except CommandError as error:
             lost_race = isinstance(error, _ServicesReplaced) or is_rejection(
                 str(error), Rejection.EDIT_CONFLICT
@@ -247,15 +253,15 @@ async def _add_services(
                 raise
             # Another node's change took the name. This node renames its service once that takes
             # effect.
-            standing = await fetch_config_status(asking)
-            if standing.boundary:
-                await wait_for_next_epoch(asking, standing, _print_line, TIMEOUT_S)
+            status = await fetch_config_status(client)
+            if status.boundary:
+                await wait_for_next_epoch(client, status, _print_line, TIMEOUT_S)
         else:
             return
 
 
 async def _wait_for_unique_names(
-    paths: DataPaths, asking: OperatorClient, name: AuthorId, found: NodeInventory
+    paths: DataPaths, client: OperatorClient, name: AuthorId, found: NodeInventory
 ) -> tuple[ClusterConfigStatus, NodeInventory]:
     """Wait until the joining node has renamed any services whose names are in use on other nodes.
 
@@ -265,42 +271,42 @@ async def _wait_for_unique_names(
     while True:
         if raw := request_of(paths, name):
             found = _services_on_node(decode_unverified_request(raw), name)
-        standing = await fetch_config_status(asking)
-        if not _on_other_nodes(standing.fleet, name, found) or time.monotonic() > deadline:
-            return standing, found
+        status = await fetch_config_status(client)
+        if not _on_other_nodes(status.fleet, name, found) or time.monotonic() > deadline:
+            return status, found
         await asyncio.sleep(POLL_INTERVAL_S)
 
 
 def _on_other_nodes(fleet: Manifest, name: AuthorId, found: NodeInventory) -> list[str]:
     """Return the names of the joining node's services that are already in use on other nodes."""
-    elsewhere = {it.name for it in fleet.service if it.place != name}
+    elsewhere = {it.name for it in fleet.service if it.node != name}
     return [str(it.name) for it in found.service if it.name in elsewhere]
 
 
 async def _submit_services(
-    asking: OperatorClient,
-    standing: ClusterConfigStatus,
+    client: OperatorClient,
+    status: ClusterConfigStatus,
     name: AuthorId,
     found: NodeInventory,
-    may: Policy,
+    mode: Policy,
 ) -> None:
-    fleet = standing.fleet
+    fleet = status.fleet
     added = tuple(
-        msgspec.structs.replace(it, may={"*": may})
+        msgspec.structs.replace(it, modes={"*": mode})
         for it in found.service
         if _is_new(fleet, it.name)
     )
     if added:
-        names = {str(it.name) for it in (*fleet.service, *added) if it.place == name}
+        names = {str(it.name) for it in (*fleet.service, *added) if it.node == name}
         calls = tuple(
             it for it in found.call if {it.caller, it.callee} <= names and it not in fleet.call
         )
         wanted = msgspec.structs.replace(
             fleet, service=(*fleet.service, *added), call=(*fleet.call, *calls)
         )
-        ordered = await submit_and_wait(asking, fleet_change(standing, wanted), TIMEOUT_S)
-        after = await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
-        here = {it.name for it in after.fleet.service if it.place == name}
+        ordered = await submit_and_wait(client, fleet_change(status, wanted), TIMEOUT_S)
+        after = await wait_for_next_epoch(client, ordered, _print_line, TIMEOUT_S)
+        here = {it.name for it in after.fleet.service if it.node == name}
         if any(it.name not in here for it in added):
             raise _ServicesReplaced(
                 f"another change replaced the services of {name}. Run again: {COMMAND} "
@@ -308,7 +314,7 @@ async def _submit_services(
             )
         _print_line(
             f"{', '.join(str(it.name) for it in added)}: monitored from now on; "
-            f"{describe_mode(may, fleet)} (to change this: {COMMAND} policy trust)"
+            f"{describe_mode(mode, fleet)} (to change this: {COMMAND} policy trust)"
         )
     if others := _on_other_nodes(fleet, name, found):
         _print_line(

@@ -83,16 +83,16 @@ async def deny_bus_server(paths: DataPaths, node: AuthorId) -> None:
 
 
 async def _key_of(paths: DataPaths, node: AuthorId) -> bytes:
-    asking = OperatorClient(paths)
-    standing = await fetch_config_status(asking)
-    require_role(standing, asking.operator.name, OperatorRole.GOVERN)
-    if node not in standing.node_keys:
-        known = ", ".join(sorted(standing.node_keys)) or "none"
+    client = OperatorClient(paths)
+    status = await fetch_config_status(client)
+    require_role(status, client.operator.name, OperatorRole.GOVERN)
+    if node not in status.node_keys:
+        known = ", ".join(sorted(status.node_keys)) or "none"
         raise CommandError(
             f"{node!r} is not a node that can run a bus server. Eligible nodes: {known}",
             exit_code=2,
         )
-    return standing.node_keys[node]
+    return status.node_keys[node]
 
 
 async def _list(paths: DataPaths) -> None:

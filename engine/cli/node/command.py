@@ -224,28 +224,28 @@ async def _list(where: DataPaths | RemoteEngine, *, as_json: bool) -> None:
         print("\n".join(node_table(state.nodes, state.at_ms)))
 
 
-async def _move(where: DataPaths | RemoteEngine, service: str, place: str) -> None:
-    asking = OperatorClient(where)
-    standing = await fetch_config_status(asking)
-    fleet = standing.fleet
-    places = {ENGINE: ""} | {str(name): at for name, at in standing.posts.items() if at}
-    if place not in places:
-        raise CommandError(f"unknown node {place!r}. Known nodes: {', '.join(places)}", exit_code=2)
+async def _move(where: DataPaths | RemoteEngine, service: str, node: str) -> None:
+    client = OperatorClient(where)
+    status = await fetch_config_status(client)
+    fleet = status.fleet
+    nodes = {ENGINE: ""} | {str(name): at for name, at in status.posts.items() if at}
+    if node not in nodes:
+        raise CommandError(f"unknown node {node!r}. Known nodes: {', '.join(nodes)}", exit_code=2)
     service = entry_for(fleet, service)
     if fleet.spec(ServiceName(service)) is None:
         raise CommandError(f"unknown service {service!r}", exit_code=2)
     # While both copies exist, the new one has the node's name as a suffix.
-    twin = ServiceName(f"{service}-{place}")
-    if isinstance(where, DataPaths) and not _runs_at(where, fleet, service, twin, places[place]):
-        look = f"{COMMAND} node join --rescan" if places[place] else f"{COMMAND} connect"
+    twin = ServiceName(f"{service}-{node}")
+    if isinstance(where, DataPaths) and not _runs_at(where, fleet, service, twin, nodes[node]):
+        scan_command = f"{COMMAND} node join --rescan" if nodes[node] else f"{COMMAND} connect"
         raise CommandError(
-            f"{place} has not reported that it runs {service}. On {place}, run: {look}"
+            f"{node} has not reported that it runs {service}. On {node}, run: {scan_command}"
         )
     state, _ = await _state_of(where)
-    for warning in move_warnings(service, place, fleet, state, asking.now_ms):
+    for warning in move_warnings(service, node, fleet, state, client.now_ms):
         print(f"warning: {warning}", file=sys.stderr, flush=True)
     services = tuple(
-        msgspec.structs.replace(it, place=places[place], bound="", commands=())
+        msgspec.structs.replace(it, node=nodes[node], bound="", commands=())
         if it.name == service
         else it
         for it in fleet.service
@@ -255,24 +255,22 @@ async def _move(where: DataPaths | RemoteEngine, service: str, place: str) -> No
     # A permit for the old node does not carry over to the new one.
     permits = tuple(it for it in fleet.permit if it.service not in (service, twin))
     wanted = msgspec.structs.replace(fleet, service=services, call=calls, permit=permits)
-    ordered = await submit_and_wait(asking, fleet_change(standing, wanted), TIMEOUT_S)
-    after = await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
+    ordered = await submit_and_wait(client, fleet_change(status, wanted), TIMEOUT_S)
+    after = await wait_for_next_epoch(client, ordered, _print_line, TIMEOUT_S)
     _print_line(
-        f"{service} is assigned to {place} from epoch {after.epoch}; stop and disable the old copy"
+        f"{service} is assigned to {node} from epoch {after.epoch}; stop and disable the old copy"
     )
 
 
-def _runs_at(
-    paths: DataPaths, fleet: Manifest, service: str, twin: ServiceName, place: str
-) -> bool:
+def _runs_at(paths: DataPaths, fleet: Manifest, service: str, twin: ServiceName, node: str) -> bool:
     """Check whether the given node has reported that it runs ``service``.
 
     The node may list the service under an alternative name, which has the node's name as a suffix.
     """
-    if not place:
+    if not node:
         settings = settings_of(paths)
         return settings is not None and service in settings.resources
-    raw = request_of(paths, AuthorId(place))
+    raw = request_of(paths, AuthorId(node))
     found = (
         {str(it.name) for it in decode_unverified_request(raw).what_runs().service}
         if raw
@@ -293,32 +291,32 @@ def _check_permit(args: argparse.Namespace) -> None:
         raise CommandError("--for must be between 1 second and 30 days", exit_code=2)
 
 
-async def _permit(asking: OperatorClient, args: argparse.Namespace) -> None:
-    standing = await fetch_config_status(asking)
-    fleet, service = standing.fleet, ServiceName(entry_for(standing.fleet, args.service))
+async def _permit(client: OperatorClient, args: argparse.Namespace) -> None:
+    status = await fetch_config_status(client)
+    fleet, service = status.fleet, ServiceName(entry_for(status.fleet, args.service))
     spec = fleet.spec(service)
-    if spec is None or not spec.place:
-        at = ", ".join(str(it.name) for it in fleet.service if it.place) or "none"
+    if spec is None or not spec.node:
+        at = ", ".join(str(it.name) for it in fleet.service if it.node) or "none"
         raise CommandError(
             f"{service} does not run on a remote node. Services on remote nodes: {at}", exit_code=2
         )
     others = tuple(it for it in fleet.permit if it.service != service)
     if args.times:
-        until_ms = asking.now_ms + 1_000 * args.lasts
+        until_ms = client.now_ms + 1_000 * args.lasts
         new = Permit(service, "restart-service", args.times, 1_000 * args.within, until_ms)
         others = (*others, new)
     wanted = msgspec.structs.replace(fleet, permit=others)
     if wanted == fleet:
-        _print_line(f"{spec.place} has no permission to restart {service} while disconnected")
+        _print_line(f"{spec.node} has no permission to restart {service} while disconnected")
         return
-    ordered = await submit_and_wait(asking, fleet_change(standing, wanted), TIMEOUT_S)
-    after = await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
-    may = (
+    ordered = await submit_and_wait(client, fleet_change(status, wanted), TIMEOUT_S)
+    after = await wait_for_next_epoch(client, ordered, _print_line, TIMEOUT_S)
+    permission = (
         f"may restart {service} {args.times} times in {args.within} s"
         if args.times
         else f"may not restart {service}"
     )
-    _print_line(f"from epoch {after.epoch}, {spec.place} {may} while it is disconnected")
+    _print_line(f"from epoch {after.epoch}, {spec.node} {permission} while it is disconnected")
     if args.times:
         _print_line(
             "this does not apply to a Kubernetes workload, which the cluster may already "
@@ -327,28 +325,26 @@ async def _permit(asking: OperatorClient, args: argparse.Namespace) -> None:
 
 
 async def _remove(where: DataPaths | RemoteEngine, name: AuthorId) -> None:
-    asking = OperatorClient(where)
-    standing = await fetch_config_status(asking)
-    if name not in standing.posts or not standing.posts[name]:
-        known = ", ".join(it for it, at in standing.posts.items() if at) or "none"
+    client = OperatorClient(where)
+    status = await fetch_config_status(client)
+    if name not in status.posts or not status.posts[name]:
+        known = ", ".join(it for it, at in status.posts.items() if at) or "none"
         raise CommandError(f"unknown node {str(name)!r}. Known nodes: {known}", exit_code=2)
-    home = {
-        agent: ENGINE_HOST for agent, at in standing.agents.items() if at == standing.posts[name]
-    }
+    home = {agent: ENGINE_HOST for agent, at in status.agents.items() if at == status.posts[name]}
     if home and not isinstance(where, DataPaths):
         raise CommandError(
             f"this node hosts agents ({', '.join(home)}). Run this command on the engine's host"
         )
     if isinstance(where, DataPaths):
         await move_agents(where, home)
-        standing = await fetch_config_status(asking)
-    place, fleet = standing.posts[name], standing.fleet
-    gone = {str(it.name) for it in fleet.service if it.place and it.place == place}
-    wanted = remove_node_services(fleet, place)
+        status = await fetch_config_status(client)
+    node, fleet = status.posts[name], status.fleet
+    gone = {str(it.name) for it in fleet.service if it.node and it.node == node}
+    wanted = remove_node_services(fleet, node)
     if gone and wanted.service:
-        await submit_and_wait(asking, fleet_change(standing, wanted), TIMEOUT_S)
-    ordered = await submit_and_wait(asking, lambda command: KeyRevoked(command, name), TIMEOUT_S)
-    await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
+        await submit_and_wait(client, fleet_change(status, wanted), TIMEOUT_S)
+    ordered = await submit_and_wait(client, lambda command: KeyRevoked(command, name), TIMEOUT_S)
+    await wait_for_next_epoch(client, ordered, _print_line, TIMEOUT_S)
     if isinstance(where, DataPaths) and StandbyRegistry(where).node() == name:
         StandbyRegistry(where).clear()
         _print_line(f"{name} ran the standby notifier. For a new one, run: {COMMAND} node spread")

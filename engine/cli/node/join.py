@@ -97,8 +97,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             "certificate must be unchanged"
         ),
     )
-    outside = parser.add_argument_group("external monitor")
-    outside.add_argument(
+    monitor_group = parser.add_argument_group("external monitor")
+    monitor_group.add_argument(
         "--external-monitor",
         dest="outside",
         action="store_true",
@@ -107,7 +107,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             "and notify you if either is down (see docs/how-to/external-monitor.md)"
         ),
     )
-    outside.add_argument(
+    monitor_group.add_argument(
         "--url",
         metavar="URL",
         help=(
@@ -115,7 +115,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             "engine's [probe] section)"
         ),
     )
-    outside.add_argument(
+    monitor_group.add_argument(
         "--also",
         action="append",
         default=[],
@@ -125,7 +125,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             "works; can be repeated"
         ),
     )
-    outside.add_argument(
+    monitor_group.add_argument(
         "--config",
         type=Path,
         metavar="FILE",
@@ -174,13 +174,13 @@ def run(args: argparse.Namespace) -> int:
             return _run_node(_only_node())
         from engine.cli.node import join_steps
 
-        papers = join_steps.join_swarm(word, args) if word else _only_node()
+        credentials = join_steps.join_swarm(word, args) if word else _only_node()
         if not word and (args.look or args.outside):
-            join_steps.rescan_services(papers, args)
+            join_steps.rescan_services(credentials, args)
             if not args.outside:
                 return 0
-        elif not papers.has_joined:
-            join_steps.finish_joining(papers, args)
+        elif not credentials.has_joined:
+            join_steps.finish_joining(credentials, args)
     except Malformed as error:
         raise CommandError(str(error), exit_code=2) from None
     if args.keep:
@@ -188,8 +188,8 @@ def run(args: argparse.Namespace) -> int:
         from engine.cli.install import systemd as install_systemd
 
         questions = TerminalPrompter(take_defaults=args.yes or is_token(word))
-        return install_systemd.install_node(papers.paths.root, questions)
-    if is_locked(papers.paths.actuator):
+        return install_systemd.install_node(credentials.paths.root, questions)
+    if is_locked(credentials.paths.actuator):
         print("the node is already running", flush=True)
         return 0
     if not args.no_start:
@@ -220,42 +220,42 @@ def _read_invitation_text(args: argparse.Namespace) -> str:
     return word
 
 
-def _update_addresses(papers: NodeCredentials, args: argparse.Namespace) -> bool:
+def _update_addresses(credentials: NodeCredentials, args: argparse.Namespace) -> bool:
     """Store the new addresses given with ``--address`` (the engine) or ``--bus`` (this node's bus server).
 
     Return True if nothing else needs doing, because the running node process will read them.
     """
     if args.at:
-        papers.find_engine(args.at)
+        credentials.find_engine(args.at)
     if args.bus:
-        papers.serve(args.bus)
-        print(BUS_NEEDS_PERMISSION.format(papers.known.person), flush=True)
-    if args.look or args.keep or args.outside or not is_locked(papers.paths.actuator):
+        credentials.serve(args.bus)
+        print(BUS_NEEDS_PERMISSION.format(credentials.known.person), flush=True)
+    if args.look or args.keep or args.outside or not is_locked(credentials.paths.actuator):
         return False
     print("saved; the running node uses the new address within a minute", flush=True)
     return True
 
 
-def _run_node(papers: NodeCredentials) -> int:
+def _run_node(credentials: NodeCredentials) -> int:
     from engine.server.nodes.monitor_node import read_monitor_settings, run_monitor_node
 
     raise_priority()
     if "JOURNAL_STREAM" not in os.environ:  # Under systemd, keep machine-readable logs.
         log_plain_text()
-    watching = read_monitor_settings(papers.paths)
+    watching = read_monitor_settings(credentials.paths)
     if watching is not None:
         print(f"monitoring {watching.url} as an external monitor; press Ctrl-C to stop", flush=True)
-        return run_component(run_monitor_node(papers.paths, watching))
+        return run_component(run_monitor_node(credentials.paths, watching))
     from engine.server.nodes.process import run_node
 
-    if os.geteuid() == 0 and node_unit_path(papers.paths.root, SYSTEM).exists():
-        isolate(papers.paths, 0, ensure_user(ENGINE_USER).pw_gid)
+    if os.geteuid() == 0 and node_unit_path(credentials.paths.root, SYSTEM).exists():
+        isolate(credentials.paths, 0, ensure_user(ENGINE_USER).pw_gid)
     print(
-        f"running as node {papers.known.person} of {papers.paths.root.name}. Ctrl-C stops "
+        f"running as node {credentials.known.person} of {credentials.paths.root.name}. Ctrl-C stops "
         "the node, and the services on this machine are then not monitored",
         flush=True,
     )
-    return run_component(run_node(papers.paths))
+    return run_component(run_node(credentials.paths))
 
 
 def _only_node() -> NodeCredentials:

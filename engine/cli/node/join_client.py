@@ -103,22 +103,22 @@ class JoinClient:
 
     def __init__(
         self,
-        papers: NodeCredentials,
+        credentials: NodeCredentials,
         credential: JoinCredential | None,
         timeout_s: float,
         *,
-        outside: bool = False,
+        is_external_monitor: bool = False,
     ) -> None:
         """Authenticate with the given invitation or join token until the node's own key is accepted.
 
         Pass None for a node that has already joined.
         """
-        self._papers = papers
+        self._credentials = credentials
         self._credential = credential
         self._token = credential if credential is not None and credential.is_token else None
         self._timeout_s = timeout_s
         self._deadline = time.monotonic() + timeout_s
-        self._outside = outside
+        self._is_external_monitor = is_external_monitor
         self._notes = _RetryStatusPrinter()
         # A person at a terminal should see a wrong address at once.
         self._retries_connection = self._token is not None
@@ -134,15 +134,15 @@ class JoinClient:
         Raises:
             CommandError: the engine refuses the node, or the timeout has passed.
         """
-        papers, name = self._papers, self._papers.known.person
+        credentials, name = self._credentials, self._credentials.known.person
         self._deadline = time.monotonic() + self._timeout_s
         while True:
             welcome = await self.ask(found)
             if welcome.key_retired:
-                papers.renew_key()
+                credentials.renew_key()
                 state = "replacing the key that was revoked when this node was removed"
-            elif found.service and papers.follow_names(welcome):
-                found = services_in_file(papers.paths.settings, name)
+            elif found.service and credentials.follow_names(welcome):
+                found = services_in_file(credentials.paths.settings, name)
                 state = "renaming services whose names are in use on another node"
             elif not welcome.enrolled:
                 state = await self._enrol(welcome, found)
@@ -153,9 +153,9 @@ class JoinClient:
             ):
                 state = f"waiting for {COMMAND} node add {name} to add the services"
             else:
-                papers.take(welcome)
+                credentials.take(welcome)
                 return welcome, found
-            await self._pause(state)
+            await self._wait_before_retry(state)
 
     async def ask(self, found: NodeInventory) -> NodeResponse:
         """Send the engine a join request that lists this node's services, and return the response.
@@ -175,7 +175,7 @@ class JoinClient:
                 is_final = not self._retries_connection or ANOTHER_ENGINE in str(error)
                 if is_final:
                     raise CommandError(str(error)) from None
-                await self._pause(f"retrying: {error}")
+                await self._wait_before_retry(f"retrying: {error}")
                 continue
             if welcome is not None:
                 self._retries_connection = True
@@ -186,7 +186,7 @@ class JoinClient:
                 raise CommandError(
                     "this node is not registered in the swarm. Repeat the join command "
                     "with its token, or get a new command on the engine's host: "
-                    f"{COMMAND} node add {self._papers.known.person}"
+                    f"{COMMAND} node add {self._credentials.known.person}"
                 )
             if refusals >= MAX_REFUSALS:
                 raise CommandError(self._credential.refusal)
@@ -201,8 +201,12 @@ class JoinClient:
         for key in keys:
             token = self._token.invitation.person if key and self._token else None
             try:
-                return await self._papers.ask(
-                    found, SystemClock().unix_ms(), key, outside=self._outside, token=token
+                return await self._credentials.ask(
+                    found,
+                    SystemClock().unix_ms(),
+                    key,
+                    is_external_monitor=self._is_external_monitor,
+                    token=token,
                 )
             except NotAdmitted:
                 continue
@@ -217,9 +221,7 @@ class JoinClient:
         Return a status message that says what the node is waiting for.
         """
         if self._token is None and not welcome.pending:
-            return (
-                f"waiting for {COMMAND} node add {self._papers.known.person} on the engine's host"
-            )
+            return f"waiting for {COMMAND} node add {self._credentials.known.person} on the engine's host"
         is_due = time.monotonic() >= self._submitted_s + RESUBMIT_AFTER_S
         if self._token is not None and not welcome.pending and is_due:
             try:
@@ -239,17 +241,17 @@ class JoinClient:
 
         Return the reason if the request is refused, otherwise "".
         """
-        known, own = self._papers.known, self._papers.signer
+        known, own = self._credentials.known, self._credentials.signer
         services = encode(NodeServices(found.service, found.call))
         if len(services) > MAX_SERVICES_BYTES:
             raise CommandError(
                 f"{len(found.service)} services are too many to join with a token. On the "
                 f"engine's host, run: {COMMAND} node add {known.person}"
             )
-        afar = RemoteEngine(
+        remote = RemoteEngine(
             msgspec.structs.replace(known, person=token.invitation.person), token.signer
         )
-        author = afar.operator()
+        author = remote.operator()
 
         def joined(_: CommandId) -> NodeJoined:
             claim = sign_key_claim(known.person, known.cluster, author.epoch, own)
@@ -257,12 +259,14 @@ class JoinClient:
 
         def command() -> SignedCommand:
             # All holders of a token are one author, whose submissions need different counters.
-            return author.order(joined, SystemClock().unix_ms() * 1_000 + secrets.randbelow(1_000))
+            return author.sign_command(
+                joined, SystemClock().unix_ms() * 1_000 + secrets.randbelow(1_000)
+            )
 
-        reply = await afar.say(command)
+        reply = await remote.send_command(command)
         return "" if reply.accepted else reply.reason
 
-    async def _pause(self, state: str) -> None:
+    async def _wait_before_retry(self, state: str) -> None:
         if time.monotonic() >= self._deadline:
             raise CommandError(
                 f"not joined after {self._timeout_s:.0f} s ({state}). Run {COMMAND} "
@@ -272,7 +276,7 @@ class JoinClient:
         await asyncio.sleep(RETRY_S)
 
 
-def services_in_file(file: Path, place: str) -> NodeInventory:
+def services_in_file(file: Path, node: str) -> NodeInventory:
     """Return the services and calls in a settings file, assigned to the given node.
 
     Raises:
@@ -280,7 +284,7 @@ def services_in_file(file: Path, place: str) -> NodeInventory:
     """
     settings, manifest, _ = read_settings(file)
     manifest = with_bindings(manifest, settings)
-    services = tuple(msgspec.structs.replace(it, place=place, may={}) for it in manifest.service)
+    services = tuple(msgspec.structs.replace(it, node=node, modes={}) for it in manifest.service)
     names = {str(it.name) for it in services}
     return NodeInventory(
         services, tuple(it for it in manifest.call if {it.caller, it.callee} <= names)

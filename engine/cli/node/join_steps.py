@@ -71,27 +71,29 @@ def join_swarm(word: str, args: argparse.Namespace) -> NodeCredentials:
             raise Malformed(f"this join command is for the node {invitation.person}; omit --name")
         name = invitation.person
     credential = JoinCredential(invitation, is_token=is_token(word))
-    papers = _init_node_files(credential, name, timeout_s)
+    credentials = _init_node_files(credential, name, timeout_s)
     if args.bus:
-        papers.serve(args.bus)
-    client = JoinClient(papers, credential, timeout_s, outside=args.outside)
-    run_engine_request(lambda: _join(papers, client, args))
-    return papers
+        credentials.serve(args.bus)
+    client = JoinClient(credentials, credential, timeout_s, is_external_monitor=args.outside)
+    run_engine_request(lambda: _join(credentials, client, args))
+    return credentials
 
 
-def finish_joining(papers: NodeCredentials, args: argparse.Namespace) -> None:
+def finish_joining(credentials: NodeCredentials, args: argparse.Namespace) -> None:
     """Fetch from the engine the configuration files that an interrupted ``node join`` did not receive.
 
     Raises:
         CommandError: the engine does not answer, or has not enrolled this node.
     """
-    if not papers.paths.settings.exists():
+    if not credentials.paths.settings.exists():
         raise CommandError(
             "this node has not finished joining; repeat the join command with its token"
         )
-    client = JoinClient(papers, None, args.timeout)
+    client = JoinClient(credentials, None, args.timeout)
     run_engine_request(
-        lambda: client.until_joined(services_in_file(papers.paths.settings, papers.known.person))
+        lambda: client.until_joined(
+            services_in_file(credentials.paths.settings, credentials.known.person)
+        )
     )
 
 
@@ -113,7 +115,7 @@ def _check_monitor_options(args: argparse.Namespace) -> None:
     check_monitor_settings(MonitorSettings(args.url or "", str(config), also=tuple(args.also)))
 
 
-def rescan_services(papers: NodeCredentials, args: argparse.Namespace) -> None:
+def rescan_services(credentials: NodeCredentials, args: argparse.Namespace) -> None:
     """Discover this node's services again and report them to the engine.
 
     New services are monitored only after an operator adds them to the fleet.
@@ -124,9 +126,12 @@ def rescan_services(papers: NodeCredentials, args: argparse.Namespace) -> None:
     if args.outside:
         _check_monitor_options(args)
     client = JoinClient(
-        papers, None, getattr(args, "timeout", DEFAULT_TIMEOUT_S), outside=args.outside
+        credentials,
+        None,
+        getattr(args, "timeout", DEFAULT_TIMEOUT_S),
+        is_external_monitor=args.outside,
     )
-    run_engine_request(lambda: _join(papers, client, args))
+    run_engine_request(lambda: _join(credentials, client, args))
 
 
 def _print_lines(*lines: str) -> None:
@@ -139,14 +144,14 @@ def _init_node_files(
     """Create this node's data directory and keys. ``node`` is its name, if the user gave one."""
     invitation = credential.invitation
     swarm = invitation.engine if is_name(invitation.engine) else "engine"
-    papers = NodeCredentials(DataPaths(node_data_dir(swarm)))
-    before = papers.known if papers.is_there() else None
+    credentials = NodeCredentials(DataPaths(node_data_dir(swarm)))
+    before = credentials.known if credentials.is_there() else None
     if before is not None and before.cluster != invitation.cluster:
         raise Malformed(
             f"this machine is already a node of another swarm named {swarm}. If that "
             f"swarm no longer exists, first run: {COMMAND} node leave {swarm}"
         )
-    if before is not None and papers.has_joined and node not in (None, before.person):
+    if before is not None and credentials.has_joined and node not in (None, before.person):
         raise Malformed(
             f"this host has joined as {before.person}. To join as {node}, first run: "
             f"{COMMAND} node leave {swarm}"
@@ -157,22 +162,24 @@ def _init_node_files(
     if not is_name(node):
         raise Malformed(f"--name: {node!r} is not a valid name: {NAME_RULE}")
     certificate = credential.certificate(timeout_s)
-    papers.begin(SavedEngine(invitation.url, AuthorId(node), invitation.cluster, certificate))
-    return papers
+    credentials.begin(SavedEngine(invitation.url, AuthorId(node), invitation.cluster, certificate))
+    return credentials
 
 
-async def _join(papers: NodeCredentials, client: JoinClient, args: argparse.Namespace) -> None:
-    known = papers.known
+async def _join(credentials: NodeCredentials, client: JoinClient, args: argparse.Namespace) -> None:
+    known = credentials.known
     welcome = await client.ask(NodeInventory())
-    found = NodeInventory() if args.outside else await _discover_services(papers, welcome, args)
+    found = (
+        NodeInventory() if args.outside else await _discover_services(credentials, welcome, args)
+    )
     welcome, found = await client.until_joined(found)
-    if papers.serves and f"wss://{papers.serves}" not in welcome.far.urls:
+    if credentials.serves and f"wss://{credentials.serves}" not in welcome.far.urls:
         _print_lines(BUS_NEEDS_PERMISSION.format(known.person))
     if args.outside:
-        _configure_monitor(papers, welcome, args)
+        _configure_monitor(credentials, welcome, args)
         return
     new = [str(it.name) for it in found.service if welcome.taken.get(it.name) != known.person]
-    _print_lines(f"this machine has joined {papers.paths.root.name} as node {known.person}")
+    _print_lines(f"this machine has joined {credentials.paths.root.name} as node {known.person}")
     if new:
         _print_lines(
             f"not monitored yet: {', '.join(new)}. On the engine's host, run: {COMMAND} "
@@ -181,12 +188,12 @@ async def _join(papers: NodeCredentials, client: JoinClient, args: argparse.Name
 
 
 def _configure_monitor(
-    papers: NodeCredentials, welcome: NodeResponse, args: argparse.Namespace
+    credentials: NodeCredentials, welcome: NodeResponse, args: argparse.Namespace
 ) -> None:
     """Store the external monitor's configuration."""
-    promise = welcome.promise
-    host = urlsplit(promise.url).hostname or ""
-    url = args.url or (promise.url if promise.url and not is_loopback(host) else "")
+    probe_address = welcome.probe
+    host = urlsplit(probe_address.url).hostname or ""
+    url = args.url or (probe_address.url if probe_address.url and not is_loopback(host) else "")
     if not url:
         raise CommandError(
             "the engine has no public probe URL. Give the URL that your users open: "
@@ -195,13 +202,13 @@ def _configure_monitor(
     watching = MonitorSettings(
         url,
         str(args.config.resolve()),
-        "" if args.url else promise.host,
+        "" if args.url else probe_address.host,
         tuple(args.also),
     )
     check_monitor_settings(watching)
-    save_monitor_settings(papers.paths, watching)
+    save_monitor_settings(credentials.paths, watching)
     _print_lines(
-        f"this machine has joined as the external monitor {papers.known.person} and probes {url}"
+        f"this machine has joined as the external monitor {credentials.known.person} and probes {url}"
     )
 
 
@@ -209,7 +216,7 @@ def _configure_monitor(
 
 
 async def _discover_services(
-    papers: NodeCredentials, welcome: NodeResponse, args: argparse.Namespace
+    credentials: NodeCredentials, welcome: NodeResponse, args: argparse.Namespace
 ) -> NodeInventory:
     """Discover the local services, add new ones to the node's settings file, and return all of them."""
     from engine.config.discovery.scan import discover_services
@@ -219,8 +226,10 @@ async def _discover_services(
     _print_lines("discovering services (read-only)")
     questions = TerminalPrompter(take_defaults=args.yes)
     where = await discovery_scope(args, questions)
-    seen = await discover_services(where, lambda looked: _print_lines(*tool_status_lines(looked)))
-    file, name = papers.paths.settings, papers.known.person
+    seen = await discover_services(
+        where, lambda discovery: _print_lines(*tool_status_lines(discovery))
+    )
+    file, name = credentials.paths.settings, credentials.known.person
     seen = _with_unique_names(seen, name, welcome.taken)
     services = seen.services
     if not services and not file.exists():
@@ -236,7 +245,7 @@ async def _discover_services(
         validate_settings_text(text, file)
         write_settings_text(file, text)
     await asyncio.to_thread(
-        offer_monitoring_accounts, services, file, papers.paths, args, is_node=True
+        offer_monitoring_accounts, services, file, credentials.paths, args, is_node=True
     )
     return services_in_file(file, name)
 
@@ -244,4 +253,4 @@ async def _discover_services(
 def _with_unique_names(seen: ScanResult, node: str, taken: Mapping[ServiceName, str]) -> ScanResult:
     """Rename the services whose names another node uses, also in the calls between them."""
     names = {it.name: unique_service_name(it.name, node, taken) for it in seen.services}
-    return msgspec.structs.replace(seen.renamed(names), promise=None)
+    return msgspec.structs.replace(seen.renamed(names), probe=None)

@@ -126,11 +126,11 @@ async def create_token(where: DataPaths | RemoteEngine, args: argparse.Namespace
         raise CommandError(f"{name!r} is not a valid name: {NAME_RULE}", exit_code=2)
     if not MIN_LIFETIME_S <= args.expires <= MAX_LIFETIME_S:
         raise CommandError(f"--expires: {args.expires} s is not between 1m and 90d", exit_code=2)
-    asking = OperatorClient(where)
-    standing = await fetch_config_status(asking)
-    require_current_format(standing)
-    require_role(standing, asking.operator.name, OperatorRole.GOVERN)
-    if name in standing.join_tokens:
+    client = OperatorClient(where)
+    status = await fetch_config_status(client)
+    require_current_format(status)
+    require_role(status, client.operator.name, OperatorRole.GOVERN)
+    if name in status.join_tokens:
         raise CommandError(
             f"the token {name} already exists and cannot be shown again. Choose another "
             f"name, or first run: {COMMAND} node token revoke {name}",
@@ -140,70 +140,70 @@ async def create_token(where: DataPaths | RemoteEngine, args: argparse.Namespace
     at, fingerprint = await resolve_remote_address(
         where, args.listen, args.address, "a node", command
     )
-    seed, until_ms = secrets.token_bytes(32), asking.now_ms + 1_000 * args.expires
-    key, cluster = Ed25519Signer.from_seed(seed), asking.operator.cluster
+    seed, until_ms = secrets.token_bytes(32), client.now_ms + 1_000 * args.expires
+    key, cluster = Ed25519Signer.from_seed(seed), client.operator.cluster
 
     def created(command: CommandId) -> JoinTokenCreated:
-        claim = sign_key_claim(name, cluster, asking.operator.epoch, key)
+        claim = sign_key_claim(name, cluster, client.operator.epoch, key)
         return JoinTokenCreated(
-            command, name, key.public_key, claim, args.mode, until_ms, standing.founding
+            command, name, key.public_key, claim, args.mode, until_ms, status.bootstrap_fleet
         )
 
-    ordered = await submit_and_wait(asking, created, TIMEOUT_S)
+    ordered = await submit_and_wait(client, created, TIMEOUT_S)
     await wait_for_next_epoch(
-        asking, ordered, (lambda _: None) if args.quiet else _print_line, TIMEOUT_S
+        client, ordered, (lambda _: None) if args.quiet else _print_line, TIMEOUT_S
     )
     word = token_text(
-        OperatorInvitation(name, at, cluster, standing.fleet.name, seed, until_ms, fingerprint)
+        OperatorInvitation(name, at, cluster, status.fleet.name, seed, until_ms, fingerprint)
     )
     if args.quiet:
         _print_line(word)
         return
     _print_line(f"Run this command on each new node before {local_time(until_ms)}:")
     _print_line(f"\n  {PACKAGE} node join {shlex.quote(word)} --install\n")
-    _print_line(f"For the services on these nodes, {describe_mode(args.mode, standing.fleet)}.")
+    _print_line(f"For the services on these nodes, {describe_mode(args.mode, status.fleet)}.")
     _print_line("Keep the token secret: anyone who has it can add nodes. It is not shown again.")
     _print_line(f"To revoke it: {COMMAND} node token revoke {name}")
 
 
 async def list_tokens(where: DataPaths | RemoteEngine) -> None:
     """Print the unrevoked join tokens. On the engine's host, also print unused one-time invitations."""
-    asking = OperatorClient(where)
-    lines = list(_token_lines(await fetch_config_status(asking), asking.now_ms))
+    client = OperatorClient(where)
+    lines = list(_token_lines(await fetch_config_status(client), client.now_ms))
     if isinstance(where, DataPaths):
         lines += [
             (
                 f"{name:<16} one-time join command, valid until {local_time(it.until_ms)}, by "
                 f"{it.issuer or 'an operator'}"
             )
-            for name, it in awaited_nodes(where, asking.now_ms).items()
+            for name, it in awaited_nodes(where, client.now_ms).items()
         ]
     _print_line(
         "\n".join(lines) or f"no open tokens. To create one, run: {COMMAND} node token create"
     )
 
 
-def _token_lines(standing: ClusterConfigStatus, now_ms: int) -> Iterator[str]:
-    for name, token in sorted(standing.join_tokens.items()):
+def _token_lines(status: ClusterConfigStatus, now_ms: int) -> Iterator[str]:
+    for name, token in sorted(status.join_tokens.items()):
         state = "valid until" if now_ms < token.until_ms else "expired at"
         yield (
             f"{name:<16} {state} {local_time(token.until_ms)}, mode {token.mode}, by "
-            f"{standing.issuers[name]}; nodes: {_nodes_of(standing, name) or 'none'}"
+            f"{status.issuers[name]}; nodes: {_nodes_of(status, name) or 'none'}"
         )
 
 
-def _nodes_of(standing: ClusterConfigStatus, token: AuthorId) -> str:
-    return ", ".join(sorted(it for it in standing.posts if standing.issuers.get(it) == token))
+def _nodes_of(status: ClusterConfigStatus, token: AuthorId) -> str:
+    return ", ".join(sorted(it for it in status.posts if status.issuers.get(it) == token))
 
 
-async def revoke_token(asking: OperatorClient, name: AuthorId) -> None:
+async def revoke_token(client: OperatorClient, name: AuthorId) -> None:
     """Revoke the token ``name``, and list the nodes that joined with it."""
-    standing = await fetch_config_status(asking)
-    if name not in standing.join_tokens:
-        known = ", ".join(sorted(standing.join_tokens)) or "none"
+    status = await fetch_config_status(client)
+    if name not in status.join_tokens:
+        known = ", ".join(sorted(status.join_tokens)) or "none"
         raise CommandError(f"there is no join token {name!r}; open tokens: {known}", exit_code=2)
-    ordered = await submit_and_wait(asking, partial(KeyRevoked, name=name), TIMEOUT_S)
-    after = await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
+    ordered = await submit_and_wait(client, partial(KeyRevoked, name=name), TIMEOUT_S)
+    after = await wait_for_next_epoch(client, ordered, _print_line, TIMEOUT_S)
     _print_line(f"the token {name} is revoked")
     if nodes := _nodes_of(after, name):
         _print_line(

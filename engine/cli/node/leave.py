@@ -38,22 +38,22 @@ def run(args: argparse.Namespace) -> int:
             else "this machine is not a node of any swarm",
             exit_code=2,
         )
-    papers = NodeCredentials(DataPaths(found[0]))
+    credentials = NodeCredentials(DataPaths(found[0]))
     install_systemd.uninstall_node(found[0])
-    if is_locked(papers.paths.actuator):
-        pid = lock_holder_pid(papers.paths.actuator)
+    if is_locked(credentials.paths.actuator):
+        pid = lock_holder_pid(credentials.paths.actuator)
         raise CommandError(
             f"the node is still running. Stop it first{f': kill {pid}' if pid else ''}"
         )
     try:
-        name = papers.known.person
+        name = credentials.known.person
     except Malformed as error:
         raise CommandError(str(error)) from None
-    papers.forget()
+    credentials.forget()
     print(
         f"the keys of {name} were deleted. Its services stay in the fleet until you run "
         "this on the engine's host:"
     )
     print(f"\n  {COMMAND} node remove {name}\n")
-    print(f"the node's data directory and journal were kept: {papers.paths.root}")
+    print(f"the node's data directory and journal were kept: {credentials.paths.root}")
     return 0

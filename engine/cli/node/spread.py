@@ -141,13 +141,13 @@ def _print(line: str) -> None:
 def _channels(paths: DataPaths) -> StandbyChannels:
     """Return the channels that the standby would get, with the secrets that the notifier's user has."""
     config = notify_settings_of(paths)
-    if config is None or config.tell is None:
+    if config is None or config.notify is None:
         return StandbyChannels()
-    directory = config.tell.secrets
-    if notifier_pid := lock_holder_pid(paths.teller):
+    directory = config.notify.secrets
+    if notifier_pid := lock_holder_pid(paths.notifier_dir):
         with suppress(OSError):
             directory = str(ProcessView(notifier_pid).config_directory(directory))
-    return standby_channels(config.tell, Secrets(directory, {}))
+    return standby_channels(config.notify, Secrets(directory, {}))
 
 
 async def _plan(paths: DataPaths, args: argparse.Namespace) -> SpreadPlan:
@@ -212,7 +212,7 @@ async def _apply(paths: DataPaths, plan: SpreadPlan) -> None:
     state, _ = await _wait(paths, _is_settled, SETTLE_TIMEOUT_S)
     _print("if one host is lost:")
     for finding in redundancy_findings(state, paths):
-        _print(f"  {finding.name}: {finding.detail}" + (finding.mend and f" ({finding.mend})"))
+        _print(f"  {finding.name}: {finding.detail}" + (finding.fix and f" ({finding.fix})"))
     if late:
         raise CommandError(
             f"{' and '.join(late)} did not become ready. See the node's log, check its firewall, "

@@ -134,24 +134,24 @@ def _confirm_looser_defaults(before: Rules, wanted: Rules, left_out: Iterable[Ri
 async def _apply_policy(
     where: DataPaths | RemoteEngine,
     wanted: Rules,
-    within_s: float,
+    timeout_s: float,
     left_out: Iterable[RiskLevel] = (),
 ) -> None:
-    asking = OperatorClient(where)
-    require_role(await fetch_config_status(asking), asking.operator.name, OperatorRole.GOVERN)
-    _confirm_looser_defaults((await _fetch_policy_status(asking)).rules, wanted, left_out)
-    await PolicyChangeRequest(where, wanted, _print_line).carry_out(within_s)
+    client = OperatorClient(where)
+    require_role(await fetch_config_status(client), client.operator.name, OperatorRole.GOVERN)
+    _confirm_looser_defaults((await _fetch_policy_status(client)).rules, wanted, left_out)
+    await PolicyChangeRequest(where, wanted, _print_line).carry_out(timeout_s)
     await _show_overrides(where)
 
 
 def _check_handover(file: Path, wanted: Rules, where: DataPaths | RemoteEngine) -> None:
-    founding = None if isinstance(where, RemoteEngine) else where.policy
-    known = EscalationConfig() if founding is None else read_rules(founding).handover
+    bootstrap_file = None if isinstance(where, RemoteEngine) else where.policy
+    known = EscalationConfig() if bootstrap_file is None else read_rules(bootstrap_file).handover
     if wanted.handover not in (EscalationConfig(), known):
         raise CommandError(
             f"{file}: [handover] cannot be changed on an existing instance, because "
             "policy changes are stored in the ledger permanently. It stays as set in "
-            f"{founding or 'the engine'}. Remove the section"
+            f"{bootstrap_file or 'the engine'}. Remove the section"
         )
 
 
@@ -171,40 +171,38 @@ async def _show(where: DataPaths | RemoteEngine) -> None:
 async def _show_overrides(where: DataPaths | RemoteEngine) -> None:
     """Print the services that have their own automation modes, which override the policy."""
     fleet = (await fetch_config_status(OperatorClient(where))).fleet
-    own = [spec.name for spec in fleet.service if spec.may] if fleet.earns_trust else []
+    own = [spec.name for spec in fleet.service if spec.modes] if fleet.earns_trust else []
     if own:
         _print_line(f"overrides   {', '.join(own)}: see {COMMAND} policy trust")
 
 
-async def _fetch_policy_status(asking: OperatorClient) -> PolicyStatus:
-    answer = await asking.ask(PolicyStatusRequest(*asking.wished()))
+async def _fetch_policy_status(client: OperatorClient) -> PolicyStatus:
+    answer = await client.ask(PolicyStatusRequest(*client.request_header()))
     return msgspec.json.decode(answer, type=PolicyStatus)
 
 
-def format_policy_status(standing: PolicyStatus) -> Iterator[str]:
+def format_policy_status(status: PolicyStatus) -> Iterator[str]:
     """Yield lines that describe the effective policy, when it took effect, and any pending change."""
-    yield f"active      {standing.policy.hex()[:12]}: {standing.rules.in_words()}"
-    yield f"since       epoch {standing.since_epoch}, ledger entry {standing.since_entry}"
-    sections: dict[str, dict[str, object]] = msgspec.to_builtins(standing.rules)
+    yield f"active      {status.policy.hex()[:12]}: {status.rules.in_words()}"
+    yield f"since       epoch {status.since_epoch}, ledger entry {status.since_entry}"
+    sections: dict[str, dict[str, object]] = msgspec.to_builtins(status.rules)
     for section, values in sections.items():
         if section != "handover":
             yield f"{section:<11} " + ", ".join(f"{name} {it}" for name, it in values.items())
     yield "handover    as set when the instance was created; see its policy.toml"
-    if standing.pending is None:
+    if status.pending is None:
         yield "pending     none"
         return
     changes = (
-        ", ".join(describe_policy_changes(standing.rules, standing.pending))
+        ", ".join(describe_policy_changes(status.rules, status.pending))
         or "same as the active policy"
     )
-    yield f"pending     {standing.pending.digest.hex()[:12]}: {changes}"
-    yield (
-        f"from        epoch {standing.epoch + 1}, after ledger entry {_boundary_progress(standing)}"
-    )
+    yield f"pending     {status.pending.digest.hex()[:12]}: {changes}"
+    yield (f"from        epoch {status.epoch + 1}, after ledger entry {_boundary_progress(status)}")
 
 
-def _boundary_progress(standing: PolicyStatus) -> str:
-    return f"{standing.boundary} (now {standing.executed})"
+def _boundary_progress(status: PolicyStatus) -> str:
+    return f"{status.boundary} (now {status.executed})"
 
 
 # --- Changing the policy --------------------------------------------------------------------------
@@ -214,7 +212,7 @@ class PolicyChangeRequest:
     """Submits one policy change and follows it until it takes effect."""
 
     def __init__(
-        self, paths: DataPaths | RemoteEngine, wanted: Rules, tell: Callable[[str], None]
+        self, paths: DataPaths | RemoteEngine, wanted: Rules, on_progress: Callable[[str], None]
     ) -> None:
         """Prepare to apply the given policy, with a callback for progress messages.
 
@@ -222,72 +220,74 @@ class PolicyChangeRequest:
             Malformed: The cluster's initial configuration (genesis) cannot be read.
             KeyFileError: The operator key cannot be used.
         """
-        self._asking = OperatorClient(paths)
+        self._client = OperatorClient(paths)
         self._wanted = wanted.ordered
-        self._tell = tell
+        self._on_progress = on_progress
         self._started = time.monotonic()
 
-    async def carry_out(self, within_s: float) -> PolicyStatus:
+    async def carry_out(self, timeout_s: float) -> PolicyStatus:
         """Submit the change, wait until it takes effect, and return the new policy status.
 
         Raises:
             CommandError: The change was rejected or timed out. The message gives its state and the next step.
         """
-        deadline = self._started + within_s
-        before = await _fetch_policy_status(self._asking)
+        deadline = self._started + timeout_s
+        before = await _fetch_policy_status(self._client)
         if before.pending is None and before.rules == self._wanted:
-            self._tell(f"this policy has been active since epoch {before.since_epoch}")
+            self._on_progress(f"this policy has been active since epoch {before.since_epoch}")
             return before
         changes = ", ".join(describe_policy_changes(before.rules, self._wanted))
-        self._tell(
+        self._on_progress(
             f"requesting: {changes or 'keep the active policy and cancel the pending change'}"
         )
-        await self._order(before.epoch, deadline)
+        await self._submit(before.epoch, deadline)
         after = await self._until_in_force(before.epoch, deadline)
-        self._tell(
+        self._on_progress(
             f"active from epoch {after.epoch}, ledger entry {after.since_entry}: "
             f"{changes or 'no changes'} ({time.monotonic() - self._started:.1f} s)"
         )
         return after
 
-    async def _order(self, epoch: int, deadline: float) -> None:
+    async def _submit(self, epoch: int, deadline: float) -> None:
         """Submit the policy change, repeating until the ledger has it. Raise ``CommandError`` if rejected."""
-        said, commands = -RESUBMIT_AFTER_S, set[str]()
+        submitted_s, commands = -RESUBMIT_AFTER_S, set[str]()
         while True:
-            standing = await _fetch_policy_status(self._asking)
-            if standing.pending == self._wanted or self._counts(standing, epoch):
-                self._tell(
-                    f"recorded by ledger entry {standing.executed}; the change takes "
-                    f"effect when epoch {standing.epoch} ends at entry "
-                    f"{standing.boundary or standing.executed}"
+            status = await _fetch_policy_status(self._client)
+            if status.pending == self._wanted or self._counts(status, epoch):
+                self._on_progress(
+                    f"recorded by ledger entry {status.executed}; the change takes "
+                    f"effect when epoch {status.epoch} ends at entry "
+                    f"{status.boundary or status.executed}"
                 )
                 return
-            if standing.objection and standing.answered in commands:
-                raise CommandError(f"the agents rejected the change: {standing.objection}")
-            if time.monotonic() - said >= RESUBMIT_AFTER_S:
-                said = time.monotonic()
-                command = self._asking.operator.configure(self._wanted.encoded, self._asking.now_ms)
+            if status.objection and status.answered in commands:
+                raise CommandError(f"the agents rejected the change: {status.objection}")
+            if time.monotonic() - submitted_s >= RESUBMIT_AFTER_S:
+                submitted_s = time.monotonic()
+                command = self._client.operator.configure(self._wanted.encoded, self._client.now_ms)
                 commands.add(command.id)
-                await self._asking.ask(SubmitChangeRequest(*self._asking.wished(), command.payload))
+                await self._client.ask(
+                    SubmitChangeRequest(*self._client.request_header(), command.payload)
+                )
             self._check_time(
                 deadline, "the change is not in the ledger yet. Check that the agents have a quorum"
             )
             await asyncio.sleep(POLL_INTERVAL_S)
 
     async def _until_in_force(self, epoch: int, deadline: float) -> PolicyStatus:
-        told = time.monotonic()
+        reported_s = time.monotonic()
         while True:
-            standing = await _fetch_policy_status(self._asking)
-            if self._counts(standing, epoch):
-                return standing
-            if standing.pending != self._wanted:
+            status = await _fetch_policy_status(self._client)
+            if self._counts(status, epoch):
+                return status
+            if status.pending != self._wanted:
                 raise CommandError(
                     f"a later policy change replaced this one. See: {COMMAND} policy show"
                 )
-            if time.monotonic() - told >= PROGRESS_INTERVAL_S:
-                told = time.monotonic()
-                self._tell(
-                    f"epoch {standing.epoch} is at entry {standing.executed} of {standing.boundary}"
+            if time.monotonic() - reported_s >= PROGRESS_INTERVAL_S:
+                reported_s = time.monotonic()
+                self._on_progress(
+                    f"epoch {status.epoch} is at entry {status.executed} of {status.boundary}"
                 )
             self._check_time(
                 deadline,
@@ -295,9 +295,9 @@ class PolicyChangeRequest:
             )
             await asyncio.sleep(POLL_INTERVAL_S)
 
-    def _counts(self, standing: PolicyStatus, before: int) -> bool:
+    def _counts(self, status: PolicyStatus, before: int) -> bool:
         """Check whether the requested policy has taken effect since the given configuration version (epoch)."""
-        return standing.epoch > before and standing.rules == self._wanted
+        return status.epoch > before and status.rules == self._wanted
 
     @staticmethod
     def _check_time(deadline: float, state: str) -> None:

@@ -99,7 +99,7 @@ def with_service_mode(fleet: Manifest, service: str, repair: str, mode: Policy) 
         raise CommandError(f"unknown service {service!r}. Known services: {known}", exit_code=2)
     services = tuple(
         msgspec.structs.replace(
-            spec, may={repair: mode} if repair == EVERY_REPAIR else {**spec.may, repair: mode}
+            spec, modes={repair: mode} if repair == EVERY_REPAIR else {**spec.modes, repair: mode}
         )
         if spec.name == service
         else spec
@@ -140,13 +140,13 @@ def require_track_record(fleet: Manifest, results: Results, service: str, repair
 
 
 async def _trust(
-    asking: OperatorClient, service: str | None, repair: str, mode: Policy, *, anyway: bool
+    client: OperatorClient, service: str | None, repair: str, mode: Policy, *, anyway: bool
 ) -> None:
-    before = await fetch_config_status(asking)
+    before = await fetch_config_status(client)
     if service is None:
         print("\n".join(format_trust(before.fleet, before.results, before.policy)))
         return
-    service = selected_entry(before.fleet, service, own_node(asking, before))
+    service = selected_entry(before.fleet, service, own_node(client, before))
     name = label_of(before.fleet, service)
     wanted = with_service_mode(before.fleet, service, repair, mode)
     if wanted == before.fleet:
@@ -165,10 +165,10 @@ async def _trust(
             " once they have worked on this service; other fixes require approval, unless "
             "the settings have earns_trust = false"
         )
-    ordered = await submit_and_wait(asking, fleet_change(before, wanted), TIMEOUT_S)
+    ordered = await submit_and_wait(client, fleet_change(before, wanted), TIMEOUT_S)
     print(f"{name}: {what} {mode} (was {was}): {means}", flush=True)
     after = await wait_for_next_epoch(
-        asking, ordered, lambda line: print(line, flush=True), TIMEOUT_S
+        client, ordered, lambda line: print(line, flush=True), TIMEOUT_S
     )
     policy = "" if earned else "; the policy's mode for each risk level still applies"
     print(f"in effect from epoch {after.epoch}{policy}")

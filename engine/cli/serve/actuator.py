@@ -51,7 +51,7 @@ def run(args: argparse.Namespace) -> int:
     registration = local_instances.register(paths, os.getpid()) if args.register else None
     remote = RemoteActuatorAddresses(args.bus, args.door) if args.bus else None
     try:
-        with recording_exit(paths.teller, "actuator"):
+        with recording_exit(paths.notifier_dir, "actuator"):
             return run_component(run_actuator(paths, remote))
     finally:
         if registration is not None:

@@ -13,7 +13,7 @@ from engine.cli.common.component import (
     run_component,
 )
 from engine.cli.common.replace_agent import TIMEOUT_S, replace_agent
-from engine.consensus.cluster.agent_generations import MAX_GENERATIONS
+from engine.consensus.cluster.agent_generations import MAX_KEY_VERSIONS
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.types import AgentId, AgentRole, AuthorId
@@ -34,7 +34,7 @@ def agent_id(text: str) -> AgentId:
     return AgentId(AuthorId(text))
 
 
-def _replace(paths: DataPaths, agent: AgentId, within_s: float) -> int:
+def _replace(paths: DataPaths, agent: AgentId, timeout_s: float) -> int:
     """Replace ``agent`` with a new one on the engine's host, and return the exit code."""
     from engine.cli.common.move_agents import move_agents  # Not needed to run an agent.
     from engine.cli.common.operator_client import run_engine_request
@@ -42,7 +42,7 @@ def _replace(paths: DataPaths, agent: AgentId, within_s: float) -> int:
     from engine.server.nodes.enrolment import hosted_anywhere
 
     if agent not in {it for it, _ in hosted_anywhere(paths)}:
-        return replace_agent(paths, agent, within_s)
+        return replace_agent(paths, agent, timeout_s)
     # The node that hosted the agent stops its process and no longer hosts it.
     run_engine_request(lambda: move_agents(paths, {agent: ENGINE_HOST}))
     print(
@@ -103,11 +103,11 @@ def run(args: argparse.Namespace) -> int:
     """Run one agent until standard input closes or, for ``replace``, replace a running agent."""
     if args.command == "admin replace-agent":
         return _replace(find_instance(args.run_dir), args.agent, args.within)
-    if not 0 <= args.generation <= MAX_GENERATIONS:
-        raise CommandError(f"--generation must be between 0 and {MAX_GENERATIONS}", exit_code=2)
+    if not 0 <= args.generation <= MAX_KEY_VERSIONS:
+        raise CommandError(f"--generation must be between 0 and {MAX_KEY_VERSIONS}", exit_code=2)
     from engine.server.agent.agent_process import run_agent  # Slow; most importers do not need it.
 
     paths = paths_of(args)
     prioritize(paths)
-    part = run_agent(paths, args.id, generation=args.generation, servers=args.bus)
+    part = run_agent(paths, args.id, key_version=args.generation, servers=args.bus)
     return run_component(part)

@@ -74,15 +74,17 @@ def _name(text: str) -> str:
 
 def run(args: argparse.Namespace) -> int:
     """Wait for the swarm's initial setup to finish, then run the message bus server."""
-    for folder in (args.run_dir, args.private_dir):
-        if not folder.is_dir():
-            raise CommandError(f"{folder}: no such directory", exit_code=2)
+    for directory in (args.run_dir, args.private_dir):
+        if not directory.is_dir():
+            raise CommandError(f"{directory}: no such directory", exit_code=2)
     paths = DataPaths(args.run_dir, args.private_dir)
-    place = BusServerAddresses(args.name, args.listen, args.routes, tuple(args.peer), args.cluster)
+    addresses = BusServerAddresses(
+        args.name, args.listen, args.routes, tuple(args.peer), args.cluster
+    )
     ready: list[tuple[str, ...]] = []
 
     async def prepare() -> None:
-        ready.append(await prepare_server(paths, place))
+        ready.append(await prepare_server(paths, addresses))
 
     try:
         run_component(prepare())

@@ -228,10 +228,10 @@ def _reporting_failure(paths: DataPaths) -> Generator[None]:
     A container's processes all end with the engine.
     """
     try:
-        with recording_exit(paths.teller, "engine"):
+        with recording_exit(paths.notifier_dir, "engine"):
             yield
     except Exception:
-        is_looping = read_exits(paths.teller, "engine").loop_error(SystemClock().unix_ms())
+        is_looping = read_exits(paths.notifier_dir, "engine").loop_error(SystemClock().unix_ms())
         notifier = read_states(paths.processes).get("teller")
         if is_looping and notifier is not None and notifier.pid and not sys.stderr.isatty():
             time.sleep(PAGE_WAIT_S)
@@ -242,7 +242,7 @@ def _serve(
     args: argparse.Namespace, paths: DataPaths, size: int, isolated: IsolatedProcesses | None
 ) -> int:
     if (settings := settings_of(paths)) and (
-        settings.aws or settings.secrets or (settings.tell and settings.tell.sns)
+        settings.aws or settings.secrets or (settings.notify and settings.notify.sns)
     ):
         ensure(("aws",), ("boto3",), install=True)
     prioritize(paths)
@@ -367,7 +367,9 @@ def _change_owner(args: argparse.Namespace) -> int:
     try:
         paths, size = _prepare_instance(args, ExitStack())
     except CommandError as error:
-        record_exit(paths.teller, ACTUATOR, describe_error(error))  # It starts after this step.
+        record_exit(
+            paths.notifier_dir, ACTUATOR, describe_error(error)
+        )  # It starts after this step.
         raise
     if not isolates:
         give_to_engine_user(paths, account.pw_uid, account.pw_gid)

@@ -51,7 +51,7 @@ def infer_calls(
 def service_listening_at(host: str, port: int, services: Iterable[DiscoveredService]) -> str:
     """Return the name of the first service reachable at this address, or an empty string."""
     asker = DiscoveredService(
-        name="", place="", resource={}, told=StartupSettings([f"{host}:{port}"])
+        name="", location="", resource={}, startup_settings=StartupSettings([f"{host}:{port}"])
     )
     return next((it.name for it in services if _is_named(asker, it, ())), "")
 
@@ -65,17 +65,21 @@ def _without_shared_variables(
     overwrite theirs with the process title).
     """
     found = tuple(services)
-    told: dict[tuple[str, object], list[frozenset[int]]] = {}
+    variables_by_supervisor: dict[tuple[str, object], list[frozenset[int]]] = {}
     for it in found:
-        if it.told.variables:
-            told.setdefault(_supervisor(it), []).append(it.told.variables)
+        if it.startup_settings.variables:
+            variables_by_supervisor.setdefault(_supervisor(it), []).append(
+                it.startup_settings.variables
+            )
     shared = {
         of: frozenset.intersection(*each)
-        for of, each in told.items()
+        for of, each in variables_by_supervisor.items()
         if len(each) >= MIN_SERVICES_SHARING
     }
     return tuple(
-        msgspec.structs.replace(it, told=it.told.without(shared[_supervisor(it)]))
+        msgspec.structs.replace(
+            it, startup_settings=it.startup_settings.without(shared[_supervisor(it)])
+        )
         if _supervisor(it) in shared
         else it
         for it in found
@@ -84,7 +88,7 @@ def _without_shared_variables(
 
 def _supervisor(service: DiscoveredService) -> tuple[str, object]:
     """Return a key that identifies the process manager, such as a supervisord, that runs ``service``."""
-    return service.place, service.resource.get("socket")
+    return service.location, service.resource.get("socket")
 
 
 def _evidence(
@@ -97,8 +101,8 @@ def _evidence(
         return CallEvidence.SOCKETS
     if _is_named(caller, callee, namespaces):
         return CallEvidence.ENVIRONMENT
-    same_place = caller.place == callee.place
-    return CallEvidence.GUESS if same_place and callee.name in caller.after else None
+    is_same_location = caller.location == callee.location
+    return CallEvidence.GUESS if is_same_location and callee.name in caller.after else None
 
 
 def _is_namespace_qualified(host: str, service: DiscoveredService) -> bool:
@@ -109,7 +113,7 @@ def _is_namespace_qualified(host: str, service: DiscoveredService) -> bool:
 
 def _namespace_of(service: DiscoveredService) -> str:
     """Return the service's Kubernetes namespace, or an empty string outside Kubernetes."""
-    cluster, _, namespace = service.place.partition(" ")
+    cluster, _, namespace = service.location.partition(" ")
     kind = binding_type({"type": cluster})
     return namespace if kind is not None and kind.is_in_cluster else ""
 
@@ -122,14 +126,15 @@ def _is_named(
     Variables that the callee also has are ignored, because a shared environment does not indicate a call.
     """
     by_name = any(
-        _host_mentions(caller, host, namespaces) - callee.told.marks(host, 0)
+        _host_mentions(caller, host, namespaces) - callee.startup_settings.marks(host, 0)
         for host in callee.hosts
         if len(host) >= MIN_HOST_LENGTH
-        and (caller.place == callee.place or _is_namespace_qualified(host, callee))
+        and (caller.location == callee.location or _is_namespace_qualified(host, callee))
     )
     here = product(("localhost", "127.0.0.1"), callee.ports)
     return by_name or any(
-        caller.told.names(host, port, unlike=callee.told) for host, port in (*callee.leading, *here)
+        caller.startup_settings.names(host, port, unlike=callee.startup_settings)
+        for host, port in (*callee.leading, *here)
     )
 
 
@@ -141,4 +146,6 @@ def _host_mentions(
     Mentions that are qualified with another Kubernetes namespace are left out.
     """
     others = (f"{host}.{it}" for it in namespaces if it != _namespace_of(caller))
-    return caller.told.marks(host, 0).difference(*(caller.told.marks(it, 0) for it in others))
+    return caller.startup_settings.marks(host, 0).difference(
+        *(caller.startup_settings.marks(it, 0) for it in others)
+    )

@@ -10,10 +10,10 @@ from engine.observe.platforms.discovered import DiscoveredService
 from engine.remediation.resources.bindings import Binding, supports
 from engine.remediation.resources.validation import read_resources
 
-_SERVICE, _RUN = ServiceName("service"), InstanceId(1, 1, "1")
+_SERVICE, _PROCESS_INSTANCE = ServiceName("service"), InstanceId(1, 1, "1")
 _ACTIONS: dict[str, Action] = {
-    "restart": RestartService(_SERVICE, _RUN),
-    "roll back": RollBack(_SERVICE, _RUN, "0"),
+    "restart": RestartService(_SERVICE, _PROCESS_INSTANCE),
+    "roll back": RollBack(_SERVICE, _PROCESS_INSTANCE, "0"),
 }
 
 

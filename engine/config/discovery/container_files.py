@@ -188,10 +188,10 @@ spec:
 
 def _probes(program: str) -> str:
     """Return probes that restart a container if ``program`` fails for two minutes (five at startup)."""
-    asked = json.dumps(["python", "-c", program])
+    probe_command = json.dumps(["python", "-c", program])
     return f"""\
-          startupProbe: {{ exec: {{ command: {asked} }}, timeoutSeconds: 10, periodSeconds: 5, failureThreshold: 60 }}
-          livenessProbe: {{ exec: {{ command: {asked} }}, timeoutSeconds: 10, periodSeconds: 20, failureThreshold: 6 }}"""
+          startupProbe: {{ exec: {{ command: {probe_command} }}, timeoutSeconds: 10, periodSeconds: 5, failureThreshold: 60 }}
+          livenessProbe: {{ exec: {{ command: {probe_command} }}, timeoutSeconds: 10, periodSeconds: 20, failureThreshold: 6 }}"""
 
 
 def _roles(cluster: KubernetesInstall) -> str:

@@ -92,9 +92,9 @@ async def query_best_prometheus(
     known = tuple(services)
     names = tuple(it.name for it in known)
     aliases = tuple((it.name, it.aliases) for it in known)
-    places = dict.fromkeys(it.rstrip("/") for it in urls)
+    base_urls = dict.fromkeys(it.rstrip("/") for it in urls)
     found = await asyncio.gather(
-        *(query_prometheus_metrics(it, names, aliases, access) for it in places)
+        *(query_prometheus_metrics(it, names, aliases, access) for it in base_urls)
     )
     return max(found, key=lambda it: (len(it[1].services), it[0].answered))
 
@@ -119,24 +119,24 @@ async def query_prometheus_metrics(
             )
             reading = await live.current(PrometheusConnection(url, session), host_clock.time_s())
     except Malformed as error:
-        said = str(error) if str(error).startswith(url) else f"{url}: {error}"
-        return DiscoveryResult("prometheus", False, _with_flags(said)), Metrics(url)
+        message = str(error) if str(error).startswith(url) else f"{url}: {error}"
+        return DiscoveryResult("prometheus", False, _with_flags(message)), Metrics(url)
     left_out = tuple(map(str, reading.left_out))
     if not reading.services:
-        said = f"{url}: no metrics for these services"
+        message = f"{url}: no metrics for these services"
         if services is None:
-            said = f"{url}: no current metric names a service"
+            message = f"{url}: no current metric names a service"
         elif not services:
-            said = (
+            message = (
                 f"{url} responds; to monitor the services in its metrics, use connect --prometheus"
             )
-        return DiscoveryResult("prometheus", False, said), Metrics(url)
+        return DiscoveryResult("prometheus", False, message), Metrics(url)
     kinds = tuple(sorted((name, str(kind)) for name, kind in reading.namer.kinds.items()))
     metrics = Metrics(
         url, reading.sources, reading.label, frozenset(reading.services), access, left_out, kinds
     )
-    said = f"{url}: {name_list(metrics.names)} for {pluralize(len(metrics.services), 'service')}"
-    return DiscoveryResult("prometheus", True, said), metrics
+    message = f"{url}: {name_list(metrics.names)} for {pluralize(len(metrics.services), 'service')}"
+    return DiscoveryResult("prometheus", True, message), metrics
 
 
 def _with_flags(message: str) -> str:

@@ -61,12 +61,12 @@ _WRONG_HOST_STATUSES = (HTTPStatus.BAD_REQUEST, HTTPStatus.MISDIRECTED_REQUEST)
 
 
 def _session(
-    test: RequestTest, local: Iterable[DiscoveredService] = (), within_s: float = TIMEOUT_S
+    test: RequestTest, local: Iterable[DiscoveredService] = (), timeout_s: float = TIMEOUT_S
 ) -> aiohttp.ClientSession:
     """Return a session that sends the ``local`` services only the requests that are safe."""
     return HOST.http_session(
         test,
-        within_s,
+        timeout_s,
         connect_timeout_s=CONNECT_TIMEOUT_S,
         permits=partial(may_request, tuple(local)),
         keeps_cookies=True,  # Some sites set a cookie and redirect to themselves.
@@ -84,11 +84,14 @@ async def pages_of(services: Iterable[DiscoveredService]) -> dict[str, FrontPage
 async def cluster_pages(services: Iterable[DiscoveredService]) -> dict[str, FrontPage]:
     """Return the user-facing page of each cluster service, even if it is unreachable from here."""
     known = [it for it in services if it.addresses and not kind_of(it.program)[1]]
-    known.sort(key=lambda it: it.addresses[0].way)
-    asked = [it for it in known if it.addresses[0].way is not ExposureKind.WITHIN][
+    known.sort(key=lambda it: it.addresses[0].exposure)
+    exposed = [it for it in known if it.addresses[0].exposure is not ExposureKind.CLUSTER_INTERNAL][
         :MAX_CLUSTER_SERVICES
     ]
-    known = [*asked, *(it for it in known if it.addresses[0].way is ExposureKind.WITHIN)]
+    known = [
+        *exposed,
+        *(it for it in known if it.addresses[0].exposure is ExposureKind.CLUSTER_INTERNAL),
+    ]
     async with _session(RequestTest.FRONT_PAGE, (), PAGE_TIMEOUT_S) as session:
         found = await asyncio.gather(
             *(_first_working_address(session, it.addresses) for it in known)
@@ -104,8 +107,8 @@ async def _first_working_address(
     Return None if the service responds but has no page. If no address responds, return the first
     one, marked as unreachable.
     """
-    inside = [it.url for it in addresses if it.way is ExposureKind.WITHIN]
-    within = next(iter(inside), "")
+    inside = [it.url for it in addresses if it.exposure is ExposureKind.CLUSTER_INTERNAL]
+    internal_url = next(iter(inside), "")
     silent: set[str] = set()
     has_answered = False
     # A cluster-internal name does not resolve here, or resolves to an unrelated host.
@@ -123,10 +126,12 @@ async def _first_working_address(
         if page.status < GOOD_BELOW:
             path = urlsplit(url).path
             is_for_people = page.is_for_people and (path == "/" or not is_health_path(path))
-            return FrontPage(url, it.host, is_for_people, it.way, within=within)
+            return FrontPage(url, it.host, is_for_people, it.exposure, internal_url=internal_url)
         has_answered |= page.status < HTTPStatus.INTERNAL_SERVER_ERROR
     first = addresses[0]
-    silence = FrontPage(first.url, first.host, way=first.way, is_reached=False, within=within)
+    silence = FrontPage(
+        first.url, first.host, exposure=first.exposure, is_reached=False, internal_url=internal_url
+    )
     return None if has_answered else silence
 
 
@@ -138,10 +143,10 @@ def _is_https_redirect(url: str, leads_to: str) -> bool:
 
 async def monitoring_tools_at(urls: Iterable[str]) -> dict[str, MonitoringTool]:
     """Return the monitoring tools found at ``urls``, by URL."""
-    places = tuple(dict.fromkeys(urls))
+    unique_urls = tuple(dict.fromkeys(urls))
     async with _session(RequestTest.METRICS) as session:
-        found = await asyncio.gather(*(_monitoring_tool(session, it) for it in places))
-    return {url: kind for url, kind in zip(places, found, strict=True) if kind is not None}
+        found = await asyncio.gather(*(_monitoring_tool(session, it) for it in unique_urls))
+    return {url: kind for url, kind in zip(unique_urls, found, strict=True) if kind is not None}
 
 
 async def _monitoring_tool(session: aiohttp.ClientSession, url: str) -> MonitoringTool | None:
@@ -159,7 +164,7 @@ async def _front(session: aiohttp.ClientSession, service: DiscoveredService) -> 
 
 
 async def with_proxy_warning(
-    promise: DiscoveredEntryPoint,
+    entry_point: DiscoveredEntryPoint,
     page: FrontPage,
     services: Iterable[DiscoveredService],
     calls: Iterable[DiscoveredCall],
@@ -169,30 +174,32 @@ async def with_proxy_warning(
     Such a probe would keep passing while the application is down.
     """
     by_name = {it.name: it for it in services}
-    callees = [by_name[it.callee] for it in calls if it.caller == promise.service]
+    callees = [by_name[it.callee] for it in calls if it.caller == entry_point.service]
     backends = [it for it in callees if not kind_of(it.program)[1]]
     async with _session(RequestTest.FRONT_PAGE, by_name.values()) as session:
-        proxy = by_name[promise.service]
-        warning = promise.warning or await proxy_warning(session, page, proxy, backends)
-    return msgspec.structs.replace(promise, warning=warning)
+        proxy = by_name[entry_point.service]
+        warning = entry_point.warning or await proxy_warning(session, page, proxy, backends)
+    return msgspec.structs.replace(entry_point, warning=warning)
 
 
 async def choose_probe(
     services: Sequence[DiscoveredService],
     calls: Sequence[DiscoveredCall],
     pages: Mapping[str, FrontPage],
-    watchers: Container[str],
+    monitoring_urls: Container[str],
 ) -> DiscoveredEntryPoint | None:
     """Choose the URL with which to probe the fleet, or return None if there is none.
 
     A URL that reaches the application through its reverse proxy is preferred to the application's own port.
     """
-    probe = choose_probe_target(services, calls, pages, watchers)
+    probe = choose_probe_target(services, calls, pages, monitoring_urls)
     if probe is not None:
         probe = await with_proxy_warning(probe, pages[probe.service], services, calls)
         if not probe.warning:
             return probe
-    others = [it for it in services if it.name not in pages or pages[it.name].url not in watchers]
+    others = [
+        it for it in services if it.name not in pages or pages[it.name].url not in monitoring_urls
+    ]
     async with _session(RequestTest.FRONT_PAGE, services, PAGE_TIMEOUT_S) as session:
         for proxy in services:
             is_entrance = probe is None or probe.service == proxy.name

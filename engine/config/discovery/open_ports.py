@@ -20,9 +20,9 @@ async def with_open_ports(services: Iterable[DiscoveredService]) -> tuple[Discov
 
 
 async def _with_port(service: DiscoveredService) -> DiscoveredService:
-    is_asked = service.health or service.job or service.state
+    has_check = service.health or service.job or service.state
     # On the host, a container's port number may belong to another process.
-    if is_asked or not kind_of(service.program)[1] or not shares_our_network(service.pid):
+    if has_check or not kind_of(service.program)[1] or not shares_our_network(service.pid):
         return service
     for port in service.ports:
         address = service.address_of(port)

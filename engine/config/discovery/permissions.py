@@ -16,7 +16,9 @@ def permissions_text(
     """
     bindings = {it.name: binding for it in services if (binding := binding_of(it.resource))}
     parts = [
-        "\n".join([f"# {it.what}", *([f"# {it.place}"] if it.place else []), it.text.rstrip()])
+        "\n".join(
+            [f"# {it.what}", *([f"# {it.destination}"] if it.destination else []), it.text.rstrip()]
+        )
         for it in required_permissions(bindings, user, watched)
     ]
     return "\n\n".join(parts) or f"{user} already has all required permissions"

@@ -29,10 +29,10 @@ class FrontPage(NamedTuple):
     host: str = ""
     """Host header to send, if this machine cannot resolve the site's name to the service."""
     is_for_people: bool = True
-    way: ExposureKind = ExposureKind.HERE
+    exposure: ExposureKind = ExposureKind.HERE
     is_reached: bool = True
     """Whether the page responded to a request from this machine."""
-    within: str = ""
+    internal_url: str = ""
     """The page's address inside the cluster."""
     ca_file: str = ""
     verify_tls: bool = True
@@ -47,26 +47,30 @@ def choose_probe_target(
     services: Iterable[DiscoveredService],
     calls: Iterable[DiscoveredCall],
     pages: Mapping[str, FrontPage],
-    watchers: Container[str],
+    monitoring_urls: Container[str],
 ) -> DiscoveredEntryPoint | None:
     """Choose the probe target: the page of a service that no other listening service calls.
 
     Callers that do not listen, such as a nightly job, are ignored, as are monitoring tools
-    (``watchers``). An API is chosen only if there is no HTML page. A service behind an Ingress,
+    (``monitoring_urls``). An API is chosen only if there is no HTML page. A service behind an Ingress,
     load balancer or NodePort counts as user-facing even if other services call it.
     """
     found = {
         it.name: it
         for it in services
-        if not (it.name in pages and pages[it.name].url in watchers)
+        if not (it.name in pages and pages[it.name].url in monitoring_urls)
         and not (it.addresses and is_monitoring_tool(it.program))
     }
-    asked = (
-        (it.caller, it.callee) for it in calls if it.caller in found and found[it.caller].is_asked
+    edges = (
+        (it.caller, it.callee)
+        for it in calls
+        if it.caller in found and found[it.caller].is_addressable
     )
-    first = [it for it in entry_services(found, asked) if it in pages]
+    first = [it for it in entry_services(found, edges) if it in pages]
     first += [
-        it for it in found if it in pages and pages[it].way < ExposureKind.HERE and it not in first
+        it
+        for it in found
+        if it in pages and pages[it].exposure < ExposureKind.HERE and it not in first
     ]
     if not first:
         return None
@@ -77,7 +81,7 @@ def choose_probe_target(
 def probe_of(name: str, page: FrontPage) -> DiscoveredEntryPoint:
     """Return a probe that requests the given page of the named service."""
     return DiscoveredEntryPoint(
-        *(page.url, name, page.host, page.is_for_people, page.is_reached, page.within),
+        *(page.url, name, page.host, page.is_for_people, page.is_reached, page.internal_url),
         ca_file=page.ca_file,
         verify_tls=page.verify_tls,
         warning=page.warning,
@@ -113,13 +117,13 @@ def service_for_url(url: str, host: str, services: Iterable[DiscoveredService]) 
     """
     known = tuple(services)
     name, port = _host_and_port(url)
-    places = {(it, port) for it in (name, host) if it}
+    endpoints = {(it, port) for it in (name, host) if it}
     path = urlsplit(url).path or "/"
     led = [
         (len(leads), service.name)
         for service in known
         for it in service.addresses
-        if (it.host or _host_and_port(it.url)[0], _host_and_port(it.url)[1]) in places
+        if (it.host or _host_and_port(it.url)[0], _host_and_port(it.url)[1]) in endpoints
         and path.startswith(leads := urlsplit(it.url).path)
     ]
     if led:
@@ -134,15 +138,17 @@ def _host_and_port(url: str) -> tuple[str, int]:
 
 
 def _rank(page: FrontPage) -> tuple[bool, ExposureKind, bool]:
-    return not page.is_reached, page.way, not page.is_for_people
+    return not page.is_reached, page.exposure, not page.is_for_people
 
 
-def for_in_cluster_engine(promise: DiscoveredEntryPoint) -> DiscoveredEntryPoint:
+def for_in_cluster_engine(entry_point: DiscoveredEntryPoint) -> DiscoveredEntryPoint:
     """Return the given probe, adapted for an engine that runs inside the Kubernetes cluster.
 
     A URL that is local or was unreachable is replaced by the cluster-internal one.
     """
-    here = urlsplit(promise.url).hostname or ""
-    if not promise.within or (promise.is_reached and not is_local_host(here)):
-        return promise
-    return msgspec.structs.replace(promise, url=promise.within, host="", is_reached=True)
+    here = urlsplit(entry_point.url).hostname or ""
+    if not entry_point.internal_url or (entry_point.is_reached and not is_local_host(here)):
+        return entry_point
+    return msgspec.structs.replace(
+        entry_point, url=entry_point.internal_url, host="", is_reached=True
+    )

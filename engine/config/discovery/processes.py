@@ -82,7 +82,9 @@ def with_processes(service: DiscoveredService, proc: Path = PROC) -> DiscoveredS
     return msgspec.structs.replace(
         _with_log(found, family, proc),
         program=" ".join([service.program, *programs]),
-        told=StartupSettings(texts, (*settings, *proxy.lines), of_process=True).without(inherited),
+        startup_settings=StartupSettings(texts, (*settings, *proxy.lines), of_process=True).without(
+            inherited
+        ),
         sites=proxy.sites or sites_in(settings),
         certificates=proxy.certificates or certificates_in(settings),
         aliases=service.aliases or find_telemetry_names(texts),
@@ -96,11 +98,11 @@ def _proxy_settings(
     started = [(it, Path(link_target(proc / str(it) / "exe")).name) for it in family]
     for pid, program in (*started, (service.pid, service.program)):
         if is_proxy(program):
-            folder = proc / str(pid)
-            variables = (it.partition("=") for it in _text(folder / "environ").split("\0"))
+            process_dir = proc / str(pid)
+            variables = (it.partition("=") for it in _text(process_dir / "environ").split("\0"))
             environment = {name: value for name, _, value in variables}
-            arguments = _text(folder / "cmdline").split("\0")
-            directory = Path(link_target(folder / "cwd") or "/")
+            arguments = _text(process_dir / "cmdline").split("\0")
+            directory = Path(link_target(process_dir / "cwd") or "/")
             return read_proxy_settings(
                 ProxyProcess(program, arguments, environment, directory, root)
             )
@@ -209,14 +211,14 @@ def _written_files(family: Iterable[int], proc: Path) -> Iterator[WrittenFile]:
     """
     seen: set[str] = set()
     for pid in family:
-        folder = proc / str(pid)
+        directory = proc / str(pid)
         for number, path, is_written in sorted(open_files(_name(pid, proc))):
-            if path in seen or not is_written or not _is_appended(folder, number):
+            if path in seen or not is_written or not _is_appended(directory, number):
                 continue
             seen.add(path)
             # In another mount namespace the same path may be a different file.
             with suppress(OSError):
-                file = folder / "fd" / str(number)
+                file = directory / "fd" / str(number)
                 if host_files.is_file(path) and host_files.is_same_file(file, path):
                     yield _written_file(path, max(number, 1))
 
@@ -300,8 +302,8 @@ def metrics_addresses(proc: Path = PROC) -> tuple[str, ...]:
         if name.isdigit() and (it := _LISTENS.search(_text(proc / name / "cmdline")))
     )
     # An address without a host means all interfaces.
-    places = (re.sub(r"^(?:0\.0\.0\.0|\[::\])?:", "127.0.0.1:", it) for it in found)
-    return tuple(sorted({f"http://{it}/" for it in places}))
+    addresses = (re.sub(r"^(?:0\.0\.0\.0|\[::\])?:", "127.0.0.1:", it) for it in found)
+    return tuple(sorted({f"http://{it}/" for it in addresses}))
 
 
 def taken_ports() -> frozenset[int]:

@@ -17,7 +17,7 @@ def former_names(service: DiscoveredService) -> tuple[str, ...]:
     name = _parts(service)[1]
     if name in ("", service.name):
         return ()
-    printed = f"{name} ({service.place})"
+    printed = f"{name} ({service.location})"
     return printed, internal_name(printed)
 
 

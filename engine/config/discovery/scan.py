@@ -56,7 +56,7 @@ class ScanResult(msgspec.Struct, frozen=True):
     services: tuple[DiscoveredService, ...]
     calls: tuple[DiscoveredCall, ...]
     metrics: Metrics
-    promise: DiscoveredEntryPoint | None = None
+    probe: DiscoveredEntryPoint | None = msgspec.field(name="promise", default=None)
     """The user-facing URL to probe, if one was found."""
     system_map: SystemMap = SystemMap()
     sites: tuple[SiteHealth, ...] = ()
@@ -67,19 +67,19 @@ class ScanResult(msgspec.Struct, frozen=True):
         def new(name: str) -> str:
             return names.get(name, name)
 
-        replace, probe = msgspec.structs.replace, self.promise
+        replace, probe = msgspec.structs.replace, self.probe
         calls = (replace(it, caller=new(it.caller), callee=new(it.callee)) for it in self.calls)
         return replace(
             self,
             services=tuple(replace(it, name=new(it.name)) for it in self.services),
             calls=tuple(calls),
-            promise=probe and replace(probe, service=new(probe.service)),
+            probe=probe and replace(probe, service=new(probe.service)),
         )
 
 
 async def discover_services(
     where: DiscoveryOptions,
-    tell: Callable[[DiscoveryResult], None],
+    on_result: Callable[[DiscoveryResult], None],
     configured: Sequence[DiscoveredService] = (),
     *,
     from_metrics: bool = False,
@@ -89,42 +89,46 @@ async def discover_services(
 
     Args:
         where: The tools to query.
-        tell: The callback.
+        on_result: The callback.
         configured: The services in the settings, for which metrics are looked up too.
         from_metrics: Whether to take the services from Prometheus if no orchestrator has any.
         sites: The settings of the sites' probes.
     """
-    listed = await list_services(where, tell)
+    listed = await list_services(where, on_result)
     if not listed and not from_metrics:
-        listed = await _schedulers(where, configured, tell)
+        listed = await _schedulers(where, configured, on_result)
     listed = await with_listeners(listed)
     mapped = await _map_services(await asyncio.to_thread(with_http_ports, listed), sites)
     services, known, metrics = mapped.services, mapped.calls, Metrics(where.prometheus)
     asks = "prometheus" in where.tools
-    services, pages, watchers = await _discover_endpoints(
+    services, pages, monitoring_tools = await _discover_endpoints(
         services, known, metrics_addresses() if asks else ()
     )
     if asks:
         found = {internal_name(it.name) for it in services}
         wanted = (*services, *(it for it in configured if internal_name(it.name) not in found))
-        told, metrics = await _discover_metrics(where, wanted, watchers, from_metrics=from_metrics)
-        for looked in told:
-            tell(looked)
+        metrics_results, metrics = await _discover_metrics(
+            where, wanted, monitoring_tools, from_metrics=from_metrics
+        )
+        for discovery in metrics_results:
+            on_result(discovery)
     from engine.config.discovery.http_endpoints import choose_probe
 
-    promise = await choose_probe(services, known, pages, watchers.keys())
-    unprobed = {name: it for name, it in pages.items() if not promise or promise.service != name}
+    entry_point = await choose_probe(services, known, pages, monitoring_tools.keys())
+    unprobed = {
+        name: it for name, it in pages.items() if not entry_point or entry_point.service != name
+    }
     services = tuple(with_front_page_check(it, unprobed.get(it.name)) for it in services)
     services = await asyncio.to_thread(with_undo, await _with_open_ports(services))
     if from_metrics and not services and not configured:
         services = _services_in(metrics)
-    return ScanResult(services, known, metrics, promise, mapped.system_map, mapped.sites)
+    return ScanResult(services, known, metrics, entry_point, mapped.system_map, mapped.sites)
 
 
 async def _schedulers(
     where: DiscoveryOptions,
     configured: Sequence[DiscoveredService],
-    tell: Callable[[DiscoveryResult], None],
+    on_result: Callable[[DiscoveryResult], None],
 ) -> tuple[DiscoveredService, ...]:
     """Return the schedulers of a machine that runs only jobs, because a fleet needs one service."""
     from engine.observe.work.read.jobs import own_jobs
@@ -137,7 +141,9 @@ async def _schedulers(
     found = await list_services(wider, lambda _: None)
     found = tuple(it for it in found if not names or internal_name(it.name) in names)
     for it in found:
-        tell(DiscoveryResult(it.place, True, f"{it.name}, which starts this machine's jobs"))
+        on_result(
+            DiscoveryResult(it.location, True, f"{it.name}, which starts this machine's jobs")
+        )
     return found
 
 
@@ -148,7 +154,7 @@ def _services_in(metrics: Metrics) -> tuple[DiscoveredService, ...]:
     names = {internal_name(it): it for it in sorted(metrics.services)}.values()
     return tuple(
         DiscoveredService(
-            name=it, place="prometheus", resource={}, state="unknown", program=kinds.get(it, it)
+            name=it, location="prometheus", resource={}, state="unknown", program=kinds.get(it, it)
         )
         for it in names
     )
@@ -163,19 +169,19 @@ async def local_platforms() -> tuple[str, ...]:
 
 
 async def list_services(
-    where: DiscoveryOptions, tell: Callable[[DiscoveryResult], None]
+    where: DiscoveryOptions, on_result: Callable[[DiscoveryResult], None]
 ) -> tuple[DiscoveredService, ...]:
     """Return the orchestrators' services with their processes' details. No service gets a request."""
     found: list[DiscoveredService] = []
-    queries = [asyncio.ensure_future(it) for it in _orchestrator_queries(where, tell)]
+    queries = [asyncio.ensure_future(it) for it in _orchestrator_queries(where, on_result)]
     # A replay cannot reproduce the order in which the results arrive.
     answers: Iterable[Awaitable[DiscoveryResult]] = (
         asyncio.as_completed(queries) if is_real() else queries
     )
     for answer in answers:
-        looked = await answer
-        tell(looked)
-        found += looked.services
+        discovery = await answer
+        on_result(discovery)
+        found += discovery.services
     services = _with_unique_names(found)
     return await asyncio.to_thread(
         lambda: tuple(
@@ -185,7 +191,7 @@ async def list_services(
 
 
 def _orchestrator_queries(
-    where: DiscoveryOptions, tell: Callable[[DiscoveryResult], None]
+    where: DiscoveryOptions, on_result: Callable[[DiscoveryResult], None]
 ) -> list[Awaitable[DiscoveryResult]]:
     """Return the discovery queries to run against the selected orchestrators.
 
@@ -195,7 +201,7 @@ def _orchestrator_queries(
     return [
         _query_result(it, number, one)
         for it in wanted
-        for number, one in enumerate(discovery_module(it).questions(where, tell))
+        for number, one in enumerate(discovery_module(it).questions(where, on_result))
     ]
 
 
@@ -233,8 +239,8 @@ async def _discover_endpoints(
         if (page := pages.get(it.name)) and page.is_reached
         if may_be_monitoring_tool(f"{it.name} {it.program}", page.answer)
     )
-    watchers = await monitoring_tools_at([*tools, *addresses])
-    return services, pages, watchers
+    monitoring_tools = await monitoring_tools_at([*tools, *addresses])
+    return services, pages, monitoring_tools
 
 
 async def _with_open_ports(
@@ -249,7 +255,7 @@ async def _with_open_ports(
 async def _discover_metrics(
     where: DiscoveryOptions,
     services: tuple[DiscoveredService, ...],
-    watchers: Mapping[str, MonitoringTool],
+    monitoring_tools: Mapping[str, MonitoringTool],
     *,
     from_metrics: bool = False,
 ) -> tuple[list[DiscoveryResult], Metrics]:
@@ -259,18 +265,18 @@ async def _discover_metrics(
         query_prometheus_metrics,
     )
 
-    others = [url for url, kind in watchers.items() if kind is MonitoringTool.PROMETHEUS]
+    others = [url for url, kind in monitoring_tools.items() if kind is MonitoringTool.PROMETHEUS]
     usual, access = where.prometheus, where.prometheus_access
     is_chosen = usual != PROMETHEUS or access != PrometheusAccess()
     holders = (it for it in services if urlsplit(PROMETHEUS).port in it.ports)
     is_free = all(may_be_monitoring_tool(f"{it.name} {it.program}", None) for it in holders)
     if from_metrics and not services:
-        looked, metrics = await query_prometheus_metrics(usual, None, (), access)
+        discovery, metrics = await query_prometheus_metrics(usual, None, (), access)
     elif urls := [usual] if is_chosen else others + [usual] * is_free:
-        looked, metrics = await query_best_prometheus(urls, services, access)
+        discovery, metrics = await query_best_prometheus(urls, services, access)
     else:
         reason = f"{usual} belongs to another service; name the server with --prometheus"
-        looked, metrics = DiscoveryResult("prometheus", False, reason), Metrics(usual)
+        discovery, metrics = DiscoveryResult("prometheus", False, reason), Metrics(usual)
     omitted = [
         DiscoveryResult("prometheus", False, one_line(f"not read. {it}")) for it in metrics.left_out
     ]
@@ -278,10 +284,10 @@ async def _discover_metrics(
         DiscoveryResult(
             "alertmanager", True, f"{url}: to forward its alerts, see docs/how-to/telemetry.md"
         )
-        for url, kind in watchers.items()
+        for url, kind in monitoring_tools.items()
         if kind is MonitoringTool.ALERTMANAGER
     ]
-    return [looked, *omitted, *alerting], metrics
+    return [discovery, *omitted, *alerting], metrics
 
 
 def _with_unique_names(found: Iterable[DiscoveredService]) -> tuple[DiscoveredService, ...]:
@@ -294,23 +300,25 @@ def _with_unique_names(found: Iterable[DiscoveredService]) -> tuple[DiscoveredSe
         kind = binding_type(it.resource)
         return (kind is not None and kind.is_personal) or "owner" in it.resource
 
-    ordered = sorted(found, key=lambda it: (is_personal(it), it.place, it.name, str(it.resource)))
+    ordered = sorted(
+        found, key=lambda it: (is_personal(it), it.location, it.name, str(it.resource))
+    )
     count = Counter(internal_name(it.name) for it in ordered)
     own_count = Counter(internal_name(it.name) for it in ordered if not is_personal(it))
     taken: set[str] = set()
     services = []
     for service in ordered:
-        name, place = one_line(service.name) or service.place, one_line(service.place)
+        name, location = one_line(service.name) or service.location, one_line(service.location)
         if (count if is_personal(service) else own_count)[internal_name(name)] > 1:
             qualified = name_with_project(service)
             key = internal_name(qualified)
             is_free = qualified and key not in own_count and key not in taken
-            name = qualified if is_free else f"{name} ({service.place})"
+            name = qualified if is_free else f"{name} ({service.location})"
         number = 2
         while internal_name(name) in taken:
             name, number = f"{service.name} {number}", number + 1
         taken.add(internal_name(name))
-        services.append(msgspec.structs.replace(service, name=name, place=place))
+        services.append(msgspec.structs.replace(service, name=name, location=location))
     return tuple(services)
 
 

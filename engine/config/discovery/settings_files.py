@@ -27,12 +27,14 @@ _CERTIFICATE = re.compile(
 _HOST = re.compile(r"[a-z0-9][a-z0-9-]*(?:\.[a-z0-9-]+)*", re.IGNORECASE)
 
 
-def config_lines(arguments: Iterable[str], programs: Iterable[str], folder: Path) -> Iterator[str]:
+def config_lines(
+    arguments: Iterable[str], programs: Iterable[str], directory: Path
+) -> Iterator[str]:
     """Yield the lines of the config files named in ``arguments``, or else of the defaults in /etc.
 
     Relative paths are resolved against the given directory, and includes are followed.
     """
-    named = [folder / it for text in arguments for it in _FILE.findall(text)]
+    named = [directory / it for text in arguments for it in _FILE.findall(text)]
     usual = [Path("/etc", it, f"{it}.conf") for it in programs]
     rest = [it for it in named if files.is_file(it)] or usual
     seen: set[Path] = set()
@@ -47,9 +49,9 @@ def config_lines(arguments: Iterable[str], programs: Iterable[str], folder: Path
                 rest += files_matching(file.parent, pattern)
 
 
-def files_matching(folder: Path, pattern: str) -> list[Path]:
+def files_matching(directory: Path, pattern: str) -> list[Path]:
     """Return the files that match an ``include`` pattern."""
-    found = files.glob(PurePath(escape(str(folder)), pattern), hidden=True, recursive=True)
+    found = files.glob(PurePath(escape(str(directory)), pattern), hidden=True, recursive=True)
     return sorted(map(Path, found))[:MAX_FILES]
 
 

@@ -70,7 +70,7 @@ def new_settings_text(
     services: Sequence[DiscoveredService],
     calls: Sequence[DiscoveredCall],
     metrics: Metrics,
-    promise: DiscoveredEntryPoint | None = None,
+    entry_point: DiscoveredEntryPoint | None = None,
     namespaces: Sequence[str] = (),
 ) -> str:
     """Return the text of a new settings file.
@@ -85,8 +85,8 @@ def new_settings_text(
             f"port = {port}"
         ),
     ]
-    if promise is not None:
-        parts.append(probe_table_text(promise, [it.name for it in services]).rstrip())
+    if entry_point is not None:
+        parts.append(probe_table_text(entry_point, [it.name for it in services]).rstrip())
     if metrics.label:
         parts.append(prometheus_table_text(metrics))
     parts += (it for write in SCOPE_TABLES.all.values() for it in write(services, namespaces))
@@ -111,23 +111,23 @@ def node_settings_text(
     return "\n\n".join([*parts, services_text(services, calls)])
 
 
-def probe_table_text(promise: DiscoveredEntryPoint, known: Container[str]) -> str:
+def probe_table_text(entry_point: DiscoveredEntryPoint, known: Container[str]) -> str:
     """Return the ``[probe]`` section of the settings file for the given probe target.
 
     The section names the probed service only if that is one of the known services.
     """
-    who = f"\nservice = {toml(promise.service)}" if promise.service in known else ""
-    who += f"\nhost = {toml(promise.host)}" if promise.host else ""
-    who += f"\nca_file = {toml(promise.ca_file)}" if promise.ca_file else ""
+    who = f"\nservice = {toml(entry_point.service)}" if entry_point.service in known else ""
+    who += f"\nhost = {toml(entry_point.host)}" if entry_point.host else ""
+    who += f"\nca_file = {toml(entry_point.ca_file)}" if entry_point.ca_file else ""
     who += (
         ""
-        if promise.verify_tls
+        if entry_point.verify_tls
         else "\nverify_tls = false      # only the certificate's validity dates are checked"
     )
     return (
         "[probe]                 # the URL that your users open; each agent requests it "
         "regularly\n"
-        f"url = {toml(promise.url)}{who}\n"
+        f"url = {toml(entry_point.url)}{who}\n"
     )
 
 
@@ -217,7 +217,7 @@ def call_text(call: DiscoveredCall) -> str:
 
 def _service(service: DiscoveredService, calls: Iterable[DiscoveredCall]) -> Iterator[str]:
     kind, keeps_data = service_kind(service.program), kind_of(service.program)[1]
-    yield f"[[service]]             # {service.place}"
+    yield f"[[service]]             # {service.location}"
     yield f"name = {toml(service.name)}"
     if service.aliases:
         yield f"aliases = {toml(service.aliases)}"

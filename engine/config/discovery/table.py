@@ -30,14 +30,14 @@ _NO_CALLS = (
 )
 
 
-def tool_status_lines(looked: DiscoveryResult) -> Iterator[str]:
+def tool_status_lines(discovery: DiscoveryResult) -> Iterator[str]:
     """Yield the line that shows what discovery found in one tool, such as Docker.
 
     If there is a problem, a second line gives the command that fixes it.
     """
-    yield f"{'✓' if looked.answered else '○'} {looked.tool:<12}{looked.said}"
-    if looked.mend:
-        yield f"  {'':<12}{looked.mend}"
+    yield f"{'✓' if discovery.answered else '○'} {discovery.tool:<12}{discovery.summary}"
+    if discovery.fix:
+        yield f"  {'':<12}{discovery.fix}"
 
 
 def table_lines(services: Sequence[DiscoveredService], metrics: Metrics) -> Iterator[str]:
@@ -74,7 +74,7 @@ def _row(service: DiscoveredService, metrics: Metrics) -> tuple[str, ...]:
         missing.append("status, restart")
     return (
         service.name,
-        service.place,
+        service.location,
         service.state or "running",
         ", ".join(name for name, is_there in seen.items() if is_there) or "nothing yet",
         ", ".join(can) or ("none (job)" if service.job else "monitored only"),
@@ -121,45 +121,45 @@ def map_lines(
         yield from ("left out:", *(GAP + it for it in lines), "")
 
 
-def probe_lines(promise: DiscoveredEntryPoint | None) -> Iterator[str]:
+def probe_lines(entry_point: DiscoveredEntryPoint | None) -> Iterator[str]:
     """Yield a description of the probe target, or instructions if none was found."""
-    yield from _address_lines(promise)
-    if promise is None:
+    yield from _address_lines(entry_point)
+    if entry_point is None:
         return
-    if promise.ca_file:
+    if entry_point.ca_file:
         yield (
             "the site's certificate is verified with the private certificate authority in "
-            f"{promise.ca_file}"
+            f"{entry_point.ca_file}"
         )
-    if not promise.verify_tls:
+    if not entry_point.verify_tls:
         yield (
             "the site's certificate cannot be verified on this machine, so only its "
             "dates are checked. To verify it, replace verify_tls with ca_file in [probe]."
         )
-    if promise.warning:
-        yield f"warning: {promise.warning}"
+    if entry_point.warning:
+        yield f"warning: {entry_point.warning}"
 
 
-def _address_lines(promise: DiscoveredEntryPoint | None) -> Iterator[str]:
-    if promise is None:
+def _address_lines(entry_point: DiscoveredEntryPoint | None) -> Iterator[str]:
+    if entry_point is None:
         yield "no user-facing URL was found. Add one to [probe], or hangs may go undetected"
         return
-    named = f" (as {promise.host})" if promise.host else ""
-    if not promise.service:
-        what = promise.url or "a Prometheus query"
+    named = f" (as {entry_point.host})" if entry_point.host else ""
+    if not entry_point.service:
+        what = entry_point.url or "a Prometheus query"
         yield f"[probe] monitors {what}{named}"
         return
-    if promise.is_reached:
+    if entry_point.is_reached:
         who = (
             "[probe] monitors"
-            if promise.is_page
+            if entry_point.is_page
             else "no web page was found, so [probe] monitors the API at"
         )
-        yield f"{who} {promise.url}{named}, which {promise.service} serves"
-    elif promise.url == promise.within:
-        yield f"{promise.service} is reachable only inside its cluster, at {promise.url}: {_UNSEEN}"
+        yield f"{who} {entry_point.url}{named}, which {entry_point.service} serves"
+    elif entry_point.url == entry_point.internal_url:
+        yield f"{entry_point.service} is reachable only inside its cluster, at {entry_point.url}: {_UNSEEN}"
     else:
         yield (
-            f"{promise.service} serves {promise.url}{named}, but does not respond to this "
+            f"{entry_point.service} serves {entry_point.url}{named}, but does not respond to this "
             f"machine: {_UNSEEN}"
         )

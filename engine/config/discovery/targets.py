@@ -30,7 +30,7 @@ async def read_states(services: Sequence[DiscoveredService]) -> dict[str, Observ
     local = on_this_machine(bindings)
     states: dict[str, object] = {}
     for group in polling_groups(local):
-        states |= await group.look(*group.bindings)
+        states |= await group.poll(*group.bindings)
     for name in local.keys() - states.keys():
         try:
             states[name] = await read_service_state(local[name])

@@ -24,15 +24,15 @@ _decoder = msgspec.msgpack.Decoder(
 class PayloadBundler:
     """A queue that combines the outgoing payloads of one event loop iteration, by NATS subject."""
 
-    def __init__(self, most_bytes: int) -> None:
+    def __init__(self, max_bytes: int) -> None:
         """Create an empty queue that holds at most the given number of bytes."""
-        self._most_bytes = most_bytes
+        self._max_bytes = max_bytes
         self._bytes = 0
         self._waiting: dict[str, list[bytes]] = {}
 
     def put(self, subject: str, payload: bytes) -> bool:
         """Queue an outgoing payload for the next bundled bus message. Return False if the queue is full."""
-        if self._bytes + len(payload) > self._most_bytes:
+        if self._bytes + len(payload) > self._max_bytes:
             return False
         self._bytes += len(payload)
         waiting = self._waiting.get(subject)
@@ -47,11 +47,11 @@ class PayloadBundler:
         waiting, self._waiting, self._bytes = self._waiting, {}, 0
         for subject, payloads in waiting.items():
             first = size = 0
-            for place, payload in enumerate(payloads):
+            for index, payload in enumerate(payloads):
                 size += len(payload)
-                if place > first and (size > MAX_BUNDLE_BYTES or place - first == MAX_PAYLOADS):
-                    yield subject, place - first, encode(payloads[first:place])
-                    first, size = place, len(payload)
+                if index > first and (size > MAX_BUNDLE_BYTES or index - first == MAX_PAYLOADS):
+                    yield subject, index - first, encode(payloads[first:index])
+                    first, size = index, len(payload)
             yield subject, len(payloads) - first, encode(payloads[first:])
 
     def __bool__(self) -> bool:

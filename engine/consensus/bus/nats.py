@@ -82,7 +82,7 @@ class NatsBus:
         self._dropped = 0
         self._bundles = PayloadBundler(PENDING_BYTES)
         self._sending: asyncio.Task[None] | None = None
-        self._told_s: dict[str, float] = {}
+        self._error_logged_s: dict[str, float] = {}
         self._leaves = False
         self._credential: Path | None = None
         """The credential file that lists the remote servers. The list may change."""
@@ -127,7 +127,7 @@ class NatsBus:
             proof["ping_interval"] = REMOTE_PING_INTERVAL_S
         await self._open(servers, proof)
 
-    def _look_for_servers(self) -> None:
+    def _refresh_servers(self) -> None:
         """Reread the credential file and add any new server addresses to the pool."""
         if self._credential is None or self._trust is None or self._client.is_closed:
             return
@@ -249,17 +249,17 @@ class NatsBus:
         if isinstance(error, errors.SlowConsumerError):
             self._dropped += 1
             return
-        self._look_for_servers()
+        self._refresh_servers()
         # A server that rejects the password causes this error on every attempt, ten times a second.
         why, now_s = (
             _TLS_CONTEXT.sub("", str(error)) or type(error).__name__,
             asyncio.get_running_loop().time(),
         )
-        if now_s < self._told_s.get(why, -ERROR_LOG_INTERVAL_S) + ERROR_LOG_INTERVAL_S:
+        if now_s < self._error_logged_s.get(why, -ERROR_LOG_INTERVAL_S) + ERROR_LOG_INTERVAL_S:
             return
-        if len(self._told_s) >= MAX_TRACKED_ERRORS:
-            self._told_s.clear()
-        self._told_s[why] = now_s
+        if len(self._error_logged_s) >= MAX_TRACKED_ERRORS:
+            self._error_logged_s.clear()
+        self._error_logged_s[why] = now_s
         log.warning("bus_error", user=self._user, why=why)
 
     async def _disconnected(self) -> None:

@@ -55,7 +55,9 @@ def tag_of(action: Repair) -> str:
     """Return the action's name in the catalogue: its wire tag, its kind or the parameter that it sets."""
     if isinstance(action, GenericAction):
         return action.kind
-    return str(action.knob if isinstance(action, SetParameter) else action.__struct_config__.tag)
+    return str(
+        action.parameter if isinstance(action, SetParameter) else action.__struct_config__.tag
+    )
 
 
 def rule_of(action: Repair, catalogue: Catalogue = NEWEST) -> ActionRule | None:
@@ -95,9 +97,9 @@ def undo_of(actions: tuple[Repair, ...]) -> tuple[Repair, ...]:
     for action in reversed(actions):
         match action:
             case RollBack():
-                undo.append(RedeployRelease(action.service, action.generation.release))
-            case SetParameter(service, knob, old, new, about):
-                undo.append(SetParameter(service, knob, new, old, about))
+                undo.append(RedeployRelease(action.service, action.process_instance.release))
+            case SetParameter(service, parameter_kind, old, new, about):
+                undo.append(SetParameter(service, parameter_kind, new, old, about))
             case RevertChange():
                 undo.append(replace(action, expected=action.restored, restored=action.expected))
             case DrainReplica():
@@ -139,7 +141,7 @@ def plan(
     rules = filter(None, (rule_of(it, catalogue) for it in actions))
     reasons = {*approval_reasons, *(ALWAYS_ASKS for it in rules if it.always_asks)}
     rolled_back = (manifest.spec(it.service) for it in actions if isinstance(it, RollBack))
-    if catalogue.fold >= 5 and any(it is not None and it.stateful for it in rolled_back):
+    if catalogue.format_version >= 5 and any(it is not None and it.stateful for it in rolled_back):
         reasons.add(DATA_STORE_VERSION)
     return RemediationPlan(
         actions=actions,
@@ -156,8 +158,8 @@ def _is_valid_adjustment(action: SetParameter) -> bool:
     """Check that the action changes the value and that any automatic revert is within the time limit."""
     if not action.old or not action.new or action.old == action.new:
         return False
-    least = 1 if action.knob is RuntimeParameterKind.ADMITTED else 0
-    return least <= action.lapses_s <= MAX_AUTO_REVERT_S
+    min_lapse_s = 1 if action.parameter is RuntimeParameterKind.ADMITTED else 0
+    return min_lapse_s <= action.lapses_s <= MAX_AUTO_REVERT_S
 
 
 def _action_rejection_reason(action: Repair, manifest: Manifest, catalogue: Catalogue) -> str:
@@ -170,7 +172,7 @@ def _action_rejection_reason(action: Repair, manifest: Manifest, catalogue: Cata
     if not rule.proposable:
         return f"uses the action {tag_of(action)}, which is allowed only as an undo"
     if isinstance(action, RollBack) and (
-        spec.kind != "http" or action.to_release == action.generation.release
+        spec.kind != "http" or action.to_release == action.process_instance.release
     ):
         return "rolls back to the current release, or rolls back a service that has no releases"
     if isinstance(action, SetParameter) and not _is_valid_adjustment(action):
@@ -192,8 +194,8 @@ def plan_rejection_reason(
     count = len(proposed.actions)
     if count <= MAX_ITEMS and is_rolling(proposed, manifest, catalogue):
         count = max(Counter(node_of(it, manifest) for it in proposed.actions).values())
-    if not 1 <= count <= catalogue.most_actions:
-        return f"has {count} actions, but must have 1 to {catalogue.most_actions}"
+    if not 1 <= count <= catalogue.max_actions:
+        return f"has {count} actions, but must have 1 to {catalogue.max_actions}"
     for action in proposed.actions:
         if reason := _action_rejection_reason(action, manifest, catalogue):
             return reason

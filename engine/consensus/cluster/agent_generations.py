@@ -20,7 +20,7 @@ from engine.core.paths import DataPaths
 from engine.core.signing import Domain, Signer, Verifier
 from engine.core.types import AgentId, AuthorId
 
-MAX_GENERATIONS = 64
+MAX_KEY_VERSIONS = 64
 """Maximum number of successors of one agent. A swarm that needs more has a different problem."""
 
 
@@ -33,26 +33,26 @@ class SuccessorClaim(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     public_key: bytes
     signature: bytes
 
-    def holds(self, constitution: Genesis, verifier: Verifier) -> bool:
+    def holds(self, epoch_config: Genesis, verifier: Verifier) -> bool:
         """Check that this request is signed with the key that it names, for this cluster and epoch."""
-        claimed = KeyClaim(constitution.cluster, constitution.epoch, self.agent, self.public_key)
-        return self.epoch == constitution.epoch and verifier.verify(
+        claimed = KeyClaim(epoch_config.cluster, epoch_config.epoch, self.agent, self.public_key)
+        return self.epoch == epoch_config.epoch and verifier.verify(
             self.public_key, Domain.CLAIM, encode(claimed), self.signature
         )
 
 
 def publish_claim(
-    paths: DataPaths, agent: AgentId, generation: int, constitution: Genesis, signer: Signer
+    paths: DataPaths, agent: AgentId, key_version: int, epoch_config: Genesis, signer: Signer
 ) -> None:
     """Sign a replacement process's request to become ``agent``, and write it to a file.
 
     The file is written atomically. Operator commands read it.
     """
-    claimed = KeyClaim(constitution.cluster, constitution.epoch, agent, signer.public_key)
+    claimed = KeyClaim(epoch_config.cluster, epoch_config.epoch, agent, signer.public_key)
     signature = signer.sign(Domain.CLAIM, encode(claimed))
-    publish_key(paths, AuthorId(f"{agent}.{generation}"), signer)
-    claim = SuccessorClaim(agent, constitution.epoch, signer.public_key, signature)
-    replace_file(paths.claim(agent, generation), msgspec.json.encode(claim))
+    publish_key(paths, AuthorId(f"{agent}.{key_version}"), signer)
+    claim = SuccessorClaim(agent, epoch_config.epoch, signer.public_key, signature)
+    replace_file(paths.claim(agent, key_version), msgspec.json.encode(claim))
 
 
 def read_claim(path: Path) -> SuccessorClaim | None:
@@ -72,14 +72,14 @@ def read_claim(path: Path) -> SuccessorClaim | None:
         ) from None
 
 
-def generations(paths: DataPaths, agent: AgentId) -> list[int]:
+def key_versions(paths: DataPaths, agent: AgentId) -> list[int]:
     """Return the numbers of all processes ever started here to replace ``agent``, oldest first."""
     prefix = f"{agent}."
     found = (it.name.removeprefix(prefix) for it in paths.agents.glob(f"{prefix}*") if it.is_dir())
     return sorted(int(name) for name in found if name.isdecimal())
 
 
-def claimed_generations(paths: DataPaths, agent: AgentId) -> list[int]:
+def claimed_key_versions(paths: DataPaths, agent: AgentId) -> list[int]:
     """Return the numbers of all replacement processes of ``agent``, on this or another machine.
 
     Those on other machines are known by the signed requests that they sent.
@@ -89,20 +89,20 @@ def claimed_generations(paths: DataPaths, agent: AgentId) -> list[int]:
         it.name.removeprefix(prefix).removesuffix(".claim")
         for it in paths.public_keys.glob(f"{prefix}*.claim")
     )
-    return sorted({*generations(paths, agent), *(int(it) for it in claims if it.isdecimal())})
+    return sorted({*key_versions(paths, agent), *(int(it) for it in claims if it.isdecimal())})
 
 
-def active_generation(paths: DataPaths, agent: AgentId, constitution: Genesis) -> int:
+def active_key_version(paths: DataPaths, agent: AgentId, epoch_config: Genesis) -> int:
     """Return the number of the replacement process that now acts as ``agent``; 0 for the original.
 
     That is the process whose key is in the given epoch configuration.
     """
-    wanted = constitution.agent_keys()[agent]
-    for generation in claimed_generations(paths, agent):
+    wanted = epoch_config.agent_keys()[agent]
+    for key_version in claimed_key_versions(paths, agent):
         try:
-            claimed = read_claim(paths.claim(agent, generation))
+            claimed = read_claim(paths.claim(agent, key_version))
         except Malformed:
             continue
         if claimed is not None and claimed.public_key == wanted:
-            return generation
+            return key_version
     return 0

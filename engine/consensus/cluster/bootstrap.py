@@ -97,25 +97,25 @@ async def wait_for_file(path: Path) -> None:
 
 
 async def wait_for_files(
-    wanted: Sequence[Path], within_s: float, is_coming: Callable[[Path], bool] = lambda _: False
+    wanted: Sequence[Path], timeout_s: float, is_coming: Callable[[Path], bool] = lambda _: False
 ) -> None:
     """Wait until all files in ``wanted`` exist, and periodically log which are missing.
 
     ``is_coming`` checks whether the process that writes a file is still starting. The wait goes on
-    after ``within_s`` while that is so for all missing files, because an overloaded host is slow.
+    after ``timeout_s`` while that is so for all missing files, because an overloaded host is slow.
 
     Raises:
         Malformed: Some files did not appear in time. The message lists them.
     """
-    deadline = asyncio.get_running_loop().time() + within_s
+    deadline = asyncio.get_running_loop().time() + timeout_s
     while missing := [path for path in wanted if not path.exists()]:
         left_s = deadline - asyncio.get_running_loop().time()
         if left_s <= 0 and all(map(is_coming, missing)):
-            left_s = min(WAIT_LOG_INTERVAL_S, within_s)
+            left_s = min(WAIT_LOG_INTERVAL_S, timeout_s)
         elif left_s <= 0:
             names = ", ".join(path.name for path in missing)
             raise Malformed(
-                f"{missing[0].parent}: {names} did not appear within {within_s:.0f} s. "
+                f"{missing[0].parent}: {names} did not appear within {timeout_s:.0f} s. "
                 "Check the log of the process that writes each file."
             )
         try:
@@ -207,9 +207,9 @@ def trust_directory() -> Path:
 
 
 def _pin(genesis: Genesis) -> None:
-    folder = trust_directory()
-    folder.mkdir(parents=True, exist_ok=True)
-    genesis_file.write(genesis, folder / f"{genesis.cluster.hex()}.json")
+    directory = trust_directory()
+    directory.mkdir(parents=True, exist_ok=True)
+    genesis_file.write(genesis, directory / f"{genesis.cluster.hex()}.json")
 
 
 async def wait_for_genesis(paths: DataPaths) -> tuple[Genesis, Rules, Manifest]:
@@ -254,9 +254,9 @@ def _pin_first_genesis(paths: DataPaths) -> None:
         )
 
 
-def _is_group_writable(folder: Path) -> bool:
+def _is_group_writable(directory: Path) -> bool:
     """Check whether the given directory is owned by the current user and is group-writable."""
-    found = folder.stat()
+    found = directory.stat()
     return found.st_uid == os.geteuid() and bool(found.st_mode & stat.S_IWGRP)
 
 
@@ -279,10 +279,10 @@ def check_pins(genesis: Genesis, policy_path: Path, manifest_path: Path) -> tupl
         Malformed: A file is missing, invalid or does not match, or a newer release bootstrapped the cluster.
     """
     rules, manifest = read_rules(policy_path), read_manifest(manifest_path)
-    fold = genesis_catalogue(genesis.catalogue).fold
+    format_version = genesis_catalogue(genesis.catalogue).format_version
     for path, found_digest, pinned in (
         (policy_path, rules.digest, genesis.policy),
-        (manifest_path, manifest.digest_in(fold), genesis.manifest),
+        (manifest_path, manifest.digest_in(format_version), genesis.manifest),
     ):
         if found_digest != pinned:
             raise Malformed(

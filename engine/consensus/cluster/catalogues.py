@@ -40,7 +40,7 @@ class ActionRule(msgspec.Struct, frozen=True, omit_defaults=True):
 class Catalogue(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """The actions that plans may contain, and the format version of the state machine."""
 
-    fold: int
+    format_version: int = msgspec.field(name="fold")
     """The format version.
 
     1: the rules of the first release. 2: fleet, catalogue and operators can change at run time. 3:
@@ -49,7 +49,7 @@ class Catalogue(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
     actions and agreed attributes (``docs/adr/0008``).
     """
     rules: tuple[ActionRule, ...]
-    most_actions: int = 4
+    max_actions: int = msgspec.field(name="most_actions", default=4)
     """Maximum number of actions in one plan. From format 5.3 on, it applies to each node."""
     revision: int = 0
     """The revision of the format. Each one adds types or changes how the state machine applies them.
@@ -63,12 +63,14 @@ class Catalogue(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
     @property
     def version(self) -> tuple[int, int]:
         """The catalogue's format version and revision. A higher version allows more ledger operations."""
-        return (self.fold, self.revision)
+        return (self.format_version, self.revision)
 
     @property
     def label(self) -> str:
         """The version as people see it, such as ``3`` or ``4.1``."""
-        return f"{self.fold}.{self.revision}" if self.revision else str(self.fold)
+        return (
+            f"{self.format_version}.{self.revision}" if self.revision else str(self.format_version)
+        )
 
     @property
     def is_outdated(self) -> bool:
@@ -82,8 +84,8 @@ class Catalogue(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
     @property
     def digest(self) -> Digest:
         """The catalogue's hash, by which a genesis or an epoch configuration refers to it."""
-        if self.fold == 1:
-            return digest_of("catalogue", encode(self.rules), self.most_actions.to_bytes(2, "big"))
+        if self.format_version == 1:
+            return digest_of("catalogue", encode(self.rules), self.max_actions.to_bytes(2, "big"))
         return digest_of("catalogue", encode(self))
 
     def rule(self, action: str) -> ActionRule | None:
@@ -231,14 +233,14 @@ def require_supported_format(catalogue: Catalogue) -> None:
     Raises:
         Malformed: The format belongs to a newer release.
     """
-    known = [it.revision for it in RELEASED if it.fold == catalogue.fold]
+    known = [it.revision for it in RELEASED if it.format_version == catalogue.format_version]
     if known and catalogue.revision not in known:
         raise Malformed(
             f"this release does not support ledger format {catalogue.label}. Install a later release"
         )
     if not known:
         raise Malformed(
-            f"the cluster uses format {catalogue.fold}, but this release supports only "
-            f"formats up to {NEWEST.fold}. Restart with a newer release, which will "
+            f"the cluster uses format {catalogue.format_version}, but this release supports only "
+            f"formats up to {NEWEST.format_version}. Restart with a newer release, which will "
             "continue from the same ledger entry."
         )

@@ -31,7 +31,7 @@ from engine.core.types import (
 )
 from engine.observe.fleet.manifest import Manifest, ServiceSpec
 
-_RANK = {duty: place for place, duty in enumerate(OperatorRole)}
+_RANK = {role: rank for rank, role in enumerate(OperatorRole)}
 
 
 class EnrolledKey(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -45,7 +45,7 @@ class PendingInvitation(msgspec.Struct, frozen=True, forbid_unknown_fields=True)
     """A one-time key whose only use is to register the invitee's own key."""
 
     public_key: bytes
-    duty: OperatorRole
+    role: OperatorRole = msgspec.field(name="duty")
     until_ms: int
 
 
@@ -82,13 +82,13 @@ class Amendments(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     fleet: Manifest | None = None
     joined: tuple[ServiceSpec, ...] = ()
     """The services that f+1 agents have discovered since the last fleet change."""
-    duties: dict[AuthorId, OperatorRole] = {}
+    roles: dict[AuthorId, OperatorRole] = msgspec.field(name="duties", default={})
     """The roles of the operators. An operator who is not listed is an admin."""
     speakers: dict[AuthorId, bytes] = {}
     """The keys of the notifier processes, which relay responses on behalf of users."""
     posts: dict[AuthorId, EnrolledKey] = {}
     invitations: dict[AuthorId, PendingInvitation] = {}
-    places: dict[AuthorId, str] = {}
+    nodes: dict[AuthorId, str] = msgspec.field(name="places", default={})
     """The node of each agent, executor and external monitor that is not on the engine's own node."""
     join_tokens: dict[AuthorId, JoinToken] = {}
     """The active join tokens by name. Requires format 4 or later."""
@@ -149,9 +149,11 @@ class Amendments(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
         clients = {name: it.public_key for name, it in self.clients.items()}
         return {**self.speakers, **posted, **invited, **tokens, **self.devices, **clients}
 
-    def fleet_in(self, founding: Manifest) -> Manifest:
+    def fleet_in(self, bootstrap_fleet: Manifest) -> Manifest:
         """Return the fleet manifest that is in effect, given the cluster's initial manifest."""
-        return with_workloads(_with_services(self.fleet or founding, self.joined), self.workloads)
+        return with_workloads(
+            _with_services(self.fleet or bootstrap_fleet, self.joined), self.workloads
+        )
 
 
 class EffectivePolicy(NamedTuple):
@@ -160,12 +162,12 @@ class EffectivePolicy(NamedTuple):
     catalogue: Catalogue
     rules: Rules
     fleet: Manifest
-    duties: Mapping[AuthorId, OperatorRole] = {}
+    roles: Mapping[AuthorId, OperatorRole] = {}
 
     @property
-    def fold(self) -> int:
+    def format_version(self) -> int:
         """The format version that the state machine uses."""
-        return self.catalogue.fold
+        return self.catalogue.format_version
 
     def mode(self, plan: RemediationPlan) -> Policy:
         """Return the automation mode (observe, ask or auto) that applies to ``plan``.
@@ -192,13 +194,13 @@ class EffectivePolicy(NamedTuple):
 
     def in_words(self) -> str:
         """Describe the policy's automation modes, and how many services have modes of their own."""
-        own = sum(bool(spec.may) for spec in self.fleet.service)
+        own = sum(bool(spec.modes) for spec in self.fleet.service)
         more = f"; overridden for {own} service{'s' if own > 1 else ''}" if own else ""
         return f"{self.rules.in_words()}{more}"
 
-    def lets(self, operator: AuthorId, duty: OperatorRole) -> bool:
+    def lets(self, operator: AuthorId, role: OperatorRole) -> bool:
         """Check whether ``operator`` has the given role or a higher one."""
-        return _RANK[self.duties.get(operator, OperatorRole.GOVERN)] >= _RANK[duty]
+        return _RANK[self.roles.get(operator, OperatorRole.GOVERN)] >= _RANK[role]
 
     def amended(self, amendments: Amendments) -> EffectivePolicy:
         """Return this initial policy with ``amendments`` applied."""
@@ -206,7 +208,7 @@ class EffectivePolicy(NamedTuple):
             amendments.catalogue or self.catalogue,
             amendments.rules or self.rules,
             amendments.fleet_in(self.fleet),
-            amendments.duties,
+            amendments.roles,
         )
 
 

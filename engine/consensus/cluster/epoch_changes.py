@@ -17,7 +17,7 @@ from engine.consensus.cluster.key_holders import KeyIssuer
 from engine.consensus.cluster.next_epoch import (
     INVITATION_UNUSABLE,
     RETRY_HINT,
-    AgentSighting,
+    AgentObservation,
     Change,
     OperatorChange,
     PendingEpoch,
@@ -64,7 +64,7 @@ from engine.observe.fleet.manifest import Manifest, decode_fleet
 
 MAX_CHANGES = 16
 """Maximum number of changes accepted in one epoch. Further changes are ignored until the next."""
-MAX_SIGHTINGS = 64
+MAX_DISCOVERIES = 64
 """Maximum number of new services that one agent may report in one epoch."""
 MAX_OPERATORS = 64
 MAX_POSTS = 256
@@ -93,7 +93,7 @@ class EpochChanges(PendingEpoch):
         if objection:
             return objection
         if isinstance(change, ServiceDiscovered | InvitationExpired):
-            self.ordered.append(AgentSighting(author, change))
+            self.ordered.append(AgentObservation(author, change))
             agreed = {*self.expired, *(spec.name for spec in self.joining)}
             if (
                 change.name if isinstance(change, InvitationExpired) else change.service
@@ -115,7 +115,7 @@ class EpochChanges(PendingEpoch):
             | ClientAuthorized,
         ):
             self.used.add(change.public_key)
-            if self.catalogue.fold >= KeyIssuer.SINCE:
+            if self.catalogue.format_version >= KeyIssuer.SINCE:
                 self.ordered.append(KeyIssuer(change.name, author))
         return ""
 
@@ -125,7 +125,7 @@ class EpochChanges(PendingEpoch):
         """Return why this configuration change would be rejected, or an empty string if it is valid."""
         if not self._may_order(author, change):
             return "the signer is not authorized to make this change"
-        if epoch != self.constitution.epoch:
+        if epoch != self.epoch_config.epoch:
             return "the change was signed for the configuration of another cluster or epoch"
         if not self.catalogue.allows(type(change)) and not isinstance(change, CatalogueUpgraded):
             return self._too_new
@@ -158,7 +158,7 @@ class EpochChanges(PendingEpoch):
         )
 
     def _may_order(self, author: AuthorId, change: Change) -> bool:
-        now = self.constitution
+        now = self.epoch_config
         if isinstance(change, ServiceDiscovered | InvitationExpired):
             return author in now.agent_keys()
         if isinstance(change, WorkloadsChanged):
@@ -167,16 +167,16 @@ class EpochChanges(PendingEpoch):
             return author == change.name and author in amendments_of(now).invitations
         if isinstance(change, NodeJoined):
             return author == change.token and author in amendments_of(now).join_tokens
-        if self.catalogue.fold >= KeyIssuer.SINCE and any(
+        if self.catalogue.format_version >= KeyIssuer.SINCE and any(
             isinstance(it, KeyRevoked) and it.name == author for it in self.ordered
         ):
             return False  # The key is valid until the epoch ends, but must not issue another one.
         if isinstance(change, DeviceEnrolled) or self.revokes_own_device(author, change):
             return author in now.operators
-        duties = amendments_of(now).duties
+        roles = amendments_of(now).roles
         return (
             author in now.operators
-            and duties.get(author, OperatorRole.GOVERN) is OperatorRole.GOVERN
+            and roles.get(author, OperatorRole.GOVERN) is OperatorRole.GOVERN
         )
 
     def _objection_to(self, author: AuthorId, change: Change) -> str:  # noqa: C901 -- one line an order
@@ -198,7 +198,7 @@ class EpochChanges(PendingEpoch):
                 case KeyRevoked():
                     return self._objection_to_dismissal(author, change)
                 case ServiceDiscovered():
-                    return self._objection_to_sighting(author, change)
+                    return self._objection_to_discovery(author, change)
                 case FleetEdited():
                     return self._objection_to_edits(change)
                 case MemberEnrolled() | OperatorInvited():
@@ -223,12 +223,12 @@ class EpochChanges(PendingEpoch):
             return str(error)
 
     def _objection_to_key(self, change: AgentKeyReplaced) -> str:
-        if change.agent not in self.constitution.agent_keys():
+        if change.agent not in self.epoch_config.agent_keys():
             return "no such agent"
         return self._objection_to_holder(change.agent, change.public_key, change.claim)
 
     def _objection_to_holder(self, name: AuthorId, public_key: bytes, claimed: bytes) -> str:
-        now = self.constitution
+        now = self.epoch_config
         if len(public_key) != 32 or public_key in self.used:
             return "the key is not an Ed25519 key, or was used before"
         body = encode(KeyClaim(now.cluster, now.epoch, AgentId(name), public_key))
@@ -243,13 +243,13 @@ class EpochChanges(PendingEpoch):
             return f"invalid policy: {error}"
         # Compare with the pending policy, so that a change can be reverted before it takes effect.
         due = self.rules
-        if wanted.digest == (self.constitution.policy if due is None else due.digest):
+        if wanted.digest == (self.epoch_config.policy if due is None else due.digest):
             return "this policy is already in effect or pending"
         return ""
 
     def _objection_to_fleet(self, change: FleetReplaced) -> str:
         fleet = decode_fleet(change.fleet)
-        if fleet.format > self.catalogue.fold or self._has_newer_fields(fleet):
+        if fleet.format > self.catalogue.format_version or self._has_newer_fields(fleet):
             return self._too_new
         return (
             "this list of services is already in effect or pending"
@@ -266,11 +266,11 @@ class EpochChanges(PendingEpoch):
         return "this action catalogue is already in effect or pending" if wanted == due else ""
 
     def _objection_to_appointment(self, change: RoleGranted) -> str:
-        now, name = self.constitution, change.name
+        now, name = self.epoch_config, change.name
         if not name or len(name) > MAX_TEXT or name in {ACTUATOR, PROBE, *now.agent_keys()}:
             return NAME_UNAVAILABLE
         speakers = amendments_of(now).speakers
-        if name in (speakers if change.duty is not None else now.operators):
+        if name in (speakers if change.role is not None else now.operators):
             return NAME_UNAVAILABLE
         if name in {*self.due.posts, *self.due.expiring, *self.due.devices, *self.due.clients}:
             return NAME_UNAVAILABLE
@@ -285,17 +285,19 @@ class EpochChanges(PendingEpoch):
             return "no such operator"
         return ""
 
-    def _objection_to_sighting(self, author: AuthorId, change: ServiceDiscovered) -> str:
+    def _objection_to_discovery(self, author: AuthorId, change: ServiceDiscovered) -> str:
         sighted_service_spec(change)
-        seen = [it for it in self.ordered if isinstance(it, AgentSighting) and it.agent == author]
-        if len(seen) >= MAX_SIGHTINGS:
+        seen = [
+            it for it in self.ordered if isinstance(it, AgentObservation) and it.agent == author
+        ]
+        if len(seen) >= MAX_DISCOVERIES:
             return (
-                f"{MAX_SIGHTINGS} services that this agent discovered already wait for the "
+                f"{MAX_DISCOVERIES} services that this agent discovered already wait for the "
                 "next epoch"
             )
-        if AgentSighting(author, change) in seen:
+        if AgentObservation(author, change) in seen:
             return "this agent has already reported this"
-        known = amendments_of(self.constitution)
+        known = amendments_of(self.epoch_config)
         fleet = known.fleet.service if known.fleet is not None else ()
         if change.service in {spec.name for spec in (*fleet, *known.joined)}:
             return "the service is already monitored"
@@ -308,7 +310,7 @@ class EpochChanges(PendingEpoch):
         # edited yet.
         due = self.ordered_so_far
         if due.fleet is None:
-            self._require_founding(decode_edits(change.edits).fleet)
+            self._require_bootstrap_fleet(decode_edits(change.edits).fleet)
         return self._too_new if self._has_newer_fields(fleet_after(change, due)) else ""
 
     def _objection_to_workloads(self, change: WorkloadsChanged) -> str:
@@ -331,22 +333,22 @@ class EpochChanges(PendingEpoch):
             return True
         return not self.catalogue.allows(RunCommand) and any(it.commands for it in fleet.service)
 
-    def _require_founding(self, fleet: bytes) -> None:
-        founding = decode_fleet(fleet)
-        if self.constitution.manifest not in (founding.digest, founding.digest_in(1)):
+    def _require_bootstrap_fleet(self, fleet: bytes) -> None:
+        bootstrap_fleet = decode_fleet(fleet)
+        if self.epoch_config.manifest not in (bootstrap_fleet.digest, bootstrap_fleet.digest_in(1)):
             raise Malformed(
                 "the list of services differs from the one that this cluster was bootstrapped with"
             )
 
     def _objection_to_newcomer(self, change: MemberEnrolled | OperatorInvited) -> str:
         due, name = self.due, change.name
-        taken = {ACTUATOR, PROBE, *self.constitution.agent_keys(), *self.operators, *due.keys}
+        taken = {ACTUATOR, PROBE, *self.epoch_config.agent_keys(), *self.operators, *due.keys}
         if not name or len(name) > MAX_TEXT or name in taken:
             return NAME_UNAVAILABLE
-        most = MAX_POSTS if isinstance(change, MemberEnrolled) else MAX_INVITATIONS
-        if len(due.posts if isinstance(change, MemberEnrolled) else due.invitations) >= most:
-            return f"the limit of {most} is reached; revoke one first"
-        if isinstance(change, MemberEnrolled) and len(change.place) > MAX_TEXT:
+        limit = MAX_POSTS if isinstance(change, MemberEnrolled) else MAX_INVITATIONS
+        if len(due.posts if isinstance(change, MemberEnrolled) else due.invitations) >= limit:
+            return f"the limit of {limit} is reached; revoke one first"
+        if isinstance(change, MemberEnrolled) and len(change.node) > MAX_TEXT:
             return f"a node name can have at most {MAX_TEXT} characters"
         return self._objection_to_holder(name, change.public_key, change.claim)
 
@@ -359,19 +361,19 @@ class EpochChanges(PendingEpoch):
 
     def _objection_to_move(self, change: MemberMoved) -> str:
         due = self.due
-        if change.name not in {*self.constitution.agent_keys(), *due.posts}:
+        if change.name not in {*self.epoch_config.agent_keys(), *due.posts}:
             return "no such agent, executor or external monitor"
-        if len(change.place) > MAX_TEXT:
+        if len(change.node) > MAX_TEXT:
             return f"a node name can have at most {MAX_TEXT} characters"
-        stands = due.places.get(change.name, "")
-        return "it is already on that node" if stands == change.place else ""
+        current_node = due.nodes.get(change.name, "")
+        return "it is already on that node" if current_node == change.node else ""
 
     def _objection_to_expiry(self, author: AuthorId, change: InvitationExpired) -> str:
-        if change.name not in amendments_of(self.constitution).expiring:
+        if change.name not in amendments_of(self.epoch_config).expiring:
             return "there is no invitation with this name"
         return (
             "this agent has already reported this"
-            if AgentSighting(author, change) in self.ordered
+            if AgentObservation(author, change) in self.ordered
             else ""
         )
 
@@ -379,10 +381,10 @@ class EpochChanges(PendingEpoch):
 
     def is_name_free(self, name: AuthorId) -> bool:
         """Check whether ``name`` is unused by all nodes and registered keys, in this epoch and the next."""
-        due, now = self.due, self.constitution
+        due, now = self.due, self.epoch_config
         used = {ACTUATOR, PROBE, *now.author_keys(), *self.operators, *due.keys}
         services = due.fleet.service if due.fleet is not None else ()
-        nodes = {*due.places.values(), *(spec.place for spec in services)}
+        nodes = {*due.nodes.values(), *(spec.node for spec in services)}
         return is_node_name(name) and name not in used and name not in nodes
 
     def _objection_to_join_token(self, change: JoinTokenCreated) -> str:
@@ -391,8 +393,8 @@ class EpochChanges(PendingEpoch):
             return NAME_IN_USE
         if len(due.join_tokens) >= MAX_JOIN_TOKENS:
             return f"the limit of {MAX_JOIN_TOKENS} join tokens is reached; revoke one first"
-        if due.fleet is None or change.founding:
-            self._require_founding(change.founding)
+        if due.fleet is None or change.bootstrap_fleet:
+            self._require_bootstrap_fleet(change.bootstrap_fleet)
         return self._objection_to_holder(change.name, change.public_key, change.claim)
 
     def _objection_to_join(self, change: NodeJoined) -> str:
@@ -421,7 +423,7 @@ class EpochChanges(PendingEpoch):
         if not isinstance(change, KeyRevoked):
             return isinstance(change, DeviceEnrolled)
         enrolled = (it.name for it in self.ordered if isinstance(it, DeviceEnrolled))
-        return change.name in {*amendments_of(self.constitution).devices, *enrolled}
+        return change.name in {*amendments_of(self.epoch_config).devices, *enrolled}
 
     def _objection_to_device(self, author: AuthorId, change: DeviceEnrolled) -> str:
         if any(isinstance(it, RoleGranted) and it.name == author for it in self.ordered):
@@ -444,6 +446,6 @@ class EpochChanges(PendingEpoch):
             return f"the limit of {MAX_CLIENTS} API clients is reached; revoke one first"
         return self._objection_to_holder(change.name, change.public_key, change.claim)
 
-    def following(self, charter: Genesis) -> EpochChanges:
+    def following(self, epoch_config: Genesis) -> EpochChanges:
         """Return an empty set of changes for the next epoch. Keys that were used before stay unusable."""
-        return EpochChanges(charter, self.verifier, self.period, self.used)
+        return EpochChanges(epoch_config, self.verifier, self.period, self.used)

@@ -48,7 +48,7 @@ class EpochConfig(Genesis, frozen=True, forbid_unknown_fields=True):
     Its keys are valid from the ledger entry that follows entry number ``after``.
     """
 
-    founded: Digest
+    genesis_digest: Digest = msgspec.field(name="founded")
     """The cluster ID, which is always the digest of the genesis."""
     after: int
     """The number of the previous epoch's last entry."""
@@ -90,7 +90,7 @@ class EpochConfig(Genesis, frozen=True, forbid_unknown_fields=True):
     @property
     def cluster(self) -> Digest:
         """The cluster ID, which is the same in all epochs."""
-        return self.founded
+        return self.genesis_digest
 
     @property
     def base(self) -> tuple[int, Digest]:
@@ -105,56 +105,64 @@ class EpochConfig(Genesis, frozen=True, forbid_unknown_fields=True):
 NO_AMENDMENTS = Amendments()
 
 
-def amendments_of(constitution: Genesis) -> Amendments:
+def amendments_of(epoch_config: Genesis) -> Amendments:
     """Return all configuration changes made between bootstrap and the given epoch."""
-    return constitution.amendments if isinstance(constitution, EpochConfig) else NO_AMENDMENTS
+    return epoch_config.amendments if isinstance(epoch_config, EpochConfig) else NO_AMENDMENTS
 
 
-def has_weak_quorum(voices: Iterable[AuthorId], constitution: Genesis) -> bool:
+def has_weak_quorum(voters: Iterable[AuthorId], epoch_config: Genesis) -> bool:
     """Check whether the given authors are enough to include at least one honest one.
 
     That takes f+1, where f is the number of faulty agents tolerated. Authors on the same node count
     as one, because an attacker who controls the node controls them all.
     """
-    places = amendments_of(constitution).places
-    apart = {("place", places[it]) if it in places else ("alone", it) for it in voices}
-    return len(apart) > constitution.f
+    nodes = amendments_of(epoch_config).nodes
+    apart = {("place", nodes[it]) if it in nodes else ("alone", it) for it in voters}
+    return len(apart) > epoch_config.f
 
 
-def effective_policy_of(constitution: Genesis, founding: EffectivePolicy) -> EffectivePolicy:
+def effective_policy_of(
+    epoch_config: Genesis, bootstrap_policy: EffectivePolicy
+) -> EffectivePolicy:
     """Return the effective policy of an epoch, given the cluster's initial policy."""
-    return founding.amended(amendments_of(constitution))
+    return bootstrap_policy.amended(amendments_of(epoch_config))
 
 
-def catalogue_of(constitution: Genesis) -> Catalogue:
+def catalogue_of(epoch_config: Genesis) -> Catalogue:
     """Return the catalogue of allowed actions that is in effect in the given epoch.
 
     Raises:
         Malformed: The cluster was bootstrapped by a newer release.
     """
-    return amendments_of(constitution).catalogue or genesis_catalogue(constitution.catalogue)
+    return amendments_of(epoch_config).catalogue or genesis_catalogue(epoch_config.catalogue)
 
 
-def cluster_checkpoint_period(founding: Genesis) -> int:
+def cluster_checkpoint_period(genesis: Genesis) -> int:
     """Return the number of entries between checkpoints. It is fixed for the life of the cluster."""
-    most = checkpoint_period_of(founding.n, founding.f)
-    return most if genesis_catalogue(founding.catalogue).fold == 1 else min(most, SHORT_PERIOD)
+    max_period = checkpoint_period_of(genesis.n, genesis.f)
+    return (
+        max_period
+        if genesis_catalogue(genesis.catalogue).format_version == 1
+        else min(max_period, SHORT_PERIOD)
+    )
 
 
-def rules_of(constitution: Genesis, founding: Rules) -> Rules:
+def rules_of(epoch_config: Genesis, bootstrap_rules: Rules) -> Rules:
     """Return the policy rules of an epoch, given the cluster's initial rules."""
-    return amendments_of(constitution).rules or founding
+    return amendments_of(epoch_config).rules or bootstrap_rules
 
 
-def describe_epoch_changes(charter: Genesis, before: Genesis, founding: Rules) -> str:
+def describe_epoch_changes(epoch_config: Genesis, before: Genesis, bootstrap_rules: Rules) -> str:
     """Describe how an epoch's configuration differs from that of the previous epoch."""
-    old, keys = before.agent_keys(), charter.agent_keys()
+    old, keys = before.agent_keys(), epoch_config.agent_keys()
     replaced = sorted(agent for agent, key in keys.items() if old[agent] != key)
     words = [f"new key for {', '.join(replaced)}"] if replaced else []
-    rules = describe_policy_changes(rules_of(before, founding), rules_of(charter, founding))
+    rules = describe_policy_changes(
+        rules_of(before, bootstrap_rules), rules_of(epoch_config, bootstrap_rules)
+    )
     words += [f"policy {', '.join(rules)}"] if rules else []
-    words += _describe_amendments(amendments_of(before), amendments_of(charter))
-    words += _describe_signer_changes(before, charter)
+    words += _describe_amendments(amendments_of(before), amendments_of(epoch_config))
+    words += _describe_signer_changes(before, epoch_config)
     return "; ".join(words) or "the pending changes were reverted"
 
 
@@ -172,9 +180,9 @@ def _describe_amendments(old: Amendments, new: Amendments) -> Sequence[str]:
     return words
 
 
-def _describe_signer_changes(before: Genesis, charter: Genesis) -> Sequence[str]:
-    old, new = before.author_keys(), charter.author_keys()
-    agents = {str(agent) for agent in charter.agent_keys()}
+def _describe_signer_changes(before: Genesis, epoch_config: Genesis) -> Sequence[str]:
+    old, new = before.author_keys(), epoch_config.author_keys()
+    agents = {str(agent) for agent in epoch_config.agent_keys()}
     given = sorted(name for name, key in new.items() if old.get(name) != key and name not in agents)
     gone = sorted(name for name in old if name not in new)
     words = [f"key added for {', '.join(given)}"] if given else []
@@ -190,12 +198,12 @@ class KeyClaim(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fiel
     public_key: bytes
 
 
-def claim(agent: AgentId, constitution: Genesis, signer: Signer) -> bytes:
+def claim(agent: AgentId, epoch_config: Genesis, signer: Signer) -> bytes:
     """Return the signature with which a new process requests that its key become the key of ``agent``.
 
     The signature proves possession of the key, and is valid only in the given epoch.
     """
-    return sign_key_claim(AuthorId(agent), constitution.cluster, constitution.epoch, signer)
+    return sign_key_claim(AuthorId(agent), epoch_config.cluster, epoch_config.epoch, signer)
 
 
 def sign_key_claim(name: AuthorId, cluster: Digest, epoch: int, signer: Signer) -> bytes:

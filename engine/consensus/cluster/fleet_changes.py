@@ -34,7 +34,7 @@ def differences(before: Manifest, after: Manifest) -> Iterator[str]:
             if after.earns_trust
             else "only the policy determines which fixes need approval"
         )
-    if before.objective != after.objective:
+    if before.slo != after.slo:
         yield "changed SLO"
     if before.host_watch != after.host_watch:
         yield "changed which services of this host are discovered"
@@ -58,7 +58,7 @@ def merge_discovered_services(wanted: Manifest, before: Manifest) -> Manifest:
     more = tuple(
         it
         for it in before.service
-        if it.workload.partition("/")[0] in (namespaces if it.may else automatic)
+        if it.workload.partition("/")[0] in (namespaces if it.modes else automatic)
         and (it.found or not it.is_on_host)
         and it.name not in names
         and it.workload not in listed
@@ -101,11 +101,11 @@ def merge_remote_services(wanted: Manifest, before: Manifest) -> Manifest:
     A service that was moved to another node stays there. The nodes' permissions to act while
     disconnected are kept.
     """
-    away = {it.name: it for it in before.service if it.place}
+    away = {it.name: it for it in before.service if it.node}
     if not away:
         return wanted
     services = tuple(
-        msgspec.structs.replace(it, place=old.place, bound=old.bound, commands=old.commands)
+        msgspec.structs.replace(it, node=old.node, bound=old.bound, commands=old.commands)
         if (old := away.get(it.name)) is not None
         else it
         for it in wanted.service
@@ -123,29 +123,29 @@ def merge_remote_services(wanted: Manifest, before: Manifest) -> Manifest:
     )
 
 
-def with_node_actions(fleet: Manifest, place: str, reported: Iterable[ServiceSpec]) -> Manifest:
+def with_node_actions(fleet: Manifest, node: str, reported: Iterable[ServiceSpec]) -> Manifest:
     """Return ``fleet`` with the user-defined actions that a node has ``reported`` for its own services."""
     commands = {it.name: it.commands for it in reported}
     services = tuple(
         msgspec.structs.replace(it, commands=commands.get(it.name, it.commands))
-        if it.place == place
+        if it.node == node
         else it
         for it in fleet.service
     )
     return msgspec.structs.replace(fleet, service=services)
 
 
-def remove_node_services(fleet: Manifest, place: str) -> Manifest:
+def remove_node_services(fleet: Manifest, node: str) -> Manifest:
     """Return the fleet manifest without the given node's services and their calls, SLOs and permits."""
-    gone = {str(it.name) for it in fleet.service if it.place == place}
-    objective = fleet.objective
-    if objective.service in gone:
-        objective = msgspec.structs.replace(objective, service="")
+    gone = {str(it.name) for it in fleet.service if it.node == node}
+    slo = fleet.slo
+    if slo.service in gone:
+        slo = msgspec.structs.replace(slo, service="")
     return msgspec.structs.replace(
         fleet,
-        objective=objective,
+        slo=slo,
         service=tuple(it for it in fleet.service if str(it.name) not in gone),
         call=tuple(it for it in fleet.call if not gone & {it.caller, it.callee}),
-        promise=tuple(it for it in fleet.promise if it.service not in gone),
+        extra_slos=tuple(it for it in fleet.extra_slos if it.service not in gone),
         permit=tuple(it for it in fleet.permit if str(it.service) not in gone),
     )

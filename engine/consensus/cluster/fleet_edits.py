@@ -120,10 +120,10 @@ def _diff_values(at: tuple[str, ...], old: Any, new: Any) -> Iterator[Edit]:  # 
 
 
 def _edit_row(
-    rows: dict[tuple[str, ...], Any], table: str, place: tuple[str, ...], edit: Edit
+    rows: dict[tuple[str, ...], Any], table: str, key_path: tuple[str, ...], edit: Edit
 ) -> None:
     named = 1 if table == "service" else 3
-    key, rest = place[:named], place[named:]
+    key, rest = key_path[:named], key_path[named:]
     row = rows.get(key)
     if not rest:
         new = _compare_and_swap(edit, row)
@@ -159,14 +159,14 @@ def _row(table: str, value: object, edit: Edit) -> Any:  # noqa: ANN401 -- of ei
         raise Malformed(f"{_edit_path(edit)}: {error}") from None
 
 
-def _compare_and_swap(edit: Edit, stands: Any) -> Any:  # noqa: ANN401 -- any value of a fleet
+def _compare_and_swap(edit: Edit, current: Any) -> Any:  # noqa: ANN401 -- any value of a fleet
     """Return the edit's new value, provided that the current value is the one that the edit expects.
 
     Raises:
         Malformed: The current value differs from the edit's old value.
     """
-    if _bytes_of(stands) != edit.old:
-        now = "nothing" if stands is None else msgspec.json.encode(stands).decode()[:80]
+    if _bytes_of(current) != edit.old:
+        now = "nothing" if current is None else msgspec.json.encode(current).decode()[:80]
         raise Malformed(
             f"{_edit_path(edit)} was changed by another command and is {now} by now; check "
             "the new value, then run the command again"

@@ -59,7 +59,7 @@ def _names(fleet: Manifest) -> Iterator[str]:
     for spec in fleet.service:
         yield from (spec.name, *spec.aliases)
     yield from (call.caller for call in fleet.call)
-    yield from (slo.subject for slo in fleet.promises)
+    yield from (slo.subject for slo in fleet.slos)
 
 
 def fleet_with_node(fleet: Manifest, joined: NodeJoined, mode: Policy) -> Manifest:
@@ -85,8 +85,8 @@ def fleet_with_node(fleet: Manifest, joined: NodeJoined, mode: Policy) -> Manife
     services = tuple(
         msgspec.structs.replace(
             spec,
-            place=str(joined.name),
-            may={EVERY_REPAIR: mode},
+            node=str(joined.name),
+            modes={EVERY_REPAIR: mode},
             aliases=tuple(it for it in spec.aliases if name_key(it) not in used),
         )
         for spec in found.service

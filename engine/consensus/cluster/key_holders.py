@@ -43,9 +43,9 @@ def apply_key_changes(  # noqa: C901 -- one case for each order
 
     Expired invitations and join tokens are removed.
     """
-    speakers, duties, posts = dict(due.speakers), dict(due.duties), dict(due.posts)
+    speakers, roles, posts = dict(due.speakers), dict(due.roles), dict(due.posts)
     invitations, tokens = dict(due.invitations), dict(due.join_tokens)
-    places, issuers = dict(due.places), dict(due.issuers)
+    nodes, issuers = dict(due.nodes), dict(due.issuers)
     devices, clients = dict(due.devices), dict(due.clients)
 
     def void(names: Iterable[AuthorId]) -> None:
@@ -63,21 +63,21 @@ def apply_key_changes(  # noqa: C901 -- one case for each order
 
     for it in orders:
         match it:
-            case RoleGranted(duty=None):
+            case RoleGranted(role=None):
                 speakers[it.name] = it.public_key
-            case RoleGranted(duty=duty) if duty is not None:
-                duties[it.name] = duty
+            case RoleGranted(role=role) if role is not None:
+                roles[it.name] = role
                 revoke_devices(it.name)  # The grant replaces the key that enrolled them.
             case MemberEnrolled():
                 posts[it.name] = EnrolledKey(it.post, it.public_key)
-                places[it.name] = it.place
+                nodes[it.name] = it.node
             case NodeJoined():
-                posts[it.name] = EnrolledKey(EnrolledRole.HANDS, it.public_key)
-                places[it.name] = it.name
+                posts[it.name] = EnrolledKey(EnrolledRole.EXECUTOR, it.public_key)
+                nodes[it.name] = it.name
             case MemberMoved():
-                places[it.name] = it.place
+                nodes[it.name] = it.node
             case OperatorInvited():
-                invitations[it.name] = PendingInvitation(it.public_key, it.duty, it.until_ms)
+                invitations[it.name] = PendingInvitation(it.public_key, it.role, it.until_ms)
             case JoinTokenCreated():
                 tokens[it.name] = JoinToken(it.public_key, it.mode, it.until_ms)
             case DeviceEnrolled():
@@ -87,9 +87,9 @@ def apply_key_changes(  # noqa: C901 -- one case for each order
             case KeyIssuer():
                 issuers[it.name] = it.issuer
             case InvitationAccepted() if it.name in invitations:
-                duties[it.name] = invitations.pop(it.name).duty
+                roles[it.name] = invitations.pop(it.name).role
             case KeyRevoked():
-                for held in (speakers, duties, posts, invitations, tokens, places, issuers):
+                for held in (speakers, roles, posts, invitations, tokens, nodes, issuers):
                     held.pop(it.name, None)
                 devices.pop(it.name, None)
                 clients.pop(it.name, None)
@@ -101,12 +101,12 @@ def apply_key_changes(  # noqa: C901 -- one case for each order
     return msgspec.structs.replace(
         due,
         speakers=speakers,
-        duties=duties,
+        roles=roles,
         posts=posts,
         invitations=invitations,
         join_tokens=tokens,
         issuers=issuers,
         devices=devices,
         clients=clients,
-        places={name: place for name, place in places.items() if place},
+        nodes={name: node for name, node in nodes.items() if node},
     )

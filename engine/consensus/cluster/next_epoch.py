@@ -56,7 +56,7 @@ Released clients search rejections for this phrase and the next one, so neither 
 INVITATION_UNUSABLE = "this invitation is used, withdrawn or over"
 
 
-class AgentSighting(NamedTuple):
+class AgentObservation(NamedTuple):
     """One agent's report of a new service, or of an expired invitation or join token.
 
     It takes effect once f+1 agents have reported the same, so that at least one is honest.
@@ -93,7 +93,7 @@ class PendingEpoch:
     """The configuration changes that await the next epoch, and the entry at which this epoch ends."""
 
     def __init__(
-        self, constitution: Genesis, verifier: Verifier, period: int, used: Iterable[bytes] = ()
+        self, epoch_config: Genesis, verifier: Verifier, period: int, used: Iterable[bytes] = ()
     ) -> None:
         """Start the given epoch with no pending configuration changes.
 
@@ -103,21 +103,21 @@ class PendingEpoch:
         Raises:
             Malformed: The epoch uses the format of a newer release.
         """
-        self.constitution = constitution
-        self.catalogue = catalogue_of(constitution)
+        self.epoch_config = epoch_config
+        self.catalogue = catalogue_of(epoch_config)
         require_supported_format(self.catalogue)
         self.period = period
-        self.ordered: list[OperatorChange | AgentSighting | KeyIssuer] = []
+        self.ordered: list[OperatorChange | AgentObservation | KeyIssuer] = []
         """The accepted changes and the agents' reports, in log order."""
         self.first = 0
         """The number of the entry with the first change, or 0 if there is none yet."""
         self.verifier = verifier
-        self.used = {*used, *constitution.author_keys().values()}
+        self.used = {*used, *epoch_config.author_keys().values()}
         """All keys that were ever active or pending. None of them may be reused."""
 
     def resume(
         self,
-        ordered: Iterable[OperatorChange | AgentSighting | KeyIssuer],
+        ordered: Iterable[OperatorChange | AgentObservation | KeyIssuer],
         first: int,
         used: Iterable[bytes],
     ) -> None:
@@ -130,7 +130,7 @@ class PendingEpoch:
     @property
     def orders(self) -> list[OperatorChange]:
         """The pending configuration changes from operators, invitees and joining nodes."""
-        return [it for it in self.ordered if not isinstance(it, AgentSighting | KeyIssuer)]
+        return [it for it in self.ordered if not isinstance(it, AgentObservation | KeyIssuer)]
 
     @property
     def pending(self) -> dict[AgentId, AgentKeyReplaced]:
@@ -156,11 +156,11 @@ class PendingEpoch:
 
     @property
     def _agreed(self) -> list[ServiceDiscovered | InvitationExpired]:
-        voices: dict[ServiceDiscovered | InvitationExpired, set[AuthorId]] = {}
+        votes: dict[ServiceDiscovered | InvitationExpired, set[AuthorId]] = {}
         for it in self.ordered:
-            if isinstance(it, AgentSighting):
-                voices.setdefault(it.sighted, set()).add(it.agent)
-        return [it for it, who in voices.items() if has_weak_quorum(who, self.constitution)]
+            if isinstance(it, AgentObservation):
+                votes.setdefault(it.sighted, set()).add(it.agent)
+        return [it for it, who in votes.items() if has_weak_quorum(who, self.epoch_config)]
 
     @property
     def boundary(self) -> int | None:
@@ -177,9 +177,9 @@ class PendingEpoch:
 
     # --- the next epoch -------------------------------------------------------------------------
 
-    def charter(self, chain: bytes) -> EpochConfig:
+    def build_next_config(self, chain: bytes) -> EpochConfig:
         """Build the next epoch's configuration, given the ledger's hash after this epoch's last entry."""
-        now, boundary, pending = self.constitution, self.boundary, self.pending
+        now, boundary, pending = self.epoch_config, self.boundary, self.pending
         assert boundary is not None, "an epoch ends only when something changes"
         members = tuple(
             AgentMember(
@@ -201,7 +201,7 @@ class PendingEpoch:
             policy=now.policy if due.rules is None else due.rules.digest,
             catalogue=now.catalogue if due.catalogue is None else due.catalogue.digest,
             manifest=now.manifest if due.fleet is None else due.fleet.digest,
-            founded=now.cluster,
+            genesis_digest=now.cluster,
             after=boundary,
             begins=self._beginning(Digest(chain), due),
         )
@@ -216,7 +216,7 @@ class PendingEpoch:
     @property
     def ordered_so_far(self) -> Amendments:
         """The next epoch's rules, catalogue and fleet, without the services discovered in this epoch."""
-        due = amendments_of(self.constitution)
+        due = amendments_of(self.epoch_config)
         if self.rules is not None:
             due = msgspec.structs.replace(due, rules=self.rules)
         for it in self.orders:
@@ -228,7 +228,7 @@ class PendingEpoch:
                 case FleetEdited():
                     due = due.with_fleet(fleet_after(it, due))
                 case JoinTokenCreated() if due.fleet is None:
-                    due = msgspec.structs.replace(due, fleet=decode_fleet(it.founding))
+                    due = msgspec.structs.replace(due, fleet=decode_fleet(it.bootstrap_fleet))
                 case NodeJoined():
                     due = due.with_fleet(fleet_after_join(it, due))
                 case WorkloadsChanged():
@@ -237,16 +237,16 @@ class PendingEpoch:
                     pass
         if due.catalogue == self.catalogue:
             # A change that was submitted and then reverted has no effect.
-            due = msgspec.structs.replace(due, catalogue=amendments_of(self.constitution).catalogue)
+            due = msgspec.structs.replace(due, catalogue=amendments_of(self.epoch_config).catalogue)
         return due
 
     @property
     def operators(self) -> dict[AuthorId, bytes]:
         """The operators of the next epoch, with their public keys."""
-        operators = dict(self.constitution.operators)
+        operators = dict(self.epoch_config.operators)
         for it in self.orders:
             if isinstance(it, InvitationAccepted) or (
-                isinstance(it, RoleGranted) and it.duty is not None
+                isinstance(it, RoleGranted) and it.role is not None
             ):
                 operators[it.name] = it.public_key
             elif isinstance(it, KeyRevoked):
@@ -258,7 +258,7 @@ class PendingEpoch:
     ) -> Digest | PolicyEpochStart | AmendedEpochStart:
         if due == Amendments():
             return chain
-        if self.catalogue.fold == 1 and due.rules is not None and due.catalogue is None:
+        if self.catalogue.format_version == 1 and due.rules is not None and due.catalogue is None:
             return PolicyEpochStart(chain, due.rules)
         return AmendedEpochStart(chain, due)
 
@@ -274,8 +274,8 @@ def fleet_after(edited: FleetEdited, due: Amendments) -> Manifest:
     edits = decode_edits(edited.edits)
     # The epoch configuration has no fleet before the first change, so the command carries the
     # initial one.
-    founding = due.fleet if due.fleet is not None else decode_fleet(edits.fleet)
-    return apply_edits(due.fleet_in(founding), edits.edits)
+    bootstrap_fleet = due.fleet if due.fleet is not None else decode_fleet(edits.fleet)
+    return apply_edits(due.fleet_in(bootstrap_fleet), edits.edits)
 
 
 def fleet_after_join(joined: NodeJoined, due: Amendments) -> Manifest:

@@ -60,15 +60,15 @@ class NodeAnnouncement(msgspec.Struct, frozen=True, tag="node-announcement"):
 
     cluster: Digest
     author: AuthorId
-    said_ms: int
+    reported_ms: int = msgspec.field(name="said_ms")
     announcement: Announcement
 
 
-def actuator_keys(constitution: Genesis) -> Mapping[AuthorId, bytes]:
+def actuator_keys(epoch_config: Genesis) -> Mapping[AuthorId, bytes]:
     """Return the key of each process that can act: the engine's actuator and each node's."""
-    posts = amendments_of(constitution).posts
-    nodes = {name: it.public_key for name, it in posts.items() if it.post is EnrolledRole.HANDS}
-    return {ACTUATOR: constitution.actuator, **nodes}
+    posts = amendments_of(epoch_config).posts
+    nodes = {name: it.public_key for name, it in posts.items() if it.post is EnrolledRole.EXECUTOR}
+    return {ACTUATOR: epoch_config.actuator, **nodes}
 
 
 def node_name(author: AuthorId) -> str:
@@ -83,7 +83,7 @@ def sign_status(status: FreezeStatus | NodeInfo | NodeAnnouncement, signer: Sign
 
 
 def read_status[Status: (FreezeStatus, NodeInfo, NodeAnnouncement)](
-    raw: bytes, kind: type[Status], constitution: Genesis, verifier: Verifier
+    raw: bytes, kind: type[Status], epoch_config: Genesis, verifier: Verifier
 ) -> Status:
     """Decode a node's signed status message and verify its signature.
 
@@ -97,11 +97,13 @@ def read_status[Status: (FreezeStatus, NodeInfo, NodeAnnouncement)](
         status = msgspec.msgpack.decode(signed.payload, type=kind)
     except (msgspec.DecodeError, RecursionError, UnicodeDecodeError) as error:
         raise Malformed(f"invalid node status: {error}") from None
-    key = constitution.actuator if status.author == ACTUATOR else None
-    post = amendments_of(constitution).posts.get(status.author)
-    if post is not None and (post.post is EnrolledRole.HANDS or (kind is NodeInfo and key is None)):
+    key = epoch_config.actuator if status.author == ACTUATOR else None
+    post = amendments_of(epoch_config).posts.get(status.author)
+    if post is not None and (
+        post.post is EnrolledRole.EXECUTOR or (kind is NodeInfo and key is None)
+    ):
         key = post.public_key
-    if key is None or status.cluster != constitution.cluster:
+    if key is None or status.cluster != epoch_config.cluster:
         raise Malformed(f"{status.author[:64]!r} is not a node of this cluster")
     if not verifier.verify(key, Domain.NODE_STATUS, signed.payload, signed.signature):
         raise Malformed("the signature is invalid")

@@ -159,11 +159,11 @@ class ReplacementStatus(msgspec.Struct, frozen=True):
     """The number of this epoch's last entry, or 0 while no change is pending."""
     pending_key: bytes = b""
     """The agent's key in the next epoch, if a replacement is pending."""
-    generation: int = 0
+    key_version: int = msgspec.field(name="generation", default=0)
     """The generation number of the waiting successor, or 0 if there is none."""
     ready: bool = False
     """Whether the active agent reports that it is ready."""
-    convicted: tuple[AgentId, ...] = ()
+    quarantined: tuple[AgentId, ...] = msgspec.field(name="convicted", default=())
     fault_budget: int = 0
     """How many more agents may fail: f minus those that are quarantined or down."""
     objection: str = ""
@@ -185,12 +185,12 @@ class ClusterConfigStatus(msgspec.Struct, frozen=True):
     """The number of the newest entry in the engine's copy of the ledger."""
     boundary: int
     """The number of this epoch's last entry, or 0 while no change is pending."""
-    fold: int
+    format_version: int = msgspec.field(name="fold")
     """The cluster's format version."""
     fleet: Manifest
     older: tuple[AgentId, ...] = ()
     """The agents whose release does not support the newest format."""
-    paused: dict[ServiceName, int] = {}
+    maintenance_until_ms: dict[ServiceName, int] = msgspec.field(name="paused", default={})
     """By service, the end of its maintenance window in Unix milliseconds."""
     answered: bool = False
     """Whether the requested command is in the log."""
@@ -204,7 +204,7 @@ class ClusterConfigStatus(msgspec.Struct, frozen=True):
     """By service and action, whether each recent execution fixed the problem, oldest first."""
     catalogue: bytes = b""
     """The active catalogue, encoded."""
-    founding: bytes = b""
+    bootstrap_fleet: bytes = msgspec.field(name="founding", default=b"")
     """The encoded initial manifest, which a fleet edit must include. Empty after the first fleet change."""
     people: dict[AuthorId, OperatorRole] = {}
     """The current operators and their roles."""
@@ -252,20 +252,22 @@ class PolicyStatus(msgspec.Struct, frozen=True):
     """Why the latest policy change was rejected. Empty if it was accepted."""
 
 
-def sign_operator_request(wish: OperatorRequest, signer: Signer) -> bytes:
+def sign_operator_request(request: OperatorRequest, signer: Signer) -> bytes:
     """Sign an operator's request and return it as an encoded message."""
-    payload = encode(wish)
-    return encode(Signed(payload, signer.sign(Domain.WISH, payload)))
+    payload = encode(request)
+    return encode(Signed(payload, signer.sign(Domain.OPERATOR_REQUEST, payload)))
 
 
-def node_key(constitution: Genesis, name: AuthorId) -> bytes | None:
+def node_key(epoch_config: Genesis, name: AuthorId) -> bytes | None:
     """Return the public key of the node ``name``, or None. An external monitor is no such node."""
-    member = amendments_of(constitution).posts.get(name)
-    return member.public_key if member is not None and member.post is EnrolledRole.HANDS else None
+    member = amendments_of(epoch_config).posts.get(name)
+    return (
+        member.public_key if member is not None and member.post is EnrolledRole.EXECUTOR else None
+    )
 
 
 def read_operator_request(
-    raw: bytes, constitution: Genesis, verifier: Verifier, now_ms: int
+    raw: bytes, epoch_config: Genesis, verifier: Verifier, now_ms: int
 ) -> OperatorRequest:
     """Decode the request in ``raw``, and check that an operator of this cluster signed it recently.
 
@@ -273,16 +275,16 @@ def read_operator_request(
         Malformed: The request is invalid, unauthorized or expired. The message gives the reason.
     """
     signed = decode(raw, Signed)
-    wish = decode(signed.payload, cast("type[OperatorRequest]", cast("Any", OperatorRequest)))
-    key = constitution.operators.get(wish.operator)
-    if key is None and isinstance(wish, _NODE_REQUESTS):
-        key = node_key(constitution, wish.operator)
-    if key is None or wish.cluster != constitution.cluster:
+    request = decode(signed.payload, cast("type[OperatorRequest]", cast("Any", OperatorRequest)))
+    key = epoch_config.operators.get(request.operator)
+    if key is None and isinstance(request, _NODE_REQUESTS):
+        key = node_key(epoch_config, request.operator)
+    if key is None or request.cluster != epoch_config.cluster:
         raise Malformed("the request is not signed by an operator of this cluster")
-    if not verifier.verify(key, Domain.WISH, signed.payload, signed.signature):
+    if not verifier.verify(key, Domain.OPERATOR_REQUEST, signed.payload, signed.signature):
         raise Malformed("the signature is invalid")
-    if abs(now_ms - wish.at_ms) > MAX_REQUEST_AGE_MS:
+    if abs(now_ms - request.at_ms) > MAX_REQUEST_AGE_MS:
         raise Malformed(
             "the request has expired, or the sender's clock is wrong; check the clock and try again"
         )
-    return wish
+    return request

@@ -24,7 +24,7 @@ def executing_service(action: Repair) -> ServiceName:
 def node_of(action: Repair, fleet: Manifest) -> str:
     """Return the node whose actuator runs ``action``. It is empty for the engine's machine."""
     spec = fleet.spec(executing_service(action))
-    return spec.place if spec is not None else ""
+    return spec.node if spec is not None else ""
 
 
 def spans_nodes(plan: RemediationPlan, fleet: Manifest) -> bool:

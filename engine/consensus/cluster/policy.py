@@ -37,13 +37,13 @@ class Automation(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         ]
 
 
-def automation_for(mode: Policy, most: Automation | None = None) -> Automation:
+def automation_for(mode: Policy, ceiling: Automation | None = None) -> Automation:
     """Return automation settings that use ``mode`` for every risk level.
 
     If an upper limit is given, the limit's mode is used wherever it is stricter.
     """
-    most = most or Automation(Policy.AUTO, Policy.AUTO, Policy.AUTO)
-    return Automation(*(it.stricter(mode) for it in (most.low, most.medium, most.high)))
+    ceiling = ceiling or Automation(Policy.AUTO, Policy.AUTO, Policy.AUTO)
+    return Automation(*(it.stricter(mode) for it in (ceiling.low, ceiling.medium, ceiling.high)))
 
 
 Count = Annotated[int, msgspec.Meta(ge=1, le=1_000)]
@@ -129,7 +129,7 @@ class Rules(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The limits on the number of actions."""
     spans: PlanLifetimes = PlanLifetimes()
     """How long a plan for a fix stays valid after the agents agree on it."""
-    patience: StepTimeouts = StepTimeouts()
+    timeouts: StepTimeouts = msgspec.field(name="patience", default=StepTimeouts())
     """How long an agent waits for each step of an incident."""
     handover: EscalationConfig = EscalationConfig()
     """The command or webhook that receives escalated incidents."""

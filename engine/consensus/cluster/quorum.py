@@ -90,11 +90,11 @@ With more agents, a NEW-VIEW exceeds its size limit even with a checkpoint after
 """
 
 
-def swarm_size_error(size: int, most: int = MAX_AGENTS) -> str:
+def swarm_size_error(size: int, max_agents: int = MAX_AGENTS) -> str:
     """Return an error message if ``size`` agents are too many, or else an empty string."""
-    if size <= most:
+    if size <= max_agents:
         return ""
     return (
-        f"{size} agents are too many: with more than {most}, the messages that elect a "
+        f"{size} agents are too many: with more than {max_agents}, the messages that elect a "
         "new primary would exceed the size limit"
     )

@@ -161,13 +161,13 @@ def with_workloads(fleet: Manifest, changes: WorkloadAmendments) -> Manifest:
 def _with_node_calls(fleet: Manifest, links: Iterable[WorkloadLink]) -> Manifest:
     if not (reported := [it for it in links if isinstance(it, NodeCall)]):
         return fleet
-    places = {it.name: it.place for it in fleet.service}
+    nodes = {it.name: it.node for it in fleet.service}
     known = {(it.caller, it.callee) for it in fleet.call}
     calls = (
         CallSpec(it.service, it.callee, known_by=it.known_by, learned=True)
         for it in reported
-        if it.service in places and it.callee in places and (it.service, it.callee) not in known
-        if places[it.service] or places[it.callee]
+        if it.service in nodes and it.callee in nodes and (it.service, it.callee) not in known
+        if nodes[it.service] or nodes[it.callee]
     )
     return msgspec.structs.replace(fleet, call=(*fleet.call, *calls))
 
@@ -185,7 +185,7 @@ def _with_watched(fleet: Manifest, changes: WorkloadAmendments) -> Manifest:
         if it.service not in services and len(services) < MAX_SERVICES:
             services[it.service] = ServiceSpec(
                 *(it.service, it.kind, "1", it.stateful),
-                may={} if watch.follows_policy else {EVERY_REPAIR: Policy.OBSERVE},
+                modes={} if watch.follows_policy else {EVERY_REPAIR: Policy.OBSERVE},
                 bound=it.bound,
                 job=it.found.is_job if it.found else it.workload.split("/")[1] == "CronJob",
                 workload=it.workload,
@@ -212,7 +212,7 @@ def _with_links(fleet: Manifest, links: Iterable[WorkloadLink]) -> Manifest:
     services = {str(it.name): it for it in fleet.service}
     calls, known = list(fleet.call), {(it.caller, it.callee) for it in fleet.call}
     for it in links:
-        if any(name not in services or services[name].place for name in _ends(it)):
+        if any(name not in services or services[name].node for name in _ends(it)):
             continue
         if isinstance(it, MovedPort):
             moved = None if it.configured == it.current else (it.configured, it.current)
@@ -231,9 +231,9 @@ def _removable(fleet: Manifest, reported: Collection[RemovedWorkload]) -> set[st
     gone = {
         str(it.name)
         for it in fleet.service
-        if it.workload and not it.place and RemovedWorkload(it.name, it.bound) in reported
+        if it.workload and not it.node and RemovedWorkload(it.name, it.bound) in reported
     }
-    gone -= {it.service for it in fleet.promises}
+    gone -= {it.service for it in fleet.slos}
     on_host = {it.name for it in fleet.service if it.is_on_host}
     while needed := gone.intersection(_callees(fleet, gone)) - on_host:
         gone -= needed

@@ -71,13 +71,13 @@ _FILE = re.compile(r"[^/]+\.archive/\d{12}-\d{12}")
 
 def write_archive(ledger: Path, rows: Sequence[StoredEntryRow]) -> ArchiveFile:
     """Durably write ``rows`` as a new archive of the ledger file ``ledger``."""
-    folder = ledger.with_suffix(".archive")
-    folder.mkdir(mode=0o700, exist_ok=True)
-    fsync_directory(folder.parent)
+    directory = ledger.with_suffix(".archive")
+    directory.mkdir(mode=0o700, exist_ok=True)
+    fsync_directory(directory.parent)
     first, last = rows[0].number, rows[-1].number
-    path = folder / f"{first:012d}-{last:012d}"
+    path = directory / f"{first:012d}-{last:012d}"
     replace_file(path, compress_bytes(msgspec.msgpack.encode(rows)), mode=PRIVATE, durable=True)
-    return ArchiveFile(first, last, f"{folder.name}/{path.name}")
+    return ArchiveFile(first, last, f"{directory.name}/{path.name}")
 
 
 def read_archive(ledger: Path, archived: ArchiveFile) -> tuple[StoredEntryRow, ...]:
@@ -139,9 +139,9 @@ def _length(packed: BoundedDecompressor, forms: Mapping[int, int]) -> int:
 
 def copy_archives(source: Path, target: Path) -> None:
     """Copy a ledger's archive files next to an earlier copy of that ledger."""
-    folder = source.with_suffix(".archive")
-    if folder.is_dir():
-        shutil.copytree(folder, target.parent / folder.name, dirs_exist_ok=True)
+    directory = source.with_suffix(".archive")
+    if directory.is_dir():
+        shutil.copytree(directory, target.parent / directory.name, dirs_exist_ok=True)
 
 
 class LedgerRowReader:

@@ -64,11 +64,11 @@ def _vacuum_if_sparse(database: sqlite3.Connection) -> None:
             database.execute("VACUUM")
 
 
-def prune_archives(shelf: LedgerRowReader, most: int) -> int:
+def prune_archives(shelf: LedgerRowReader, max_archives: int) -> int:
     """Delete the oldest ledger archives, keeping the given number. Return the number of entries deleted."""
     database = shelf.database
     rows = database.execute("SELECT first, last, file FROM archives ORDER BY first DESC").fetchall()
-    gone = [ArchiveFile(*row) for row in rows[most:]]
+    gone = [ArchiveFile(*row) for row in rows[max_archives:]]
     if not gone:
         return 0
     last = gone[0].last

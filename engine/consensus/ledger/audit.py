@@ -56,12 +56,15 @@ class Auditor:
         self, genesis: Genesis, rules: Rules, manifest: Manifest, verifier: Verifier
     ) -> None:
         """Start the audit at the beginning of the ledger, with the cluster's initial policy and fleet manifest."""
-        self._constitutions: Sequence[Genesis] = (genesis,)
+        self._epoch_configs: Sequence[Genesis] = (genesis,)
         self._verifier = verifier
-        self._council = IncidentStateMachine(
+        self._state_machine = IncidentStateMachine(
             genesis, rules, manifest, verifier, make_evidence_checker(verifier)
         )
-        pinned = (rules.digest, manifest.digest_in(self._council.law.fold))
+        pinned = (
+            rules.digest,
+            manifest.digest_in(self._state_machine.effective_policy.format_version),
+        )
         assert pinned == (genesis.policy, genesis.manifest), (
             "the policy and the manifest must match the genesis"
         )
@@ -76,70 +79,70 @@ class Auditor:
     def audit(
         self,
         submissions: Iterable[tuple[int, Submission]],
-        constitutions: Sequence[Genesis] = (),
+        epoch_configs: Sequence[Genesis] = (),
     ) -> Audit:
         """Audit a whole ledger. If it spans several epochs, their configurations must be passed too."""
         for number, submission in submissions:
-            self.take(number, submission, constitutions)
+            self.take(number, submission, epoch_configs)
         return self.result()
 
     def take(
-        self, number: int, submission: Submission, constitutions: Sequence[Genesis] = ()
+        self, number: int, submission: Submission, epoch_configs: Sequence[Genesis] = ()
     ) -> None:
         """Audit the ledger's next submission, given the epoch configurations up to its entry."""
-        self._constitutions = constitutions or self._constitutions
+        self._epoch_configs = epoch_configs or self._epoch_configs
         self._begin_epochs_before(number)
-        for happening in self._council.apply(number, submission, b""):
-            self._note(happening)
+        for event in self._state_machine.apply(number, submission, b""):
+            self._note(event)
         author = submission.author
-        node = amendments_of(self._council.genesis).places.get(author, "")
+        node = amendments_of(self._state_machine.genesis).nodes.get(author, "")
         if (
             author != ACTUATOR
-            and author_kind_of(author, self._council.genesis) is not AuthorKind.HANDS
+            and author_kind_of(author, self._state_machine.genesis) is not AuthorKind.EXECUTOR
         ):
             return
         for operation in submission.operations:
             if isinstance(operation, StepExecuted | UndoStepExecuted):
-                self._check_deed(number, operation, node)
+                self._check_executed_step(number, operation, node)
             elif isinstance(operation, ActedWhilePartitioned) and node:
                 self._check_offline_action(number, operation, node)
 
     def result(self) -> Audit:
         """Return the audit of all submissions so far."""
         return Audit(
-            self._council.opened,
+            self._state_machine.opened,
             tuple(self._certificates.values()),
             self._actions,
             tuple(self._objections),
-            self._council.digest(),
+            self._state_machine.digest(),
             tuple(sorted(self._node_actions.items())),
             self._offline_actions,
         )
 
     def _begin_epochs_before(self, number: int) -> None:
-        while (epoch := self._council.genesis.epoch + 1) < len(self._constitutions):
-            charter = self._constitutions[epoch]
-            if not isinstance(charter, EpochConfig) or charter.after >= number:
+        while (epoch := self._state_machine.genesis.epoch + 1) < len(self._epoch_configs):
+            epoch_config = self._epoch_configs[epoch]
+            if not isinstance(epoch_config, EpochConfig) or epoch_config.after >= number:
                 return
-            self._council.begin(charter)
+            self._state_machine.begin(epoch_config)
 
-    def _note(self, happening: StateEvent) -> None:
-        incident = self._council.incidents.get(happening.incident or IncidentKey(""))
-        if incident is None or happening.kind not in {"certificate", "undoing"}:
+    def _note(self, event: StateEvent) -> None:
+        incident = self._state_machine.incidents.get(event.incident or IncidentKey(""))
+        if incident is None or event.kind not in {"certificate", "undoing"}:
             return
         certificate = incident.attempt.certificate
         assert certificate is not None, "a certificate event requires a certificate"
-        if happening.kind == "undoing":
+        if event.kind == "undoing":
             self._undone.add(certificate_digest(certificate.body))
             return
-        place = f"entry {happening.sequence_number}: the certificate of {_plan(certificate.body)}"
-        constitution = self._constitutions[certificate.body.epoch]
-        objection = certificate_rejection_reason(certificate, constitution, self._verifier)
+        prefix = f"entry {event.sequence_number}: the certificate of {_plan(certificate.body)}"
+        epoch_config = self._epoch_configs[certificate.body.epoch]
+        objection = certificate_rejection_reason(certificate, epoch_config, self._verifier)
         if objection:
-            self._objections.append(f"{place} {objection}")
+            self._objections.append(f"{prefix} {objection}")
         attempt = (certificate.body.incident, certificate.body.attempt)
         if attempt in self._decided:
-            self._objections.append(f"{place} is the second certificate for this attempt")
+            self._objections.append(f"{prefix} is the second certificate for this attempt")
         self._decided.add(attempt)
         self._certificates[certificate_digest(certificate.body)] = certificate
 
@@ -148,8 +151,8 @@ class Auditor:
 
         A service may move, or a permit may end, between an action and its report.
         """
-        constitutions = self._constitutions[epoch : self._council.genesis.epoch + 1]
-        return [amendments_of(it).fleet_in(self._manifest) for it in constitutions]
+        epoch_configs = self._epoch_configs[epoch : self._state_machine.genesis.epoch + 1]
+        return [amendments_of(it).fleet_in(self._manifest) for it in epoch_configs]
 
     def _check_offline_action(self, number: int, report: ActedWhilePartitioned, node: str) -> None:
         self._offline_actions += 1
@@ -165,7 +168,7 @@ class Auditor:
                 "disconnected, and never had a permit for it"
             )
 
-    def _check_deed(
+    def _check_executed_step(
         self, number: int, operation: StepExecuted | UndoStepExecuted, node: str
     ) -> None:
         """Check an action report from ``node``, or from the actuator if ``node`` is empty."""
@@ -174,27 +177,27 @@ class Auditor:
             self._node_actions[node] += 1
         reporter = f"node {node}" if node else "the actuator"
         name = operation.certificate
-        place = f"entry {number}: {reporter} reports step {operation.step} of {name.hex()[:12]}"
+        prefix = f"entry {number}: {reporter} reports step {operation.step} of {name.hex()[:12]}"
         certificate = self._certificates.get(name)
         if certificate is None:
-            self._objections.append(f"{place}, but no complete certificate has that hash")
+            self._objections.append(f"{prefix}, but no complete certificate has that hash")
             return
         if node and not any(
             all(_hosts(fleet, node, action.service) for action in certificate.plan.actions)
             for fleet in self._fleets_since(certificate.body.epoch)
         ):
-            self._objections.append(f"{place}, which acts on a service of another node")
+            self._objections.append(f"{prefix}, which acts on a service of another node")
         undo = isinstance(operation, UndoStepExecuted)
         steps = certificate.plan.undo if undo else certificate.plan.actions
         if not 0 <= operation.step < len(steps):
-            self._objections.append(f"{place}, which has {len(steps)} steps")
+            self._objections.append(f"{prefix}, which has {len(steps)} steps")
         if undo and name not in self._undone:
-            self._objections.append(f"{place} as undone, but no undo was requested")
+            self._objections.append(f"{prefix} as undone, but no undo was requested")
 
 
 def _hosts(fleet: Manifest, node: str, service: ServiceName) -> bool:
     spec = fleet.spec(service)
-    return spec is not None and spec.place == node
+    return spec is not None and spec.node == node
 
 
 def _plan(body: CertificateBody) -> str:

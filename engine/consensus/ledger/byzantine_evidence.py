@@ -21,16 +21,16 @@ def make_evidence_checker(verifier: Verifier) -> kinds.Proof:
 
 
 def is_valid_evidence(
-    evidence: ByzantineEvidence, constitutions: Sequence[Genesis], verifier: Verifier
+    evidence: ByzantineEvidence, epoch_configs: Sequence[Genesis], verifier: Verifier
 ) -> bool:
     """Check whether ``evidence`` is valid in any of the cluster's epochs.
 
     Evidence against a key stays valid after that key has been replaced.
     """
     by_key: dict[bytes | None, list[Committee]] = {}
-    for it in kinds.epochs_for_evidence(evidence, constitutions):
+    for it in kinds.epochs_for_evidence(evidence, epoch_configs):
         by_key.setdefault(it.agent_keys().get(evidence.culprit), []).append(Committee(it, verifier))
-    window = settings_of(constitutions[0]).window
+    window = settings_of(epoch_configs[0]).window
     return any(
         kinds.is_evidence(evidence, committees, window, contradiction)
         for committees in by_key.values()

@@ -15,7 +15,7 @@ def compress_bytes(data: bytes) -> bytes:
     return zlib.compress(data)
 
 
-def decompress_bounded(data: bytes, most: int = MAX_STATE_BYTES) -> bytes:
+def decompress_bounded(data: bytes, max_bytes: int = MAX_STATE_BYTES) -> bytes:
     """Decompress ``data``, with a limit in bytes on the size of the result.
 
     Raises:
@@ -23,10 +23,10 @@ def decompress_bounded(data: bytes, most: int = MAX_STATE_BYTES) -> bytes:
     """
     reader = zlib.decompressobj()
     try:
-        found = reader.decompress(data, most)
-        # Output of exactly ``most`` bytes may leave the end-of-stream marker unread.
+        found = reader.decompress(data, max_bytes)
+        # Output of exactly ``max_bytes`` bytes may leave the end-of-stream marker unread.
         if not reader.eof and reader.decompress(reader.unconsumed_tail, 1):
-            raise _too_long(most)
+            raise _too_long(max_bytes)
     except zlib.error as error:
         raise Malformed(str(error)) from None
     if not reader.eof or reader.unused_data:
@@ -34,19 +34,19 @@ def decompress_bounded(data: bytes, most: int = MAX_STATE_BYTES) -> bytes:
     return found
 
 
-def _too_long(most: int) -> Malformed:
-    return Malformed(f"the decompressed data exceeds the limit of {most >> 20} MiB")
+def _too_long(max_bytes: int) -> Malformed:
+    return Malformed(f"the decompressed data exceeds the limit of {max_bytes >> 20} MiB")
 
 
 class BoundedDecompressor:
     """Decompresses a file as a stream, up to a size limit."""
 
-    def __init__(self, file: BinaryIO, most: int) -> None:
+    def __init__(self, file: BinaryIO, max_bytes: int) -> None:
         """Prepare to decompress ``file``, with a limit on the number of uncompressed bytes."""
         self._file = file
         self._reader = zlib.decompressobj()
         self._ready, self._at = b"", 0
-        self._most = self._room = most
+        self._max_bytes = self._room = max_bytes
 
     def take(self, size: int) -> bytes:
         """Return the next ``size`` uncompressed bytes.
@@ -56,7 +56,7 @@ class BoundedDecompressor:
         """
         self._room -= size
         if self._room < 0:
-            raise _too_long(self._most)
+            raise _too_long(self._max_bytes)
         found = self._ready[self._at : self._at + size]
         self._at += size
         if len(found) == size:

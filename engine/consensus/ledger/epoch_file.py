@@ -39,7 +39,7 @@ class _StoredProof(
 ):
     """An ``EpochStartProof`` whose configuration may be a difference from the previous one."""
 
-    charter: StoredEpoch
+    epoch_config: StoredEpoch = msgspec.field(name="charter")
     proof: tuple[bytes, ...]
 
 
@@ -56,9 +56,9 @@ def encode_epoch_proofs(proofs: Sequence[EpochStartProof], max_bytes: float = ma
     """Encode successive epochs with their proofs, and stop once the result exceeds ``max_bytes``."""
     lines, size, previous = list[bytes](), 0, None
     for it in proofs:
-        stored = _StoredProof(shorten_epoch(it.charter, previous), it.proof)
+        stored = _StoredProof(shorten_epoch(it.epoch_config, previous), it.proof)
         lines.append(msgspec.json.format(msgspec.json.encode(stored), indent=0))
-        size, previous = size + len(lines[-1]), it.charter
+        size, previous = size + len(lines[-1]), it.epoch_config
         if size > max_bytes:
             break
     return b"[\n" + b",\n".join(lines) + b"\n]\n"
@@ -76,11 +76,11 @@ def append_epoch_proofs(path: Path, data: bytes) -> None:
         raise Malformed(f"invalid epoch configurations: {error}") from None
     if not new:
         return
-    first = new[0].charter
+    first = new[0].epoch_config
     stored = read_unverified_epoch_proofs(path) if first.epoch > 1 else ()
-    known = [it for it in stored if it.charter.epoch < first.epoch]
-    is_next = first.epoch == 1 + (known[-1].charter.epoch if known else 0)
-    if not (is_next or (known and may_skip_to(known[-1].charter, first))):
+    known = [it for it in stored if it.epoch_config.epoch < first.epoch]
+    is_next = first.epoch == 1 + (known[-1].epoch_config.epoch if known else 0)
+    if not (is_next or (known and may_skip_to(known[-1].epoch_config, first))):
         raise Malformed(f"{path}: the epochs before epoch {first.epoch} are missing")
     for it in new:
         add_epoch_proof(known, it)
@@ -89,7 +89,7 @@ def append_epoch_proofs(path: Path, data: bytes) -> None:
 
 def add_epoch_proof(proofs: list[EpochStartProof], proof: EpochStartProof) -> None:
     """Append the proof of a later epoch, and prune an old one that is no longer needed."""
-    append_and_prune(proofs, proof, lambda it: it.charter)
+    append_and_prune(proofs, proof, lambda it: it.epoch_config)
 
 
 def newest_stored_epoch(path: Path) -> int:
@@ -98,14 +98,14 @@ def newest_stored_epoch(path: Path) -> int:
     Raises:
         Malformed: The file is invalid.
     """
-    return max((it.charter.epoch for it in read_unverified_epoch_proofs(path)), default=0)
+    return max((it.epoch_config.epoch for it in read_unverified_epoch_proofs(path)), default=0)
 
 
 def _decode(data: bytes) -> tuple[EpochStartProof, ...]:
     found: list[EpochStartProof] = []
     for it in _json.decode(data):
-        charter = expand_epoch(it.charter, found[-1].charter if found else None)
-        add_epoch_proof(found, EpochStartProof(charter, it.proof))
+        epoch_config = expand_epoch(it.epoch_config, found[-1].epoch_config if found else None)
+        add_epoch_proof(found, EpochStartProof(epoch_config, it.proof))
     return tuple(found)
 
 
@@ -138,7 +138,7 @@ def read_epoch_configs(path: Path, genesis: Genesis, verifier: Verifier) -> Sequ
     """
     return [
         genesis,
-        *(began.charter for began in read_verified_epoch_proofs(path, genesis, verifier)),
+        *(began.epoch_config for began in read_verified_epoch_proofs(path, genesis, verifier)),
     ]
 
 
@@ -155,23 +155,23 @@ def read_verified_epoch_proofs(
     """
     found = list(read_unverified_epoch_proofs(path))
     for at, began in enumerate(found):
-        previous = found[at - 1].charter if at else genesis
-        is_old = began.charter.epoch == at + 1 <= len(found) - RECENT_EPOCHS
-        is_unpruned = is_old and not may_skip_to(previous, began.charter)
-        if is_unpruned and differ_only_in_workloads(previous, began.charter):
+        previous = found[at - 1].epoch_config if at else genesis
+        is_old = began.epoch_config.epoch == at + 1 <= len(found) - RECENT_EPOCHS
+        is_unpruned = is_old and not may_skip_to(previous, began.epoch_config)
+        if is_unpruned and differ_only_in_workloads(previous, began.epoch_config):
             continue
         try:
             next_committee(began, Committee(previous, verifier))
         except FrameRejected as error:
             raise Malformed(
-                f"{path}: epoch {began.charter.epoch}: {error}. Remove the file, and the "
+                f"{path}: epoch {began.epoch_config.epoch}: {error}. Remove the file, and the "
                 "engine will write it again."
             ) from None
     return found
 
 
 def effective_fleet(
-    path: Path, genesis: Genesis, founding: Manifest, verifier: Verifier
+    path: Path, genesis: Genesis, bootstrap_fleet: Manifest, verifier: Verifier
 ) -> Manifest:
     """Return the fleet manifest of the newest epoch in the given file of epoch configurations.
 
@@ -180,5 +180,5 @@ def effective_fleet(
     try:
         newest = read_epoch_configs(path, genesis, verifier)[-1]
     except Malformed:
-        return founding
-    return amendments_of(newest).fleet_in(founding)
+        return bootstrap_fleet
+    return amendments_of(newest).fleet_in(bootstrap_fleet)

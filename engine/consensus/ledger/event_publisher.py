@@ -51,15 +51,15 @@ class PublishedOperation(msgspec.Struct, frozen=True):
     """The operation's tag."""
     incident: str
     """The incident's key, or empty if the operation is not about an incident."""
-    place: int = 0
-    """The position in the batch. Sorting by ``sequence_number`` and ``place`` gives the log order."""
+    batch_index: int = msgspec.field(name="place", default=0)
+    """The position in the batch. Sorting by ``sequence_number`` and ``batch_index`` gives the log order."""
 
 
 def events_in_entry(
     entry: LedgerEntry, received_ms: int, cluster: str
 ) -> Iterator[PublishedOperation]:
     """Yield one event for each operation in ``entry``. No I/O."""
-    place = 0
+    index = 0
     for frame in entry.batch:
         try:
             submission = submission_in(frame)
@@ -67,16 +67,16 @@ def events_in_entry(
             continue
         for operation in submission.operations:
             yield PublishedOperation(
-                f"{cluster}/{entry.sequence_number}/{place}",
+                f"{cluster}/{entry.sequence_number}/{index}",
                 cluster,
                 entry.sequence_number,
                 received_ms,
                 submission.author,
                 str(operation.__struct_config__.tag),
                 str(getattr(operation, "incident", "")),
-                place,
+                index,
             )
-            place += 1
+            index += 1
 
 
 class LedgerEventPublisher:
@@ -102,9 +102,9 @@ class LedgerEventPublisher:
         self._cursor = cursor
         self._clock = clock
         self._rng = rng
-        self.told = _read_cursor(cursor)
+        self.published_seq = _read_cursor(cursor)
         """The sequence number up to which all entries are published."""
-        self._telling_to = self.told
+        self._publishing_seq = self.published_seq
         """The last sequence number of the entries that are being published."""
         self._left: dict[str, list[PublishedOperation]] = {}
         """The events of those entries that are still unsent, by AWS service."""
@@ -126,15 +126,15 @@ class LedgerEventPublisher:
         if not any(self._left.values()) and not self._take():
             return False
         try:
-            await asyncio.to_thread(self._tell)
+            await asyncio.to_thread(self._publish_entries)
         except (*AWS_ERRORS, PartialBatchFailure) as error:
             now_s = self._clock.monotonic_ns() / 1e9
             self.circuit.failed(now_s, self._rng.random(), f"{error_code(error)}: {error}")
             return False
         self.circuit.answered()
-        self.told = self._telling_to
+        self.published_seq = self._publishing_seq
         try:
-            replace_file(self._cursor, f"{self.told}\n")
+            replace_file(self._cursor, f"{self.published_seq}\n")
         except OSError as error:
             # After a restart, these events are sent again with the same ids.
             log.warning("events_cursor_not_written", why=str(error))
@@ -143,14 +143,14 @@ class LedgerEventPublisher:
     def _take(self) -> bool:
         """Load the next ledger entries for publishing. Return False if there are none."""
         cluster = self._ledger.genesis.cluster.hex()[:12]
-        rows = self._ledger.read_rows(self.told + 1, MAX_ENTRIES_PER_STEP)
+        rows = self._ledger.read_rows(self.published_seq + 1, MAX_ENTRIES_PER_STEP)
         events = [
             event
             for _, blob, _, received_ms in rows
             for event in events_in_entry(decode(blob, LedgerEntry), received_ms, cluster)
         ]
         if rows:
-            self._telling_to = rows[-1][0]
+            self._publishing_seq = rows[-1][0]
             wanted = {"kinesis": self._stream, "events": self._bus}
             self._left = {service: list(events) for service, name in wanted.items() if name}
         return bool(rows)
@@ -162,19 +162,19 @@ class LedgerEventPublisher:
 
     # --- called in a worker thread ----------------------------------------------------------------
 
-    def _tell(self) -> None:
-        for service, most, put in (
+    def _publish_entries(self) -> None:
+        for service, batch_size, put in (
             ("kinesis", MAX_KINESIS_RECORDS, self._put_records),
             ("events", MAX_EVENTBRIDGE_ENTRIES, self._put_events),
         ):
             while left := self._left.get(service):
-                answers = put(left[:most])
+                answers = put(left[:batch_size])
                 failed = [
                     (event, str(answer["ErrorCode"]))
                     for event, answer in zip(left, answers, strict=False)
                     if answer.get("ErrorCode")
                 ]
-                self._left[service] = [event for event, _ in failed] + left[most:]
+                self._left[service] = [event for event, _ in failed] + left[batch_size:]
                 if failed:
                     raise PartialBatchFailure(
                         f"{service} rejected {len(failed)} events: {failed[0][1]}"

@@ -33,14 +33,14 @@ POLL_INTERVAL_S = 0.25
 FETCH_ENTRIES = 64
 MAX_UNSAVED_BYTES = 64 << 20
 """Memory limit for verified entries while the ledger cannot be written: about 50,000 with five agents."""
-MAX_ENTRIES_PER_TURN = 256
+MAX_ENTRIES_PER_BATCH = 256
 """Maximum number of entries that are saved or reattached before other tasks get to run."""
 ALARM_AFTER_TURNS = 60
 """How long writes may fail, or missing entries may not arrive, before operators are paged: 15 s.
 
 It is counted in loop iterations of ``POLL_INTERVAL_S``, so that a process that was paused does not page.
 """
-PAUSE_NS, BACKLOG_NS = 30 * 10**9, 5 * 10**9
+SILENCE_NS, BACKLOG_NS = 30 * 10**9, 5 * 10**9
 """After a pause without messages, the next ones may be old: the bus has queued them with their statuses."""
 _TIMESTAMP_BYTES = 8
 """Size of the prefix of each Status on the bus: the sender's timestamp."""
@@ -70,9 +70,9 @@ class FollowerCore:
         return self._epochs.head
 
     @property
-    def constitution(self) -> Genesis:
+    def epoch_config(self) -> Genesis:
         """The epoch configuration that applies to the next entry."""
-        return self._epochs.constitution
+        return self._epochs.epoch_config
 
     def offer(self, entry: LedgerEntry) -> Sequence[LedgerEntry]:
         """Verify ``entry``, and return the entries that can now be appended in order."""
@@ -98,7 +98,7 @@ class FollowerCore:
             taken.append(following)
         return taken
 
-    def hear(self, agent: AgentId, frame: bytes) -> None:
+    def receive(self, agent: AgentId, frame: bytes) -> None:
         """Record how far an agent's ledger has got, from that agent's signed status message."""
         committee = self._epochs.committee
         try:
@@ -106,7 +106,7 @@ class FollowerCore:
         except OtherEpoch as error:
             # The status cannot be verified. It only makes us fetch entries, which carry their own
             # proof.
-            if error.epoch > committee.epoch and committee.place_of(agent) is not None:
+            if error.epoch > committee.epoch and committee.index_of(agent) is not None:
                 self._further.add(agent)
             return
         except FrameRejected:
@@ -125,11 +125,13 @@ class FollowerCore:
 
     def ahead(self) -> Sequence[AgentId]:
         """Return the agents that report having ledger entries that this follower lacks."""
-        places = sorted(
-            place for place, (it, _) in self._statuses.items() if it.executed > self.head[0]
+        replica_indexes = sorted(
+            replica_index
+            for replica_index, (it, _) in self._statuses.items()
+            if it.executed > self.head[0]
         )
         ids = self._epochs.committee.ids
-        return [*(ids[place] for place in places), *sorted(self._further)]
+        return [*(ids[replica_index] for replica_index in replica_indexes), *sorted(self._further)]
 
     @property
     def is_behind(self) -> bool:
@@ -195,7 +197,7 @@ class LedgerFollower:
         self._agents = committee.ids
         self._core = FollowerCore(Epochs(committee, head=store.head, kept=store.epochs.kept()))
         self._sealed = store.seal.sequence_number if store.seal is not None else -1
-        self._asked = 0
+        self._fetch_count = 0
         self._unsaved: deque[_Receipt] = deque()
         self._unsaved_bytes = 0
         self._undelivered: deque[_Receipt] = deque()
@@ -224,7 +226,7 @@ class LedgerFollower:
         # A new epoch discards the statuses, so "not behind" does not end a lag.
         self._lags = not self._core.is_current if self._lags else self._core.is_behind
         now_ns = self._clock.monotonic_ns()
-        if now_ns - self._message_ns > PAUSE_NS:
+        if now_ns - self._message_ns > SILENCE_NS:
             self._backlog_until_ns = now_ns + BACKLOG_NS
         self._message_ns = now_ns
 
@@ -266,7 +268,7 @@ class LedgerFollower:
         """Follow the log until cancelled."""
         for agent in self._agents:
             await self._bus.subscribe(f"ledger.{agent}", self._announced)
-            await self._bus.subscribe(f"head.{agent}", self._said)
+            await self._bus.subscribe(f"head.{agent}", self._on_head)
         if self._gap is not None:
             log.warning("ledger_gap_found", first=self._gap.first, last=self._gap.last)
         seen = self._core.head[0]
@@ -303,7 +305,7 @@ class LedgerFollower:
 
     def _reattach(self) -> None:
         """Verify and accept stored entries that were set aside behind a gap that is now filled."""
-        for _ in range(MAX_ENTRIES_PER_TURN):
+        for _ in range(MAX_ENTRIES_PER_BATCH):
             due = self._core.head[0] + 1
             row = self._store.next_detached(due)
             if row is None or row.number != due or self._is_full:
@@ -318,10 +320,10 @@ class LedgerFollower:
     async def _fetch(self) -> None:
         ahead = self._core.ahead()
         if ahead:
-            self._asked += 1
-            agent = ahead[self._asked % len(ahead)]
-            asked = LedgerFetch(agent, self._core.head[0] + 1, FETCH_ENTRIES)
-            await self._bus.publish(f"fetch.{self._name}", encode(asked))
+            self._fetch_count += 1
+            agent = ahead[self._fetch_count % len(ahead)]
+            request = LedgerFetch(agent, self._core.head[0] + 1, FETCH_ENTRIES)
+            await self._bus.publish(f"fetch.{self._name}", encode(request))
 
     def _announced(self, _subject: str, payload: bytes) -> None:
         try:
@@ -366,7 +368,7 @@ class LedgerFollower:
 
     def _save(self) -> None:
         """Append the unsaved entries, oldest first. After a failure, the next turn of ``run`` retries."""
-        for _ in range(min(len(self._unsaved), MAX_ENTRIES_PER_TURN)):
+        for _ in range(min(len(self._unsaved), MAX_ENTRIES_PER_BATCH)):
             entry, received_ns, received_ms = self._unsaved[0]
             try:
                 self._store.append((entry,), received_ns, received_ms)
@@ -382,23 +384,23 @@ class LedgerFollower:
                 log.warning("ledger_written_again", entry=entry.sequence_number)
 
     @property
-    def constitution(self) -> Genesis:
+    def epoch_config(self) -> Genesis:
         """The epoch configuration that applies to the entry after the last stored one."""
-        return self._store.epochs.constitution
+        return self._store.epochs.epoch_config
 
     @property
     def executed(self) -> int:
         """The number of the last stored entry."""
         return self._store.head[0]
 
-    def _said(self, subject: str, payload: bytes) -> None:
+    def _on_head(self, subject: str, payload: bytes) -> None:
         try:
             packet = decode_packet(payload[_TIMESTAMP_BYTES:])
         except Malformed:
             self._core.refused += 1
             return
         if isinstance(packet, Vote):
-            self._core.hear(AgentId(AuthorId(subject.split(".")[1])), packet.frame)
+            self._core.receive(AgentId(AuthorId(subject.split(".")[1])), packet.frame)
             self._update_lag()
             self._keep_seal()
 

@@ -138,9 +138,9 @@ def append_transaction(
 
 
 def _items(row: MirrorRow) -> Iterator[dict[str, Any]]:
-    for place, part in enumerate(_parts(row.entry)):
+    for part_index, part in enumerate(_parts(row.entry)):
         yield {
-            "sk": {"S": entry_key(row.number, place)},
+            "sk": {"S": entry_key(row.number, part_index)},
             "entry": {"B": part},
             "chain": {"B": row.chain},
             "received_ms": {"N": str(row.received_ms)},

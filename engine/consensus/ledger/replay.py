@@ -36,10 +36,10 @@ class SignedStateDigest(NamedTuple):
 class Replay:
     """Feeds ledger entries to the state machine in order. Duplicate submissions are applied once."""
 
-    def __init__(self, council: IncidentStateMachine) -> None:
+    def __init__(self, state_machine: IncidentStateMachine) -> None:
         """Start before the first ledger entry. The given state machine must be in its initial state."""
-        self.council = council
-        self.epochs = Epochs(Committee(council.genesis, council.verifier))
+        self.state_machine = state_machine
+        self.epochs = Epochs(Committee(state_machine.genesis, state_machine.verifier))
         """The epochs so far, which determine the valid keys."""
         self.proofs: dict[AgentId, EquivocationProven] = {}
         """The first evidence against each agent that the log proves to be Byzantine."""
@@ -50,34 +50,34 @@ class Replay:
 
     def apply(self, entry: LedgerEntry) -> list[StateEvent]:
         """Apply the next entry and return the resulting events."""
-        happenings: list[StateEvent] = []
-        agents = self.council.genesis.agent_keys()
+        events: list[StateEvent] = []
+        agents = self.state_machine.genesis.agent_keys()
         for submission, frame in self._clients.fresh_frames(entry):
-            followed = self.council.apply(entry.sequence_number, submission, frame)
-            happenings += followed
+            followed = self.state_machine.apply(entry.sequence_number, submission, frame)
+            events += followed
             if submission.author in agents:
-                self._note(self._memory.hear(submission, frame))
-            for happening in followed:
-                if happening.kind == "convicted" and isinstance(
-                    happening.operation, EquivocationProven
-                ):
-                    self._note(happening.operation)
-                elif happening.kind == "summed":
+                self._note(self._memory.record(submission, frame))
+            for event in followed:
+                if event.kind == "convicted" and isinstance(event.operation, EquivocationProven):
+                    self._note(event.operation)
+                elif event.kind == "summed":
                     self._keep_sum(submission, frame)
         if self.epochs.take(entry):
-            happenings += self._begin()
-        return happenings
+            events += self._begin()
+        return events
 
     def _begin(self) -> list[StateEvent]:
         """Switch the state machine to the new epoch that the ledger has just reached."""
-        before, charter = self.council.genesis.agent_keys(), self.epochs.constitution
-        assert isinstance(charter, EpochConfig), "every epoch after the first has an EpochConfig"
-        happenings = self.council.begin(charter)
-        for agent, key in charter.agent_keys().items():
+        before, epoch_config = self.state_machine.genesis.agent_keys(), self.epochs.epoch_config
+        assert isinstance(epoch_config, EpochConfig), (
+            "every epoch after the first has an EpochConfig"
+        )
+        events = self.state_machine.begin(epoch_config)
+        for agent, key in epoch_config.agent_keys().items():
             if before[agent] != key:
                 self._memory.forget(agent)
                 self.proofs.pop(agent, None)
-        return happenings
+        return events
 
     def _note(self, proof: EquivocationProven | None) -> None:
         if proof is not None:
@@ -85,7 +85,9 @@ class Replay:
 
     def _keep_sum(self, submission: Submission, frame: bytes) -> None:
         agent = AgentId(submission.author)
-        self.sums[agent] = SignedStateDigest(submission.epoch, self.council.sums[agent], frame)
+        self.sums[agent] = SignedStateDigest(
+            submission.epoch, self.state_machine.sums[agent], frame
+        )
 
     def newest_counter(self, author: AuthorId) -> int:
         """Return the highest counter among the submissions of ``author`` in the ledger, or 0."""
@@ -110,7 +112,7 @@ class Replay:
             "clients": self._clients.kept(),
             "memory": self._memory.kept(),
             "proofs": self.proofs,
-            "council": state_digests.export_state(self.council),
+            "council": state_digests.export_state(self.state_machine),
         }
         packed = packer.pack(parts)
         return encode((STATE_VERSION, list(packer.kinds.items()), packed))
@@ -125,15 +127,15 @@ class Replay:
         kept = parts["epochs"]
         committee = self.epochs.committees[0]
         epochs = Epochs(committee, head=parts["head"], kept=kept)
-        heard = {
+        submissions = {
             agent: [(submission_in(frame), frame) for frame in frames]
             for agent, frames in parts["memory"].items()
         }
-        charters = [it for it in epochs.constitutions if isinstance(it, EpochConfig)]
-        state_digests.restore_state(self.council, parts["council"], charters)
+        later_configs = [it for it in epochs.epoch_configs if isinstance(it, EpochConfig)]
+        state_digests.restore_state(self.state_machine, parts["council"], later_configs)
         self.epochs, self.proofs = epochs, parts["proofs"]
         self._clients = ClientTable.knowing(parts["clients"])
-        self._memory.resume(heard)
+        self._memory.resume(submissions)
 
 
 def snapshot_head_and_epochs(state: bytes) -> tuple[tuple[int, bytes], SavedEpochState]:

@@ -74,7 +74,7 @@ def verify_snapshot(snapshot: SignedSnapshot, committees: Sequence[Committee]) -
     """
     state = decompress_bounded(snapshot.state, MAX_STATE_BYTES)
     due = StateDigestReported(snapshot.number, digest_of_state(state))
-    voices: dict[int, set[AgentId]] = {}
+    votes: dict[int, set[AgentId]] = {}
     configs = [it.genesis for it in committees]
     for frame in snapshot.sums:
         submission = submission_in(frame)
@@ -86,7 +86,7 @@ def verify_snapshot(snapshot: SignedSnapshot, committees: Sequence[Committee]) -
         except FrameRejected as error:
             raise Malformed(str(error)) from None
         if due in submission.operations and submission.author in committee.genesis.agent_keys():
-            voices.setdefault(submission.epoch, set()).add(AgentId(submission.author))
-    if not any(len(them) >= committees[0].quorum for them in voices.values()):
+            votes.setdefault(submission.epoch, set()).add(AgentId(submission.author))
+    if not any(len(them) >= committees[0].quorum for them in votes.values()):
         raise Malformed("the snapshot is not signed by a quorum")
     return state

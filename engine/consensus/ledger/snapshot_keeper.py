@@ -97,7 +97,7 @@ class SnapshotKeeper:
         self._path = snapshot_path(store.path)
         self._held: UnconfirmedSnapshot | None = None
         self._proved: SignedSnapshot | None = None
-        self._said = 0
+        self._submitted_number = 0
         self._from = store.head[0] - 2 * period
         """No snapshots are taken up to this entry, because they would already be obsolete."""
         self.kept = 0
@@ -151,7 +151,7 @@ class SnapshotKeeper:
 
     # --- at run time ------------------------------------------------------------------------------
 
-    def folded(self, number: int) -> None:
+    def on_applied(self, number: int) -> None:
         """Advance snapshotting after the ledger entry ``number`` was applied to the state machine.
 
         Confirm the pending snapshot if a quorum has signed it, and capture a new one if one is due.
@@ -161,7 +161,7 @@ class SnapshotKeeper:
             self._prove(self._held)
         if number % self._period or number <= self._from:
             return
-        if self._replay.council.law.fold >= MIN_SNAPSHOT_FORMAT:
+        if self._replay.state_machine.effective_policy.format_version >= MIN_SNAPSHOT_FORMAT:
             state = self._replay.state()
             beside = self._beside.state() if self._beside is not None else b""
             if max(len(state), len(beside)) > MAX_STATE_BYTES:
@@ -175,10 +175,14 @@ class SnapshotKeeper:
 
     def _prove(self, held: UnconfirmedSnapshot) -> None:
         """Mark the given snapshot as confirmed if a quorum has signed the same hash of the state."""
-        said = [it for it in self._replay.sums.values() if it.summed.number == held.summed.number]
-        for one in said:
-            alike = [it for it in said if (it.epoch, it.summed) == (one.epoch, one.summed)]
-            if len(alike) < self._replay.council.genesis.quorum:
+        signed_digests = [
+            it for it in self._replay.sums.values() if it.summed.number == held.summed.number
+        ]
+        for one in signed_digests:
+            alike = [
+                it for it in signed_digests if (it.epoch, it.summed) == (one.epoch, one.summed)
+            ]
+            if len(alike) < self._replay.state_machine.genesis.quorum:
                 continue
             self._held = None
             if one.summed == held.summed:
@@ -195,17 +199,17 @@ class SnapshotKeeper:
         Return None if there is no pending snapshot, or if the agent or a quorum has already
         submitted its hash.
         """
-        held, council = self._held, self._replay.council
-        if held is None or held.summed.number <= self._said:
+        held, state_machine = self._held, self._replay.state_machine
+        if held is None or held.summed.number <= self._submitted_number:
             return None
-        said = council.sums.get(agent)
-        if said is not None and said.number >= held.summed.number:
+        reported = state_machine.sums.get(agent)
+        if reported is not None and reported.number >= held.summed.number:
             return None
-        return None if has_digest_quorum(council, held.summed.number) else held.summed
+        return None if has_digest_quorum(state_machine, held.summed.number) else held.summed
 
-    def said(self, summed: StateDigestReported) -> None:
+    def mark_submitted(self, summed: StateDigestReported) -> None:
         """Record that the given snapshot hash has been submitted to the ledger."""
-        self._said = summed.number
+        self._submitted_number = summed.number
 
     def settle(self) -> None:
         """Write a confirmed snapshot once the ledger has its entries, and archive old entries."""
@@ -255,7 +259,7 @@ def _snapshot_of(held: UnconfirmedSnapshot, sums: list[SignedStateDigest]) -> Si
 
 
 def start_ledger_from_snapshot(
-    source: Path, store: SqliteLedger, constitutions: Sequence[Genesis]
+    source: Path, store: SqliteLedger, epoch_configs: Sequence[Genesis]
 ) -> None:
     """Initialize an empty ledger from another ledger's snapshot, if a quorum signed that snapshot.
 
@@ -264,7 +268,7 @@ def start_ledger_from_snapshot(
     """
     if store.head[0]:
         return
-    committees = [Committee(it, Ed25519Verifier()) for it in constitutions]
+    committees = [Committee(it, Ed25519Verifier()) for it in epoch_configs]
     try:
         snapshot = read_snapshot(snapshot_path(source))
         if snapshot is None:

@@ -271,12 +271,12 @@ class SqliteLedger:
         """
         return archiving.archive(self._shelf, self.begins[0], last)
 
-    def forget(self, most: int) -> int:
+    def forget(self, max_archives: int) -> int:
         """Delete the oldest archives, keeping the given number. Return the number of entries deleted.
 
         Use this only if the full history is not needed. The ledger then starts after the deleted entries.
         """
-        return archiving.prune_archives(self._shelf, most)
+        return archiving.prune_archives(self._shelf, max_archives)
 
     @property
     def path(self) -> Path:

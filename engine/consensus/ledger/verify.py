@@ -23,7 +23,7 @@ class LedgerVerificationReport(msgspec.Struct, frozen=True):
     """All submissions with their sequence numbers, in order and deduplicated: the state machine's input."""
     sealed: bool
     """Whether a quorum has confirmed where the ledger ends."""
-    constitutions: tuple[Genesis, ...]
+    epoch_configs: tuple[Genesis, ...]
     """The genesis and the configuration of every later epoch in the ledger."""
 
 
@@ -100,9 +100,9 @@ class LedgerVerifier:
             )
         if seal is not None:
             _verify_seal(seal, self.epochs, self._verifier)
-        constitutions = tuple(self.epochs.constitutions)
+        epoch_configs = tuple(self.epochs.epoch_configs)
         return LedgerVerificationReport(
-            self._cluster, number, chain, (), seal is not None, constitutions
+            self._cluster, number, chain, (), seal is not None, epoch_configs
         )
 
 
@@ -135,7 +135,7 @@ def _verify_seal(seal: Seal, epochs: Epochs, verifier: Verifier) -> None:
     If the ledger ends at an epoch boundary, a quorum of either epoch may have signed it.
     """
     number, chain = epochs.head
-    *older, newest = epochs.constitutions
+    *older, newest = epochs.epoch_configs
     if older and newest.base[0] == number:
         try:
             verify_seal(seal, number, chain, older[-1], verifier)

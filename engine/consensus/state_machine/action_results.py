@@ -60,17 +60,17 @@ from engine.core.types import (
 )
 from engine.observe.fleet.instances import label_of
 
-_UNDOABLE = frozenset({IncidentStatus.ACTED, IncidentStatus.HANDED_OVER, IncidentStatus.TAKEN_OVER})
+_UNDOABLE = frozenset({IncidentStatus.ACTED, IncidentStatus.ESCALATED, IncidentStatus.TAKEN_OVER})
 """Statuses in which an operator may request an undo: an action has run and none is in progress."""
 
 
-def apply_explanation(docket: MachineState, operation: StepFailureExplained) -> None:
+def apply_explanation(state_machine: MachineState, operation: StepFailureExplained) -> None:
     """Record the actuator's explanation of why a step of a plan, or of its undo, failed."""
-    incident, attempt, certificate = _find_step(docket, operation, undo=operation.undo)
+    incident, attempt, certificate = _find_step(state_machine, operation, undo=operation.undo)
     steps = certificate.plan.undo if operation.undo else certificate.plan.actions
     if not 0 <= operation.step < len(steps):
         raise OperationIgnored("no such step in the plan")
-    if is_rollout(docket, attempt) and not _is_pending(docket, incident, operation):
+    if is_rollout(state_machine, attempt) and not _is_pending(state_machine, incident, operation):
         raise OperationIgnored("the plan does not wait for this step")
     if attempt.why_not == operation.why:
         raise OperationIgnored("the actuator has already reported this")
@@ -113,7 +113,7 @@ def apply_clearance(state: MachineState, operation: StepCleared) -> None:
     ):
         raise OperationIgnored("the plan does not wait for this step")
     attempt.undo_orders[state.author] = state.signed
-    if state.says_enough(attempt.undo_orders):
+    if state.includes_honest_agent(attempt.undo_orders):
         _fire_undo(state, incident, attempt, "")
 
 
@@ -184,55 +184,63 @@ def has_slow_step(state: MachineState, incident: IncidentLifecycleState) -> bool
     return any((attempt, undo) == awaited for attempt, _, undo in execution.started)
 
 
-def apply_action_result(docket: MachineState, operation: StepExecuted) -> None:
+def apply_action_result(state_machine: MachineState, operation: StepExecuted) -> None:
     """Record the result of one action of a plan, as the actuator or a node reported it.
 
     A failure ends the repair attempt. Once every action has succeeded, the incident waits for recovery.
     """
-    incident, attempt, certificate = _find_step(docket, operation, undo=False)
+    incident, attempt, certificate = _find_step(state_machine, operation, undo=False)
     steps = len(certificate.plan.actions)
     if operation.step in attempt.outcomes:
         raise OperationIgnored("this step was already reported")
     if not 0 <= operation.step < steps:
         raise OperationIgnored("no such step in the plan")
     attempt.outcomes[operation.step] = operation.outcome
-    if operation.generation is not None:
-        attempt.generations[operation.step] = operation.generation
+    if operation.process_instance is not None:
+        attempt.process_instances[operation.step] = operation.process_instance
     action = certificate.plan.actions[operation.step]
     if isinstance(action, RevertChange) and operation.outcome is OutcomeKind.DONE:
-        mark_reverted(docket, action, incident.key)
+        mark_reverted(state_machine, action, incident.key)
     if isinstance(action, RollBack) and operation.outcome is OutcomeKind.DONE:
-        mark_rolled_back(docket, action, incident.key)
+        mark_rolled_back(state_machine, action, incident.key)
     if attempt is not incident.attempt or incident.status is not IncidentStatus.CERTIFIED:
-        if is_rollout(docket, attempt) and not attempt.undo_from:
+        if is_rollout(state_machine, attempt) and not attempt.undo_from:
             why = f"its node has reported the action as {operation.outcome} since"
-            attempt.why_not = describe_hosts(docket, attempt, operation.step, why, undo=False)
+            attempt.why_not = describe_hosts(
+                state_machine, attempt, operation.step, why, undo=False
+            )
         return
-    if is_rollout(docket, attempt) and _advance_rollout(
-        docket, incident, operation.step, undo=False
+    if is_rollout(state_machine, attempt) and _advance_rollout(
+        state_machine, incident, operation.step, undo=False
     ):
         return
     if operation.outcome is not OutcomeKind.DONE:
-        next_attempt(docket, incident, _describe_outcome("the action", operation.outcome, attempt))
+        next_attempt(
+            state_machine, incident, _describe_outcome("the action", operation.outcome, attempt)
+        )
     elif len(attempt.outcomes) == steps:
-        _finish_plan(docket, incident, attempt)
+        _finish_plan(state_machine, incident, attempt)
 
 
-def _finish_plan(docket: MachineState, incident: IncidentLifecycleState, attempt: Attempt) -> None:
+def _finish_plan(
+    state_machine: MachineState, incident: IncidentLifecycleState, attempt: Attempt
+) -> None:
     # Such reports may be minutes old. From format 5 on, only ``RecoveryPrecededAction`` counts.
-    if attempt.recovered and 2 < docket.law.fold < 5:
-        docket.case(incident).eased.setdefault(attempt.number, set()).update(attempt.recovered)
+    if attempt.recovered and 2 < state_machine.effective_policy.format_version < 5:
+        state_machine.case(incident).eased.setdefault(attempt.number, set()).update(
+            attempt.recovered
+        )
     # Recovery reports from before the action do not count as recovery after it.
     attempt.recovered.clear()
     incident.move(IncidentStatus.ACTED)
-    docket.tell("acted on", incident.key)
+    state_machine.emit("acted on", incident.key)
     if active_drains(attempt):
-        return_to_operators(docket, incident, "the drained instance needs a repair")
+        return_to_operators(state_machine, incident, "the drained instance needs a repair")
 
 
-def apply_undo_result(docket: MachineState, operation: UndoStepExecuted) -> None:
+def apply_undo_result(state_machine: MachineState, operation: UndoStepExecuted) -> None:
     """Record the result of one step of an undo."""
-    incident, attempt, certificate = _find_step(docket, operation, undo=True)
+    incident, attempt, certificate = _find_step(state_machine, operation, undo=True)
     steps = len(certificate.plan.undo)
     if operation.step in attempt.undo_outcomes:
         raise OperationIgnored("this step was already reported")
@@ -241,38 +249,38 @@ def apply_undo_result(docket: MachineState, operation: UndoStepExecuted) -> None
     attempt.undo_outcomes[operation.step] = operation.outcome
     action = certificate.plan.undo[operation.step]
     if isinstance(action, RevertChange | RedeployRelease) and operation.outcome is OutcomeKind.DONE:
-        mark_reapplied(docket, action, certificate.body.incident)
+        mark_reapplied(state_machine, action, certificate.body.incident)
     if attempt is not incident.acting_attempt or incident.status is not IncidentStatus.UNDOING:
         return
-    if is_rollout(docket, attempt) and _advance_rollout(
-        docket, incident, operation.step, undo=True
+    if is_rollout(state_machine, attempt) and _advance_rollout(
+        state_machine, incident, operation.step, undo=True
     ):
         return
     if operation.outcome is not OutcomeKind.DONE:
         escalate_incident(
-            docket, incident, _describe_outcome("the undo", operation.outcome, attempt)
+            state_machine, incident, _describe_outcome("the undo", operation.outcome, attempt)
         )
     elif len(attempt.undo_outcomes) < steps:
         return
     elif attempt.undo_from is None or attempt.undo_from.is_automatic:
-        next_attempt(docket, incident, "undone")
-    elif not close_if_nothing_changed(docket, incident, "undone"):
+        next_attempt(state_machine, incident, "undone")
+    elif not close_if_nothing_changed(state_machine, incident, "undone"):
         # Operators had control of the incident when the undo was requested, so it returns to them.
         incident.move(attempt.undo_from)
-        docket.tell(str(attempt.undo_from), incident.key, note="undone")
+        state_machine.emit(str(attempt.undo_from), incident.key, note="undone")
 
 
-def apply_worse_report(docket: MachineState, operation: IncidentWorsened) -> None:
+def apply_worse_report(state_machine: MachineState, operation: IncidentWorsened) -> None:
     """Count an agent's report that the action made things worse. f+1 reports trigger the undo."""
-    incident, attempt = docket.current(operation.incident, operation.attempt)
+    incident, attempt = state_machine.current(operation.incident, operation.attempt)
     if incident.status is not IncidentStatus.ACTED:
         raise OperationIgnored("no action has run that could have made the incident worse")
-    if docket.author in attempt.undo_orders:
+    if state_machine.author in attempt.undo_orders:
         raise OperationIgnored("this agent has already reported this")
-    attempt.undo_orders[docket.author] = docket.signed
-    if docket.says_enough(attempt.undo_orders):
+    attempt.undo_orders[state_machine.author] = state_machine.signed
+    if state_machine.includes_honest_agent(attempt.undo_orders):
         why_not = "the fix made the incident worse and cannot be undone"
-        _fire_undo(docket, incident, attempt, why_not)
+        _fire_undo(state_machine, incident, attempt, why_not)
 
 
 def attempt_to_undo(state: MachineState, incident: IncidentLifecycleState) -> Attempt:
@@ -304,28 +312,30 @@ def actions_to_undo(state: MachineState, incident: IncidentLifecycleState) -> tu
     return undo_of(tuple(action for step, action in steps if step in ran))
 
 
-def apply_undo_request(docket: MachineState, operation: UndoRequested) -> None:
+def apply_undo_request(state_machine: MachineState, operation: UndoRequested) -> None:
     """Apply an operator's request to undo the newest action of an incident."""
-    incident = docket.incidents.get(operation.incident)
-    if incident is None or not (incident.status.is_closed and docket.closes_itself(incident.key)):
-        incident = docket.seen(operation.incident, operation.version)
-    attempt = attempt_to_undo(docket, incident)
+    incident = state_machine.incidents.get(operation.incident)
+    if incident is None or not (
+        incident.status.is_closed and state_machine.closes_itself(incident.key)
+    ):
+        incident = state_machine.seen(operation.incident, operation.version)
+    attempt = attempt_to_undo(state_machine, incident)
     certificate = attempt.certificate
     if certificate is None or certificate.body.plan != operation.plan:
         raise OperationIgnored("this plan was not certified in the current attempt")
-    if not _awaits_undo(docket, incident, attempt):
+    if not _awaits_undo(state_machine, incident, attempt):
         raise OperationIgnored("no action has run, or the undo has already started")
     if not certificate.plan.undo:
         raise OperationIgnored("this plan cannot be undone")
-    if docket.has_revision(4) and not actions_to_undo(docket, incident):
+    if state_machine.has_revision(4) and not actions_to_undo(state_machine, incident):
         raise OperationIgnored("no action has run that can be undone")
-    if busy := busy_sibling(docket, incident, certificate.plan):
+    if busy := busy_sibling(state_machine, incident, certificate.plan):
         raise OperationIgnored(f"a fix is running on {busy}, another instance of the service")
     if incident.status.is_closed:
-        incident = _declare_undo(docket, incident, attempt)
+        incident = _declare_undo(state_machine, incident, attempt)
         attempt = incident.attempt
-    attempt.undo_orders[docket.author] = docket.signed
-    _fire_undo(docket, incident, attempt, "")
+    attempt.undo_orders[state_machine.author] = state_machine.signed
+    _fire_undo(state_machine, incident, attempt, "")
 
 
 def _declare_undo(
@@ -336,25 +346,25 @@ def _declare_undo(
     declaration = Declaration(state.author, title, SEVERITIES[-1], is_for_action=True)
     incident = declare_incident(state, closed.subject, declaration)
     incident.attempts = [replace(deepcopy(attempt), number=1, recovered=set(), elapsed={})]
-    incident.status = IncidentStatus.HANDED_OVER
+    incident.status = IncidentStatus.ESCALATED
     attempt.undo_orders[state.author] = state.signed
     return incident
 
 
 def _fire_undo(
-    docket: MachineState, incident: IncidentLifecycleState, attempt: Attempt, why_not: str
+    state_machine: MachineState, incident: IncidentLifecycleState, attempt: Attempt, why_not: str
 ) -> None:
     if attempt.certificate is None or not attempt.certificate.plan.undo:
-        next_attempt(docket, incident, why_not)
+        next_attempt(state_machine, incident, why_not)
         return
-    if is_rollout(docket, attempt):
+    if is_rollout(state_machine, attempt):
         # A node that never ran its step cannot report on the undo of that step.
         attempt.undo_outcomes |= dict.fromkeys(needless_undo_steps(attempt), OutcomeKind.DONE)
         attempt.why_not = ""
-        docket.clearances.pop(incident.key, None)
+        state_machine.clearances.pop(incident.key, None)
     attempt.undo_from = incident.status
     incident.move(IncidentStatus.UNDOING)
-    docket.tell("undoing", incident.key)
+    state_machine.emit("undoing", incident.key)
 
 
 def _describe_outcome(what: str, outcome: OutcomeKind, attempt: Attempt) -> str:
@@ -363,24 +373,24 @@ def _describe_outcome(what: str, outcome: OutcomeKind, attempt: Attempt) -> str:
 
 
 def _find_step(
-    docket: MachineState,
+    state_machine: MachineState,
     report: StepStarted | StepExecuted | UndoStepExecuted | StepFailureExplained,
     *,
     undo: bool,
 ) -> tuple[IncidentLifecycleState, Attempt, Certificate]:
     """Return the incident, repair attempt and quorum certificate that a report on a step refers to."""
     # Open incidents come first, because the incident of an undo has a copy of an older certificate.
-    for incident in sorted(docket.incidents.values(), key=lambda it: it.status.is_closed):
+    for incident in sorted(state_machine.incidents.values(), key=lambda it: it.status.is_closed):
         for attempt in incident.attempts:
             complete = attempt.certificate
             if complete is None or certificate_digest(complete.body) != report.certificate:
                 continue
             actions = complete.plan.actions
-            if is_rollout(docket, attempt):
+            if is_rollout(state_machine, attempt):
                 steps = complete.plan.undo if undo else actions
                 actions = tuple(it for at, it in enumerate(steps) if at == report.step)
-            if docket.author != ACTUATOR and not all(
-                is_executor_of(docket, executing_service(action)) for action in actions
+            if state_machine.author != ACTUATOR and not all(
+                is_executor_of(state_machine, executing_service(action)) for action in actions
             ):
                 raise OperationIgnored(
                     "the plan acts on a service that is not on this executor's node"

@@ -24,7 +24,7 @@ def agreed_attribute(state: MachineState, subject: str, name: str) -> tuple[str,
     for agent in state.attributes:
         if value := reported_attribute(state, agent, subject, name):
             reporters.setdefault(value, []).append(agent)
-    agreed = (value for value, agents in reporters.items() if state.says_enough(agents))
+    agreed = (value for value, agents in reporters.items() if state.includes_honest_agent(agents))
     return min(agreed, key=lambda value: (-len(reporters[value]), value), default=())
 
 
@@ -52,6 +52,6 @@ def apply_attribute_report(state: MachineState, report: AttributeReported) -> No
     if len(reports) > MAX_ATTRIBUTES_PER_AGENT:
         del reports[next(iter(reports))]
     if (agreed := agreed_attribute(state, *key)) != before:
-        state.tell("attribute", incident, note=" ".join((report.name, *agreed)))
+        state.emit("attribute", incident, note=" ".join((report.name, *agreed)))
     if incident and has_recovery_status(state, incident, RecoveryStatus.LASTED):
         end_probation(state, incident)

@@ -106,9 +106,9 @@ class AuthorKind(Enum):
     PROBE = auto()
     SPEAKER = auto()
     """A notifier, which sends notifications and relays the users' responses."""
-    HANDS = auto()
+    EXECUTOR = auto()
     """A node's executor, which runs certified actions on that node."""
-    WATCHER = auto()
+    EXTERNAL_MONITOR = auto()
     """An external monitor, which probes the service as users see it."""
     GUEST = auto()
     """An invitee, whose one-time key can only register the invitee's own key."""
@@ -178,7 +178,7 @@ AUTHOR_KIND_OF: dict[type[Operation], AuthorKind] = {
     AttemptApproved: AuthorKind.OPERATOR,
     StepStarted: AuthorKind.ACTUATOR,
     StepCleared: AuthorKind.AGENT,
-    ActedWhilePartitioned: AuthorKind.HANDS,
+    ActedWhilePartitioned: AuthorKind.EXECUTOR,
     FleetEdited: AuthorKind.OPERATOR,
     MemberEnrolled: AuthorKind.OPERATOR,
     MemberMoved: AuthorKind.OPERATOR,
@@ -206,7 +206,7 @@ RELAYED_OPERATIONS: frozenset[type[Operation]] = frozenset(
 """The operator operations that a notifier may also sign on behalf of a named user."""
 EXTRA_OPERATIONS: dict[AuthorKind, frozenset[type[Operation]]] = {
     AuthorKind.SPEAKER: RELAYED_OPERATIONS | {FactsRecorded},
-    AuthorKind.HANDS: frozenset(
+    AuthorKind.EXECUTOR: frozenset(
         {
             StepExecuted,
             UndoStepExecuted,
@@ -218,7 +218,7 @@ EXTRA_OPERATIONS: dict[AuthorKind, frozenset[type[Operation]]] = {
             StepStarted,
         }
     ),
-    AuthorKind.WATCHER: frozenset({SloProbeReported, FactsRecorded}),
+    AuthorKind.EXTERNAL_MONITOR: frozenset({SloProbeReported, FactsRecorded}),
     AuthorKind.OPERATOR: frozenset({FactsRecorded}),
     AuthorKind.ACTUATOR: frozenset({FactsRecorded}),
     AuthorKind.PROBE: frozenset({FactsRecorded}),
@@ -235,8 +235,8 @@ SCOPE_OF: dict[type[Operation], ClientScope] = {
 """The operations that an API client may sign, each with the scope that the client needs."""
 
 _AUTHOR_KIND_BY_POST = {
-    EnrolledRole.HANDS: AuthorKind.HANDS,
-    EnrolledRole.WATCHER: AuthorKind.WATCHER,
+    EnrolledRole.EXECUTOR: AuthorKind.EXECUTOR,
+    EnrolledRole.EXTERNAL_MONITOR: AuthorKind.EXTERNAL_MONITOR,
 }
 _OBSERVER_OPERATIONS = (
     IncidentAcknowledged,
@@ -321,7 +321,7 @@ def may_sign(operation: Operation, author: AuthorId, genesis: Genesis) -> bool:
 
 
 def required_operator_role(
-    operation: Operation, ledger_format: int = NEWEST.fold
+    operation: Operation, ledger_format: int = NEWEST.format_version
 ) -> OperatorRole | None:
     """Return the operator role that ``operation`` requires, or None if it is not an operator command."""
     if AUTHOR_KIND_OF[type(operation)] is not AuthorKind.OPERATOR:
@@ -345,7 +345,7 @@ def step_before_takeover(
     An agent may do the work of another role, such as diagnosing, only after that role has timed
     out. Return None if ``author`` need not wait.
     """
-    duty = AGENT_ROLE_OF.get(type(operation))
-    if duty is None or role_of(author, genesis) is duty[0]:
+    requirement = AGENT_ROLE_OF.get(type(operation))
+    if requirement is None or role_of(author, genesis) is requirement[0]:
         return None
-    return duty[1]
+    return requirement[1]

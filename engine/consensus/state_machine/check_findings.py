@@ -64,13 +64,13 @@ def apply_identified_cause(state: MachineState, operation: CauseIdentified) -> N
         raise OperationIgnored("the agent has already reported this cause")
     cause = state.causes.setdefault(incident.key, CauseState())
     cause.reports[state.author] = operation
-    if not state.says_enough(who for who, it in cause.reports.items() if it == operation):
+    if not state.includes_honest_agent(who for who, it in cause.reports.items() if it == operation):
         return
     finding = state.findings[operation.finding].agreed if operation.finding else None
     is_active = finding is not None or not operation.finding
     if is_active and (cause.confirmed is None or cause.confirmed.report != operation):
         cause.confirmed = ConfirmedCause(operation, finding, state.sequence_number)
-        state.tell("cause-confirmed", incident.key, note=operation.service)
+        state.emit("cause-confirmed", incident.key, note=operation.service)
 
 
 def findings_reported_by(state: MachineState, agent: AuthorId) -> dict[Digest, Finding]:
@@ -99,10 +99,10 @@ def _update_agreement(state: MachineState, digest: Digest) -> None:
     before, entry.agreed = entry.agreed, _agreed_finding(state, entry)
     if entry.agreed is None and before is not None:
         entry.active_at = 0
-        state.tell("finding-inactive", note=digest.hex())
+        state.emit("finding-inactive", note=digest.hex())
     elif entry.agreed is not None and (before is None or before.severity != entry.agreed.severity):
         entry.active_at = state.sequence_number
-        state.tell("finding-active", note=digest.hex())
+        state.emit("finding-active", note=digest.hex())
     if not entry.reports:
         del state.findings[digest]
 
@@ -113,7 +113,9 @@ def _agreed_finding(state: MachineState, entry: FindingState) -> Finding | None:
     This is the report with the median value, at the highest severity that f+1 agents reach.
     """
     for severity in sorted({it.severity for it in entry.reports.values()}, reverse=True):
-        if state.says_enough(who for who, it in entry.reports.items() if it.severity >= severity):
+        if state.includes_honest_agent(
+            who for who, it in entry.reports.items() if it.severity >= severity
+        ):
             reports = [it for it in entry.reports.values() if it.severity == severity]
             return sorted(reports, key=lambda it: it.value)[len(reports) // 2]
     return None

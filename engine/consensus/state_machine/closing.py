@@ -30,38 +30,38 @@ ACTION_IN_PROGRESS = frozenset(
 """Statuses in which an action is running or about to run, so its outcome is still unknown."""
 
 
-def apply_recovery_report(docket: MachineState, operation: IncidentRecovered) -> None:
+def apply_recovery_report(state_machine: MachineState, operation: IncidentRecovered) -> None:
     """Count an agent's report that its telemetry is back to the baseline."""
-    incident, attempt = docket.current(operation.incident, operation.attempt)
-    if docket.author in attempt.recovered:
+    incident, attempt = state_machine.current(operation.incident, operation.attempt)
+    if state_machine.author in attempt.recovered:
         raise OperationIgnored("this agent has already reported this")
     if incident.status in ACTION_IN_PROGRESS:
         raise OperationIgnored("an action is in progress")
-    if author_has_failing_source(docket, incident):
+    if author_has_failing_source(state_machine, incident):
         raise OperationIgnored(
             "an alert or check that this agent reported as failing has not recovered yet"
         )
-    attempt.recovered.add(docket.author)
-    try_to_close(docket, incident)
+    attempt.recovered.add(state_machine.author)
+    try_to_close(state_machine, incident)
 
 
-def try_to_close(docket: MachineState, incident: IncidentLifecycleState) -> None:
+def try_to_close(state_machine: MachineState, incident: IncidentLifecycleState) -> None:
     """Close the incident if enough agents report recovery and the SLO probe passes.
 
     The number needed is the quorum minus the number of faulty agents tolerated.
     """
-    needed = docket.genesis.quorum - docket.genesis.f
+    needed = state_machine.genesis.quorum - state_machine.genesis.f
     if incident.status in ACTION_IN_PROGRESS or len(incident.attempt.recovered) < needed:
         return
-    if not probe_agrees(docket) or has_confirmed_failing_source(docket, incident):
+    if not probe_agrees(state_machine) or has_confirmed_failing_source(state_machine, incident):
         return
-    if docket.declaration_of(incident.key) is not None:
-        if not has_outcome_to_verify(docket, incident):
+    if state_machine.declaration_of(incident.key) is not None:
+        if not has_outcome_to_verify(state_machine, incident):
             return
-        if not docket.closes_itself(incident.key):
+        if not state_machine.closes_itself(incident.key):
             # The agents may confirm a later failure again, which starts a new attempt.
             incident.witnesses.clear()
-            return_to_operators(docket, incident, AWAITS_RESOLUTION)
+            return_to_operators(state_machine, incident, AWAITS_RESOLUTION)
             return
     something_was_done = any(
         outcome is not OutcomeKind.NOT_DONE
@@ -71,14 +71,16 @@ def try_to_close(docket: MachineState, incident: IncidentLifecycleState) -> None
     end = IncidentStatus.RECOVERED if something_was_done else IncidentStatus.SUBSIDED
     if incident.status is IncidentStatus.OBSERVED:
         end = IncidentStatus.UNAIDED
-    close(docket, incident, end)
+    close(state_machine, incident, end)
 
 
 def has_outcome_to_verify(state: MachineState, incident: IncidentLifecycleState) -> bool:
     """Check whether an action has just run, or f+1 agents have seen a failure that may end."""
     if state.closes_itself(incident.key) and not incident.status.is_automatic:
         return True  # The action's effect is unverified, or the incident would have closed.
-    return incident.status is IncidentStatus.ACTED or state.says_enough(incident.witnesses)
+    return incident.status is IncidentStatus.ACTED or state.includes_honest_agent(
+        incident.witnesses
+    )
 
 
 def close_if_nothing_changed(
@@ -88,12 +90,12 @@ def close_if_nothing_changed(
 
     The incident stays open if the agents have confirmed a failure.
     """
-    if not state.closes_itself(incident.key) or state.says_enough(incident.witnesses):
+    if not state.closes_itself(incident.key) or state.includes_honest_agent(incident.witnesses):
         return False
     acted = [it for it in incident.attempts if it.may_have_acted]
     if not all(it.is_undone for it in acted):
         return False
-    state.tell("request ended", incident.key, note=why)
+    state.emit("request ended", incident.key, note=why)
     close(state, incident, IncidentStatus.RECOVERED if acted else IncidentStatus.SUBSIDED)
     return True
 
@@ -107,116 +109,126 @@ def return_to_operators(state: MachineState, incident: IncidentLifecycleState, w
     before = before or state.follow_up_of(incident.key).revised.get(incident.attempt.number)
     if IncidentStatus.TAKEN_OVER in (incident.status, before):
         incident.move(IncidentStatus.TAKEN_OVER)
-        state.tell(str(incident.status), incident.key, note=why)
+        state.emit(str(incident.status), incident.key, note=why)
     else:
         escalate_incident(state, incident, why)
 
 
-def probe_agrees(docket: MachineState) -> bool:
+def probe_agrees(state_machine: MachineState) -> bool:
     """Check whether the SLO probe has passed for long enough to count as recovered.
 
     Return True if the fleet has no probe.
     """
-    if not docket.genesis.probe:
+    if not state_machine.genesis.probe:
         return True
-    objective = docket.manifest.objective
-    probe = docket.probes.get(objective.subject)
-    return probe is not None and probe.green and probe.held_ms >= objective.hold_ms
+    slo = state_machine.manifest.slo
+    probe = state_machine.probes.get(slo.subject)
+    return probe is not None and probe.green and probe.held_ms >= slo.hold_ms
 
 
-def apply_probe_result(docket: MachineState, operation: SloProbeReported) -> None:
+def apply_probe_result(state_machine: MachineState, operation: SloProbeReported) -> None:
     """Record a probe result, and close any incident that was waiting only for it."""
-    if operation.subject not in {it.subject for it in docket.manifest.promises}:
+    if operation.subject not in {it.subject for it in state_machine.manifest.slos}:
         raise OperationIgnored("no such SLO")
     # Results from external monitors are stored separately and do not close incidents.
-    own = docket.author == PROBE
-    place = operation.subject if own else f"{operation.subject} {docket.author}"
-    last = docket.probes.get(place)
+    own = state_machine.author == PROBE
+    probe_key = operation.subject if own else f"{operation.subject} {state_machine.author}"
+    last = state_machine.probes.get(probe_key)
     if last is not None and operation.counter <= last.counter:
         raise OperationIgnored("the result is older than the probe's previous result")
-    docket.probes[place] = ProbeState(operation.counter, operation.green, operation.held_ms)
-    for incident in docket.open_incidents:
-        try_to_close(docket, incident)
+    state_machine.probes[probe_key] = ProbeState(
+        operation.counter, operation.green, operation.held_ms
+    )
+    for incident in state_machine.open_incidents:
+        try_to_close(state_machine, incident)
 
 
-def next_attempt(docket: MachineState, incident: IncidentLifecycleState, why: str) -> None:
+def next_attempt(state_machine: MachineState, incident: IncidentLifecycleState, why: str) -> None:
     """Start another repair attempt, or escalate the incident if the attempt limit is reached.
 
     After a requested plan or a revised diagnosis, an incident that was with the operators goes back to them.
     """
-    request = docket.current_request(incident)
-    is_revised = incident.attempt.number in docket.follow_up_of(incident.key).revised
+    request = state_machine.current_request(incident)
+    is_revised = incident.attempt.number in state_machine.follow_up_of(incident.key).revised
     if is_revised or (request is not None and not request.returns_to.is_automatic):
-        return_to_operators(docket, incident, why)
+        return_to_operators(state_machine, incident, why)
         return
-    case = docket.cases.get(incident.key)
+    case = state_machine.cases.get(incident.key)
     tried = incident.attempt.number - (case.renewed if case is not None else 0)
-    tried -= docket.handling_of(incident.key).uncounted_attempts
-    if tried >= docket.rules.limits.attempts:
-        escalate_incident(docket, incident, why)
+    tried -= state_machine.handling_of(incident.key).uncounted_attempts
+    if tried >= state_machine.rules.limits.attempts:
+        escalate_incident(state_machine, incident, why)
         return
-    begin_attempt(docket, incident, why)
+    begin_attempt(state_machine, incident, why)
 
 
-def begin_attempt(docket: MachineState, incident: IncidentLifecycleState, why: str) -> None:
+def begin_attempt(state_machine: MachineState, incident: IncidentLifecycleState, why: str) -> None:
     """Start the incident's next repair attempt without checking the attempt limit."""
     incident.attempts.append(Attempt(incident.attempt.number + 1))
     incident.move(IncidentStatus.OPEN)
-    docket.tell("attempt", incident.key, note=why)
+    state_machine.emit("attempt", incident.key, note=why)
 
 
-def escalate_incident(docket: MachineState, incident: IncidentLifecycleState, why: str) -> None:
+def escalate_incident(
+    state_machine: MachineState, incident: IncidentLifecycleState, why: str
+) -> None:
     """Escalate the incident to operators, because the swarm cannot or may not do more."""
-    incident.move(IncidentStatus.HANDED_OVER)
-    docket.tell("handed over", incident.key, note=why)
+    incident.move(IncidentStatus.ESCALATED)
+    state_machine.emit("handed over", incident.key, note=why)
 
 
-def mark_observe_only(docket: MachineState, incident: IncidentLifecycleState) -> None:
+def mark_observe_only(state_machine: MachineState, incident: IncidentLifecycleState) -> None:
     """Mark the incident as observe-only: the chosen plan is shown, but the policy forbids running it."""
-    if docket.law.fold == 1:
-        escalate_incident(docket, incident, "the policy is set to observe")
+    if state_machine.effective_policy.format_version == 1:
+        escalate_incident(state_machine, incident, "the policy is set to observe")
         return
     incident.move(IncidentStatus.OBSERVED)
-    docket.tell("observed", incident.key)
+    state_machine.emit("observed", incident.key)
 
 
-def close(docket: MachineState, incident: IncidentLifecycleState, status: IncidentStatus) -> None:
+def close(
+    state_machine: MachineState, incident: IncidentLifecycleState, status: IncidentStatus
+) -> None:
     """Close the incident with ``status`` and add a summary of it to the incident history.
 
     The oldest closed incidents are dropped from the state if there are too many.
     """
     incident.move(status)
-    incident.closed_at = docket.sequence_number
-    docket.closed += 1
-    docket.warnings.pop(incident.key, None)
-    docket.clearances.pop(incident.key, None)
-    case = docket.cases.get(incident.key, IncidentExtension())
-    eased = {attempt for attempt, who in case.eased.items() if docket.says_enough(who)}
+    incident.closed_at = state_machine.sequence_number
+    state_machine.closed += 1
+    state_machine.warnings.pop(incident.key, None)
+    state_machine.clearances.pop(incident.key, None)
+    case = state_machine.cases.get(incident.key, IncidentExtension())
+    eased = {
+        attempt for attempt, who in case.eased.items() if state_machine.includes_honest_agent(who)
+    }
     effects = None
-    if docket.keeps("executions"):
-        effects = {it.number: fix_effect(incident, it, docket).helped for it in incident.attempts}
-        effects |= dict.fromkeys(_manual_attempts(docket, incident))
+    if state_machine.keeps("executions"):
+        effects = {
+            it.number: fix_effect(incident, it, state_machine).helped for it in incident.attempts
+        }
+        effects |= dict.fromkeys(_manual_attempts(state_machine, incident))
     record_closed_incident(
         incident,
-        docket.sequence_number,
-        docket.memory,
-        docket.records,
+        state_machine.sequence_number,
+        state_machine.memory,
+        state_machine.records,
         eased,
         effects,
-        defers_successes=docket.keeps("probation"),
+        defers_successes=state_machine.keeps("probation"),
     )
-    if docket.keeps("probation"):
-        begin_probation(docket, incident, docket.memory[-1])
-    kept = [key for key, other in docket.incidents.items() if other.status.is_closed]
+    if state_machine.keeps("probation"):
+        begin_probation(state_machine, incident, state_machine.memory[-1])
+    kept = [key for key, other in state_machine.incidents.items() if other.status.is_closed]
     for key in kept[: max(0, len(kept) - MAX_CLOSED_INCIDENTS)]:
-        del docket.incidents[key]
-        docket.cases.pop(key, None)
-        docket.causes.pop(key, None)
-        docket.executions.pop(key, None)
-        docket.handling.pop(key, None)
-        docket.probation.pop(key, None)
-        docket.follow_ups.pop(key, None)
-    docket.tell("closed", incident.key, note=str(status))
+        del state_machine.incidents[key]
+        state_machine.cases.pop(key, None)
+        state_machine.causes.pop(key, None)
+        state_machine.executions.pop(key, None)
+        state_machine.handling.pop(key, None)
+        state_machine.probation.pop(key, None)
+        state_machine.follow_ups.pop(key, None)
+    state_machine.emit("closed", incident.key, note=str(status))
 
 
 def _manual_attempts(state: MachineState, incident: IncidentLifecycleState) -> list[int]:

@@ -35,21 +35,23 @@ class AssessmentHistory:
     """Each agent's most recent signed votes on plans, kept to detect contradicting votes."""
 
     def __init__(self) -> None:
-        self._heard: dict[AgentId, dict[bytes, Submission]] = {}
+        self._submissions: dict[AgentId, dict[bytes, Submission]] = {}
 
     def kept(self) -> dict[AgentId, tuple[bytes, ...]]:
         """Return the stored signed submissions of each agent, oldest first."""
-        return {agent: tuple(self._heard[agent]) for agent in sorted(self._heard)}
+        return {agent: tuple(self._submissions[agent]) for agent in sorted(self._submissions)}
 
     def resume(self, kept: Mapping[AgentId, Sequence[tuple[Submission, bytes]]]) -> None:
         """Restore the stored submissions of each agent."""
-        self._heard = {agent: {it[1]: it[0] for it in heard} for agent, heard in kept.items()}
+        self._submissions = {
+            agent: {it[1]: it[0] for it in submissions} for agent, submissions in kept.items()
+        }
 
     def forget(self, agent: AgentId) -> None:
         """Discard the submissions of an agent whose key was replaced."""
-        self._heard.pop(agent, None)
+        self._submissions.pop(agent, None)
 
-    def hear(self, submission: Submission, signed: bytes) -> EquivocationProven | None:
+    def record(self, submission: Submission, signed: bytes) -> EquivocationProven | None:
         """Return evidence if ``submission`` contradicts a vote on a plan by the same agent.
 
         Otherwise store the submission's votes for later comparison and return None.
@@ -57,7 +59,7 @@ class AssessmentHistory:
         if not _assessments(submission):
             return None
         agent = AgentId(submission.author)
-        kept = self._heard.setdefault(agent, {})
+        kept = self._submissions.setdefault(agent, {})
         for frame, earlier in [*kept.items(), (signed, submission)]:
             kind = contradiction(earlier, submission)
             if kind:

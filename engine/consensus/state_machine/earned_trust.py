@@ -23,7 +23,7 @@ def must_earn_trust(plan: RemediationPlan, policy: EffectivePolicy) -> bool:
     is_new = is_worker_restart(plan) and policy.catalogue.allows(RunCommand)
     guarded = (it for it in plan.actions if is_new or isinstance(it, GuardedAction))
     specs = ((policy.fleet.spec(it.service), tag_of(it)) for it in guarded)
-    return any(spec is None or spec.may.get(tag) is not Policy.AUTO for spec, tag in specs)
+    return any(spec is None or spec.modes.get(tag) is not Policy.AUTO for spec, tag in specs)
 
 
 def has_earned_trust(

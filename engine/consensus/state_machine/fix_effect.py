@@ -37,7 +37,7 @@ def fix_effect(
     incident: IncidentLifecycleState, attempt: Attempt, state: MachineState | None
 ) -> FixEffect:
     """Return the effect of the actions of ``attempt``. Without ``state``, two agents count as enough."""
-    is_enough = _is_pair if state is None else state.says_enough
+    is_enough = _is_pair if state is None else state.includes_honest_agent
     if any(it is not OutcomeKind.DONE for it in attempt.undo_outcomes.values()):
         return FixEffect.UNDO_FAILED
     if (

@@ -107,7 +107,7 @@ def _repairs_of(
 
 
 def newest_results(
-    memory: Iterable[IncidentSignature], most: int, policy: EffectivePolicy | None = None
+    memory: Iterable[IncidentSignature], limit: int, policy: EffectivePolicy | None = None
 ) -> dict[str, tuple[bool, ...]]:
     """Return, by service and action, whether each of the latest executions helped, oldest first.
 
@@ -120,7 +120,7 @@ def newest_results(
         for service, repair, helped in it.repairs:
             for key in (record_key(name, repair) for name in sharing_trust(service, policy)):
                 if counted.setdefault((key, helped), service) == service:
-                    found[key] = (*found.get(key, ()), helped)[-most:]
+                    found[key] = (*found.get(key, ()), helped)[-limit:]
     return found
 
 

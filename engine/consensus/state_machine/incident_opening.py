@@ -37,38 +37,38 @@ MAX_CLAIMS_PER_AGENT = 2
 """Maximum unconfirmed reports per agent, so that a Byzantine agent cannot fill all incident slots."""
 
 
-def apply_incident_report(docket: MachineState, operation: IncidentOpened) -> None:
+def apply_incident_report(state_machine: MachineState, operation: IncidentOpened) -> None:
     """Record a report of a new incident, or count it as confirmation if that incident already exists."""
     if not operation.anomalies:
         raise OperationIgnored("the report lists no anomaly")
-    existing = docket.incidents.get(operation.incident)
+    existing = state_machine.incidents.get(operation.incident)
     if existing is not None:
-        add_witness(docket, existing, operation)
+        add_witness(state_machine, existing, operation)
         return
-    subject = subject_of(docket, operation.incident)
-    if subject in docket.planned:
+    subject = subject_of(state_machine, operation.incident)
+    if subject in state_machine.planned:
         raise OperationIgnored("the service is in a maintenance window")
-    waiting = docket.open_incidents
-    if len(waiting) >= MAX_OPEN_INCIDENTS and docket.law.fold < 3:
+    waiting = state_machine.open_incidents
+    if len(waiting) >= MAX_OPEN_INCIDENTS and state_machine.effective_policy.format_version < 3:
         raise OperationIgnored(f"{MAX_OPEN_INCIDENTS} incidents are already open")
     if any(incident.subject == subject for incident in waiting):
         raise OperationIgnored("an incident is already open for this service or SLO")
     if len(waiting) >= MAX_OPEN_INCIDENTS:
-        _join_newest_incident(docket, waiting, subject)
+        _join_newest_incident(state_machine, waiting, subject)
         return
-    if sum(_is_lone_claim(docket, incident) for incident in waiting) >= MAX_CLAIMS_PER_AGENT:
+    if sum(_is_lone_claim(state_machine, incident) for incident in waiting) >= MAX_CLAIMS_PER_AGENT:
         raise OperationIgnored("this agent's earlier reports are still unconfirmed")
-    docket.opened += 1
-    docket.incidents[operation.incident] = IncidentLifecycleState(
+    state_machine.opened += 1
+    state_machine.incidents[operation.incident] = IncidentLifecycleState(
         key=operation.incident,
         subject=subject,
         status=IncidentStatus.CLAIMED,
-        opened_at=docket.sequence_number,
+        opened_at=state_machine.sequence_number,
         anomalies=operation.anomalies,
-        witnesses={docket.author: operation.anomalies},
+        witnesses={state_machine.author: operation.anomalies},
         attempts=[Attempt(0)],
     )
-    _drop_unusable_forecasts(docket)
+    _drop_unusable_forecasts(state_machine)
 
 
 def _drop_unusable_forecasts(state: MachineState) -> None:
@@ -105,73 +105,75 @@ def declare_incident(
     incident.attempts = [Attempt(1)]
     incident.move(IncidentStatus.OPEN)
     state.handle(incident).declaration = declaration
-    state.tell("open", incident.key)
+    state.emit("open", incident.key)
     return incident
 
 
-def incident_covering(docket: MachineState, subject: str) -> IncidentLifecycleState | None:
+def incident_covering(state_machine: MachineState, subject: str) -> IncidentLifecycleState | None:
     """Return the open incident into which the failing service or SLO ``subject`` was merged, or None.
 
     Failures are merged into an existing incident when too many incidents are open.
     """
-    for incident in docket.open_incidents:
-        case = docket.cases.get(incident.key)
-        if case is not None and docket.says_enough(case.joined.get(subject, ())):
+    for incident in state_machine.open_incidents:
+        case = state_machine.cases.get(incident.key)
+        if case is not None and state_machine.includes_honest_agent(case.joined.get(subject, ())):
             return incident
     return None
 
 
 def _join_newest_incident(
-    docket: MachineState, waiting: Sequence[IncidentLifecycleState], subject: str
+    state_machine: MachineState, waiting: Sequence[IncidentLifecycleState], subject: str
 ) -> None:
     """Count an agent's report that ``subject`` is failing while too many incidents are open.
 
     Once f+1 agents have reported it, the failure is merged into the newest incident.
     """
-    if incident_covering(docket, subject) is not None:
+    if incident_covering(state_machine, subject) is not None:
         raise OperationIgnored("an open incident already covers this failure")
     seen = [it for it in waiting if it.status is not IncidentStatus.CLAIMED]
     # A declared incident may page nobody, and its fixes are never automatic.
-    detected = [it for it in seen if docket.declaration_of(it.key) is None]
+    detected = [it for it in seen if state_machine.declaration_of(it.key) is None]
     crowd = (detected or seen or waiting)[-1]
-    joined = docket.case(crowd).joined
-    if docket.author in joined.get(subject, ()):
+    joined = state_machine.case(crowd).joined
+    if state_machine.author in joined.get(subject, ()):
         raise OperationIgnored("this agent has already reported this")
     if subject not in joined and len(joined) >= MAX_JOINED:
         raise OperationIgnored(f"{MAX_JOINED} failures are already merged into the incident")
-    joined.setdefault(subject, set()).add(docket.author)
-    if docket.says_enough(joined[subject]):
+    joined.setdefault(subject, set()).add(state_machine.author)
+    if state_machine.includes_honest_agent(joined[subject]):
         crowd.version += 1
-        docket.tell("joined", crowd.key, note=subject)
+        state_machine.emit("joined", crowd.key, note=subject)
 
 
-def apply_corroboration(docket: MachineState, operation: IncidentCorroborated) -> None:
+def apply_corroboration(state_machine: MachineState, operation: IncidentCorroborated) -> None:
     """Count an agent that confirms the incident from its own telemetry."""
     if not operation.anomalies:
         raise OperationIgnored("the report lists no anomaly")
-    add_witness(docket, docket.incident(operation.incident), operation)
+    add_witness(state_machine, state_machine.incident(operation.incident), operation)
 
 
 def add_witness(
-    docket: MachineState,
+    state_machine: MachineState,
     incident: IncidentLifecycleState,
     operation: IncidentOpened | IncidentCorroborated,
 ) -> None:
     """Count an agent that sees the failure. With f+1 agents, the report becomes an open incident."""
-    if incident.status.is_closed or docket.author in incident.witnesses:
+    if incident.status.is_closed or state_machine.author in incident.witnesses:
         raise OperationIgnored("this agent has already reported this, or the incident is closed")
-    is_declared = docket.declaration_of(incident.key) is not None
-    if is_declared and incident.status is IncidentStatus.UNDOING and docket.has_revision(4):
+    is_declared = state_machine.declaration_of(incident.key) is not None
+    if is_declared and incident.status is IncidentStatus.UNDOING and state_machine.has_revision(4):
         # A failure that is confirmed now would stay with the operators without a page.
         raise OperationIgnored("an action is in progress")
-    was_confirmed = docket.says_enough(incident.witnesses)
-    incident.witnesses[docket.author] = operation.anomalies
-    if incident.status is IncidentStatus.CLAIMED and docket.says_enough(incident.witnesses):
+    was_confirmed = state_machine.includes_honest_agent(incident.witnesses)
+    incident.witnesses[state_machine.author] = operation.anomalies
+    if incident.status is IncidentStatus.CLAIMED and state_machine.includes_honest_agent(
+        incident.witnesses
+    ):
         incident.attempts = [Attempt(1)]
         incident.move(IncidentStatus.OPEN)
-        docket.tell("open", incident.key)
+        state_machine.emit("open", incident.key)
     elif is_declared and not was_confirmed:
-        _confirm_declared(docket, incident)
+        _confirm_declared(state_machine, incident)
 
 
 def _confirm_declared(state: MachineState, incident: IncidentLifecycleState) -> None:
@@ -179,7 +181,7 @@ def _confirm_declared(state: MachineState, incident: IncidentLifecycleState) -> 
 
     While a declared incident is open, the agents cannot open another one about its subject.
     """
-    if not state.says_enough(incident.witnesses):
+    if not state.includes_honest_agent(incident.witnesses):
         return
     incident.anomalies = next(iter(incident.witnesses.values()))
     request = state.current_request(incident) if incident.status.is_automatic else None
@@ -191,13 +193,13 @@ def _confirm_declared(state: MachineState, incident: IncidentLifecycleState) -> 
     is_past_takeover = status is IncidentStatus.TAKEN_OVER and (
         has_recovered or state.has_revision(4)
     )
-    if status is not IncidentStatus.HANDED_OVER and not is_past_takeover:
+    if status is not IncidentStatus.ESCALATED and not is_past_takeover:
         return
     _reset_for_new_failure(state, incident)
     is_exhausted = state.has_revision(4) and incident.attempt.number >= MAX_DECLARED_ATTEMPTS
     if request is not None:
         # If the requested plan fails, the agents continue or the operators are paged.
-        request.returns_to = IncidentStatus.HANDED_OVER if is_exhausted else IncidentStatus.OPEN
+        request.returns_to = IncidentStatus.ESCALATED if is_exhausted else IncidentStatus.OPEN
     elif is_exhausted:
         incident.attempt.recovered.clear()  # Those reports were about the previous failure.
         why = f"a new failure, and the incident has had its {MAX_DECLARED_ATTEMPTS} attempts"
@@ -213,53 +215,55 @@ def _reset_for_new_failure(state: MachineState, incident: IncidentLifecycleState
     release_set_severity(state, incident)
     if incident.acknowledged is not None:
         incident.acknowledged = None
-        state.tell("unacknowledged", incident.key, note="the agents have detected a new failure")
+        state.emit("unacknowledged", incident.key, note="the agents have detected a new failure")
 
 
-def apply_forecast(docket: MachineState, operation: ForecastWarning) -> None:
+def apply_forecast(state_machine: MachineState, operation: ForecastWarning) -> None:
     """Record a forecast for an open incident, or for the incident that would open next."""
-    if docket.manifest.spec(operation.signal.service) is None:
+    if state_machine.manifest.spec(operation.signal.service) is None:
         raise OperationIgnored("the forecast is for a service that is not monitored")
-    existing = docket.incidents.get(operation.incident)
+    existing = state_machine.incidents.get(operation.incident)
     if existing is None:
-        subject_of(docket, operation.incident)
+        subject_of(state_machine, operation.incident)
     elif existing.status.is_closed:
         raise OperationIgnored("no such open incident")
-    if docket.author in docket.warnings.get(operation.incident, {}):
+    if state_machine.author in state_machine.warnings.get(operation.incident, {}):
         raise OperationIgnored("this agent has already reported this forecast")
-    docket.warnings.setdefault(operation.incident, {})[docket.author] = operation
+    state_machine.warnings.setdefault(operation.incident, {})[state_machine.author] = operation
 
 
-def subject_of(docket: MachineState, key: IncidentKey) -> str:
+def subject_of(state_machine: MachineState, key: IncidentKey) -> str:
     """Return the service or SLO named in an incident key, which must be valid for the next incident."""
-    subject = key.removeprefix(f"{docket.manifest.name}/").rpartition("#")[0]
-    if key != docket.next_key(subject):
+    subject = key.removeprefix(f"{state_machine.manifest.name}/").rpartition("#")[0]
+    if key != state_machine.next_key(subject):
         raise OperationIgnored("the incident number is not the next in sequence")
-    is_known = subject == docket.manifest.objective.subject or subject in machine_subjects(docket)
-    is_known |= allows_site_subjects(docket) and is_site_subject(subject)
-    if not is_known and docket.manifest.spec(subject) is None:
+    is_known = subject == state_machine.manifest.slo.subject or subject in machine_subjects(
+        state_machine
+    )
+    is_known |= allows_site_subjects(state_machine) and is_site_subject(subject)
+    if not is_known and state_machine.manifest.spec(subject) is None:
         raise OperationIgnored("the incident is about neither the SLO nor a monitored service")
     return subject
 
 
 def allows_site_subjects(state: MachineState) -> bool:
     """Check whether the ledger's format allows an incident about one site."""
-    return state.law.catalogue.version >= SITE_SUBJECTS_SINCE
+    return state.effective_policy.catalogue.version >= SITE_SUBJECTS_SINCE
 
 
-def machine_subjects(docket: MachineState) -> dict[str, str]:
+def machine_subjects(state_machine: MachineState) -> dict[str, str]:
     """Return a mapping from each name under which a machine can have an incident to that machine's node.
 
     The engine's own machine is the node ``""``. The mapping is empty before ledger format 4, revision 1.
     """
-    if not docket.law.catalogue.allows(Finding):
+    if not state_machine.effective_policy.catalogue.allows(Finding):
         return {}
-    manifest = docket.manifest
-    nodes = {"", *amendments_of(docket.genesis).places.values()}
-    taken = {manifest.objective.subject, *(spec.name for spec in manifest.service)}
+    manifest = state_machine.manifest
+    nodes = {"", *amendments_of(state_machine.genesis).nodes.values()}
+    taken = {manifest.slo.subject, *(spec.name for spec in manifest.service)}
     return {machine_subject(it): it for it in sorted(nodes) if machine_subject(it) not in taken}
 
 
-def _is_lone_claim(docket: MachineState, incident: IncidentLifecycleState) -> bool:
+def _is_lone_claim(state_machine: MachineState, incident: IncidentLifecycleState) -> bool:
     """Check whether ``incident`` is unconfirmed and was reported by the current operation's author."""
-    return incident.status is IncidentStatus.CLAIMED and docket.author in incident.witnesses
+    return incident.status is IncidentStatus.CLAIMED and state_machine.author in incident.witnesses

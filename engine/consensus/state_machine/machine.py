@@ -155,7 +155,7 @@ Command = (
 """The operator commands that take effect immediately rather than in the next epoch."""
 
 
-def _reject_all_evidence(_: EquivocationProven, _constitutions: Sequence[Genesis]) -> bool:
+def _reject_all_evidence(_: EquivocationProven, _epoch_configs: Sequence[Genesis]) -> bool:
     return False
 
 
@@ -168,14 +168,14 @@ class IncidentStateMachine(MachineState):
         rules: Rules,
         manifest: Manifest,
         verifier: Verifier,
-        convict: EvidenceChecker = _reject_all_evidence,
+        evidence_checker: EvidenceChecker = _reject_all_evidence,
         period: int | None = None,
     ) -> None:
         """Create the state for an empty ledger, with the cluster's initial policy rules and fleet manifest.
 
         ``period`` overrides the default number of ledger entries between checkpoints.
         """
-        super().__init__(genesis, rules, manifest, verifier, convict, period)
+        super().__init__(genesis, rules, manifest, verifier, evidence_checker, period)
 
     def apply(
         self, sequence_number: int, submission: Submission, signed: bytes
@@ -188,39 +188,39 @@ class IncidentStateMachine(MachineState):
         self.sequence_number = sequence_number
         self.author = amendments_of(self.genesis).operator_of(submission.author)
         self.signed = signed
-        happenings: list[StateEvent] = []
+        events: list[StateEvent] = []
         for operation in submission.operations:
-            happenings += self._apply_one(operation, submission)
-        return happenings
+            events += self._apply_one(operation, submission)
+        return events
 
-    def begin(self, charter: EpochConfig) -> list[StateEvent]:
+    def begin(self, epoch_config: EpochConfig) -> list[StateEvent]:
         """Switch the state machine to a new epoch's configuration, and return the resulting events.
 
         The previous epoch's last entry must already be applied.
         """
-        epochs.begin(self, charter)
+        epochs.begin(self, epoch_config)
         plan_requests.start_waiting_requests(self)
-        return self.told()
+        return self.drain_events()
 
     def _apply_one(self, operation: Operation, submission: Submission) -> list[StateEvent]:
         key = getattr(operation, "incident", None)
         try:
-            self._require_standing(operation, submission)
+            self._require_admissible(operation, submission)
             self._count(operation, submission)
         except OperationIgnored as ignored:
-            self.tell("ignored", key, operation, str(ignored))
+            self.emit("ignored", key, operation, str(ignored))
             if isinstance(ignored, OperationContradicted):
                 agent_quarantine.quarantine_agent(self, AgentId(submission.author), str(ignored))
-            return self.told()
+            return self.drain_events()
         plan_requests.start_waiting_requests(self)
         vote_and_approval.decide_waiting_plans(self)
-        consequences = self.told()
+        consequences = self.drain_events()
         if isinstance(operation, IncidentDeclared | PlanRequested | UndoRequested):
             key = consequences[0].incident  # The author cannot know the key of a new incident.
-        self.tell(str(operation.__struct_config__.tag), key, operation)
-        return [*self.told(), *consequences]
+        self.emit(str(operation.__struct_config__.tag), key, operation)
+        return [*self.drain_events(), *consequences]
 
-    def _require_standing(self, operation: Operation, submission: Submission) -> None:
+    def _require_admissible(self, operation: Operation, submission: Submission) -> None:
         """Raise ``OperationIgnored`` for an operation that is for another cluster or epoch, unauthorized or too large."""
         genesis = self.genesis
         if (submission.cluster, submission.epoch) != (self.cluster, genesis.epoch):
@@ -230,14 +230,14 @@ class IncidentStateMachine(MachineState):
         may_sign = authority.may_sign(operation, submission.author, genesis)
         if not may_sign and not node_commands.is_node_command(self, operation):
             raise OperationIgnored("the signer is not authorized for this operation")
-        version = self.law.catalogue.version
+        version = self.effective_policy.catalogue.version
         if version < NEWEST.version and operation_sizes.version_of(operation) > version:
             raise OperationIgnored("the operation needs a newer format than this cluster uses")
-        duty = authority.required_operator_role(operation, self.law.fold)
-        is_allowed = duty is None or self.law.lets(self.author, duty)
+        role = authority.required_operator_role(operation, self.effective_policy.format_version)
+        is_allowed = role is None or self.effective_policy.lets(self.author, role)
         if not is_allowed and not self.changes.revokes_own_device(self.author, operation):
             raise OperationIgnored("this operator's role does not allow the operation")
-        if submission.author in self.convicted:
+        if submission.author in self.quarantined:
             raise OperationIgnored("the signer is quarantined")
         objection = operation_sizes.size_rejection_reason(operation)
         if objection:
@@ -357,11 +357,11 @@ class IncidentStateMachine(MachineState):
                 pass  # It is recorded in the log but changes no state.
             case _:
                 operator_commands.deduplicate_command(self, operation.command)
-                self._obey(operation)
+                self._execute_command(operation)
                 if isinstance(operation, PlanApproved | AttemptApproved | PlanRequested):
                     operator_commands.keep_signed_approval(self, operation)
 
-    def _obey(self, command: Command) -> None:  # noqa: C901 -- the same for people's commands
+    def _execute_command(self, command: Command) -> None:  # noqa: C901 -- the same for people's commands
         match command:
             case PlanApproved():
                 vote_and_approval.apply_approval(self, command)

@@ -97,7 +97,7 @@ class MachineState:
         rules: Rules,
         manifest: Manifest,
         verifier: Verifier,
-        convict: EvidenceChecker,
+        evidence_checker: EvidenceChecker,
         period: int | None = None,
     ) -> None:
         """Create the state for an empty ledger, with the cluster's initial policy rules and fleet manifest.
@@ -106,14 +106,14 @@ class MachineState:
         """
         self.cluster = genesis.cluster
         """The cluster ID, which is the same in all epochs."""
-        self.constitutions: list[Genesis] = [genesis]
+        self.epoch_configs: list[Genesis] = [genesis]
         """The genesis and the later epoch configurations that are not pruned, in order."""
         self.changes = EpochChanges(genesis, verifier, period or cluster_checkpoint_period(genesis))
-        self.founding = initial_effective_policy(genesis, rules, manifest)
-        self.law = self.founding
+        self.bootstrap_policy = initial_effective_policy(genesis, rules, manifest)
+        self.effective_policy = self.bootstrap_policy
         """The effective policy of the current epoch."""
         self.verifier = verifier
-        self.convict = convict
+        self.evidence_checker = evidence_checker
         self.sequence_number = 0
         """The sequence number of the batch that is being applied or was applied last."""
         self.frozen = False
@@ -125,7 +125,7 @@ class MachineState:
         self.probes: dict[str, ProbeState] = {}
         self.warnings: dict[IncidentKey, dict[AuthorId, ForecastWarning]] = {}
         """Forecasts for open incidents and for those that may open next, by incident and agent."""
-        self.convicted: set[AgentId] = set()
+        self.quarantined: set[AgentId] = set()
         self.excess: set[AgentId] = set()
         """Proven Byzantine agents beyond the first f. If there are any, the replicas halt."""
         self.commands: dict[AuthorId, dict[CommandId, None]] = {}
@@ -176,24 +176,24 @@ class MachineState:
         """The author of the operation that is being applied. For a device, the device's owner."""
         self.signed = b""
         """The encoded ``Signed`` submission that contains the operation being applied."""
-        self._happenings: list[StateEvent] = []
+        self._events: list[StateEvent] = []
 
     # --- queries ----------------------------------------------------------------------------------
 
     @property
     def rules(self) -> Rules:
         """The policy rules in effect."""
-        return self.law.rules
+        return self.effective_policy.rules
 
     @property
     def manifest(self) -> Manifest:
         """The fleet manifest in effect."""
-        return self.law.fleet
+        return self.effective_policy.fleet
 
     @property
     def genesis(self) -> Genesis:
         """The cluster configuration (members, keys and policy) of the current epoch."""
-        return self.constitutions[-1]
+        return self.epoch_configs[-1]
 
     @property
     def open_incidents(self) -> list[IncidentLifecycleState]:
@@ -203,7 +203,7 @@ class MachineState:
     @property
     def proven(self) -> frozenset[AgentId]:
         """All agents that the log proves to be Byzantine."""
-        return frozenset(self.convicted | self.excess)
+        return frozenset(self.quarantined | self.excess)
 
     @property
     def pending_requests(self) -> list[PlanRequest]:
@@ -285,7 +285,7 @@ class MachineState:
         does a requested plan, and any plan after a declaration, an escalation or a rejection. Pass ``incident`` for a plan that
         is not proposed yet.
         """
-        mode = self.law.mode(plan)
+        mode = self.effective_policy.mode(plan)
         holders = (
             it
             for it in self.open_incidents
@@ -293,9 +293,9 @@ class MachineState:
         )
         if any(map(self.always_asks, holders if incident is None else [incident])):
             return mode.stricter(Policy.ASK)
-        if mode is not Policy.AUTO or not must_earn_trust(plan, self.law):
+        if mode is not Policy.AUTO or not must_earn_trust(plan, self.effective_policy):
             return mode
-        return mode if has_earned_trust(plan, self.records, self.law) else Policy.ASK
+        return mode if has_earned_trust(plan, self.records, self.effective_policy) else Policy.ASK
 
     def next_key(self, subject: str) -> IncidentKey:
         """Return the key that the next incident would get if it is about the service or SLO ``subject``."""
@@ -303,7 +303,7 @@ class MachineState:
 
     def digest(self) -> Digest:
         """Return a digest of the whole state. It is equal in all agents that applied the same log."""
-        version = self.law.catalogue.version
+        version = self.effective_policy.catalogue.version
         later = [getattr(self, name) for name, since in LATER_FIELDS.items() if since <= version]
         return digest_of(
             "council",
@@ -316,7 +316,7 @@ class MachineState:
                     self.incidents,
                     self.probes,
                     self.warnings,
-                    self.convicted,
+                    self.quarantined,
                     self.excess,
                     self.changes.ordered,
                     self.commands,
@@ -339,20 +339,20 @@ class MachineState:
             about += [it.service for it in incident.last_diagnosis.hypotheses[:1]]
         return next((name for name in about if name in self.planned), None)
 
-    def says_enough(self, voices: Iterable[AuthorId]) -> bool:
+    def includes_honest_agent(self, voters: Iterable[AuthorId]) -> bool:
         """Check whether the given agents are enough to include at least one honest one.
 
         That takes f+1 agents on different nodes, where f is the number of faulty agents tolerated.
         """
-        return has_weak_quorum(voices, self.genesis)
+        return has_weak_quorum(voters, self.genesis)
 
     def keeps(self, name: str) -> bool:
         """Check whether the ledger's format has the attribute ``name`` of ``LATER_FIELDS``."""
-        return LATER_FIELDS[name] <= self.law.catalogue.version
+        return LATER_FIELDS[name] <= self.effective_policy.catalogue.version
 
     def has_revision(self, revision: int) -> bool:
         """Check whether the ledger has the given revision of format 4, or a later format or revision."""
-        return self.law.catalogue.version >= (4, revision)
+        return self.effective_policy.catalogue.version >= (4, revision)
 
     def note_intervention(self, incident: IncidentLifecycleState) -> None:
         """Record that a recovery in the current attempt may be somebody else's work."""
@@ -402,7 +402,7 @@ class MachineState:
 
     # --- events -----------------------------------------------------------------------------------
 
-    def tell(
+    def emit(
         self,
         kind: str,
         key: IncidentKey | None = None,
@@ -410,11 +410,11 @@ class MachineState:
         note: str = "",
     ) -> None:
         """Emit an event for the operation that is being applied or for one of its consequences."""
-        self._happenings.append(
+        self._events.append(
             StateEvent(self.sequence_number, kind, self.author, key, operation, note)
         )
 
-    def told(self) -> list[StateEvent]:
+    def drain_events(self) -> list[StateEvent]:
         """Return and clear the events emitted since the last call."""
-        happenings, self._happenings = self._happenings, []
-        return happenings
+        events, self._events = self._events, []
+        return events

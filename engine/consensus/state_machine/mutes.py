@@ -38,7 +38,9 @@ def is_settled(state: MachineState, report: MuteSuggested) -> bool:
     """Check whether ``report`` can have no further effect, so that an ended mute does not return."""
     if report.origin is MuteOrigin.KNOWN_PROBLEM and report.occasion <= state.connected_ms:
         return True
-    return state.says_enough(it for it, own in state.mute_suggestions.items() if report in own)
+    return state.includes_honest_agent(
+        it for it, own in state.mute_suggestions.items() if report in own
+    )
 
 
 def apply_suggestion(state: MachineState, report: MuteSuggested) -> None:
@@ -67,10 +69,10 @@ def apply_outlived_report(state: MachineState, report: MuteOutlived) -> None:
     if state.author in mute.over:
         raise OperationIgnored("this agent has already reported this")
     mute.over.add(state.author)
-    if state.says_enough(mute.over):
+    if state.includes_honest_agent(mute.over):
         del state.mutes[report.target]
         why = "the mute has expired" if mute.until_ms else "the problem has ended"
-        state.tell("unmuted", note=f"{report.target}: {why}")
+        state.emit("unmuted", note=f"{report.target}: {why}")
 
 
 def _require_target(state: MachineState, target: str, origin: MuteOrigin) -> None:

@@ -15,8 +15,8 @@ def is_node_command(state: MachineState, operation: Operation) -> bool:
     """
     if (
         not isinstance(operation, MaintenanceStarted | MaintenanceEnded | ChangeDeclared)
-        or state.law.catalogue.version < SEVERAL_HOSTS_SINCE
-        or author_kind_of(state.author, state.genesis) is not AuthorKind.HANDS
+        or state.effective_policy.catalogue.version < SEVERAL_HOSTS_SINCE
+        or author_kind_of(state.author, state.genesis) is not AuthorKind.EXECUTOR
     ):
         return False
     is_change = isinstance(operation, ChangeDeclared)

@@ -9,20 +9,20 @@ from engine.consensus.state_machine.machine_state import MachineState, Operation
 from engine.core.types import EntryTimes, EvidenceSaved, ImpactMeasured, ProbeSummary
 
 
-def check_entry_times(docket: MachineState, operation: EntryTimes) -> None:
+def check_entry_times(state_machine: MachineState, operation: EntryTimes) -> None:
     """Validate an agent's timestamps for ledger entries: each must refer to an earlier entry."""
     if not operation.times:
         raise OperationIgnored("the report lists no entry")
-    if not all(0 < it.entry < docket.sequence_number for it in operation.times):
+    if not all(0 < it.entry < state_machine.sequence_number for it in operation.times):
         raise OperationIgnored("the report lists an entry that does not precede it")
 
 
-def check_probe_summary(docket: MachineState, operation: ProbeSummary) -> None:
+def check_probe_summary(state_machine: MachineState, operation: ProbeSummary) -> None:
     """Validate an agent's summary of its probe results during an incident.
 
     The incident must be closed, and the counts and times must be plausible.
     """
-    incident = docket.incidents.get(operation.incident)
+    incident = state_machine.incidents.get(operation.incident)
     if incident is None or not incident.status.is_closed:
         raise OperationIgnored("no such closed incident")
     if not all(it.count > 0 and 0 <= it.last_age_ms <= it.first_age_ms for it in operation.runs):
@@ -46,7 +46,7 @@ def check_saved_evidence(state: MachineState, operation: EvidenceSaved) -> None:
     """Validate an executor's record that it saved an evidence snapshot. An executor may name only its own node."""
     if operation.incident not in state.incidents:
         raise OperationIgnored("no such incident")
-    if operation.node != amendments_of(state.genesis).places.get(state.author, ""):
+    if operation.node != amendments_of(state.genesis).nodes.get(state.author, ""):
         raise OperationIgnored("the snapshot is from another node than its author")
     if len(operation.digest) != 32 or operation.size_bytes < 0:
         raise OperationIgnored("the snapshot's digest or size is invalid")

@@ -53,7 +53,7 @@ def size_rejection_reason(value: object, depth: int = 0) -> str:
 
 _SINCE: dict[object, int] = {
     **dict.fromkeys(tuple(FaultKind)[6:], 2),
-    **dict.fromkeys((SignalKind.PROCESSOR, SignalKind.RESTARTS, SignalKind.EVENTS), 2),
+    **dict.fromkeys((SignalKind.CPU, SignalKind.RESTARTS, SignalKind.EVENTS), 2),
     **dict.fromkeys((FaultKind.BACKLOG, FaultKind.FAILED), 3),
 }
 """The format version that introduced each fault or signal kind that format 1 did not have."""

@@ -19,13 +19,13 @@ MAX_COMMANDS_PER_OPERATOR = 1024
 """Number of command IDs kept per operator, enough to cover any that a client may still retry."""
 
 
-def deduplicate_command(docket: MachineState, command: CommandId) -> None:
+def deduplicate_command(state_machine: MachineState, command: CommandId) -> None:
     """Record the command's ID, and raise ``OperationIgnored`` if the operator has used it before.
 
     An ID is used up even if its command is then ignored because the incident has changed. The
     operator must review the incident and submit again with a new ID.
     """
-    known = docket.commands.setdefault(docket.author, {})
+    known = state_machine.commands.setdefault(state_machine.author, {})
     if command in known:
         raise OperationIgnored("this command was already submitted")
     known[command] = None
@@ -33,28 +33,28 @@ def deduplicate_command(docket: MachineState, command: CommandId) -> None:
         del known[next(iter(known))]
 
 
-def apply_freeze(docket: MachineState, _: AutomationFrozen) -> None:
+def apply_freeze(state_machine: MachineState, _: AutomationFrozen) -> None:
     """Stop deciding on plans. The actuator itself stops plans that are already certified."""
-    docket.frozen = True
+    state_machine.frozen = True
 
 
-def apply_unfreeze(docket: MachineState, _: AutomationUnfrozen) -> None:
+def apply_unfreeze(state_machine: MachineState, _: AutomationUnfrozen) -> None:
     """End the freeze, and decide on the plans that passed their vote in the meantime."""
-    docket.frozen = False
-    for incident in docket.open_incidents:
-        try_to_decide(docket, incident)
+    state_machine.frozen = False
+    for incident in state_machine.open_incidents:
+        try_to_decide(state_machine, incident)
 
 
-def apply_takeover(docket: MachineState, operation: IncidentTakenOver) -> None:
+def apply_takeover(state_machine: MachineState, operation: IncidentTakenOver) -> None:
     """Give the operator control of the incident. The swarm only monitors it from now on."""
-    incident = docket.seen(operation.incident, operation.version)
+    incident = state_machine.seen(operation.incident, operation.version)
     incident.move(IncidentStatus.TAKEN_OVER)
-    docket.note_intervention(incident)
+    state_machine.note_intervention(incident)
 
 
-def apply_note(docket: MachineState, operation: NoteAdded) -> None:
+def apply_note(state_machine: MachineState, operation: NoteAdded) -> None:
     """Check that the note's incident exists. The note stays in the log and changes no state."""
-    if operation.incident not in docket.incidents:
+    if operation.incident not in state_machine.incidents:
         raise OperationIgnored("no such incident")
 
 

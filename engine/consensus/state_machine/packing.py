@@ -28,7 +28,7 @@ class Packer:
     def __init__(self) -> None:
         self.kinds: dict[str, tuple[str, ...]] = {}
         """The type table: the fields of each class by its qualified name, in order of first use."""
-        self._places: dict[type, int] = {}
+        self._type_indexes: dict[type, int] = {}
 
     def pack(self, value: object) -> object:
         """Convert ``value`` to plain values. Equal values give the same result under any hash seed.
@@ -41,13 +41,13 @@ class Packer:
             return value
         match value:
             case Enum():
-                return [_ENUM, self._place(kind), value.value]
+                return [_ENUM, self._type_index(kind), value.value]
             case dict():
                 return [_DICT, *(pack(part) for pair in value.items() for part in pair)]
             case list():
                 return [_LIST, *map(pack, value)]
             case tuple() if hasattr(value, "_fields"):
-                return [_NAMED, self._place(kind), *map(pack, value)]
+                return [_NAMED, self._type_index(kind), *map(pack, value)]
             case tuple():
                 return [_TUPLE, *map(pack, value)]
             case set() | frozenset():
@@ -55,19 +55,19 @@ class Packer:
             case deque():
                 return [_DEQUE, value.maxlen, *map(pack, value)]
             case msgspec.Struct() if value.__struct_config__.frozen:
-                return [_VALUE, self._place(kind), value]
+                return [_VALUE, self._type_index(kind), value]
             case msgspec.Struct():
                 fields = (pack(getattr(value, name)) for name in value.__struct_fields__)
-                return [_STATE, self._place(kind), *fields]
+                return [_STATE, self._type_index(kind), *fields]
             case _:
                 raise TypeError(f"a {kind.__name__} cannot be stored in a snapshot")
 
-    def _place(self, kind: type) -> int:
-        place = self._places.get(kind)
-        if place is None:
-            place = self._places[kind] = len(self.kinds)
+    def _type_index(self, kind: type) -> int:
+        index = self._type_indexes.get(kind)
+        if index is None:
+            index = self._type_indexes[kind] = len(self.kinds)
             self.kinds[_name_of(kind)] = _fields_of(kind)
-        return place
+        return index
 
 
 def make_unpacker(kinds: dict[str, tuple[str, ...]]) -> Callable[[object], object]:

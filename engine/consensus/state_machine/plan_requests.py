@@ -67,26 +67,26 @@ def apply_plan_request(state: MachineState, operation: PlanRequested) -> None:
         declaration = Declaration(state.author, title, SEVERITIES[-1], is_for_action=True)
         incident = declare_incident(state, subject, declaration)
         incident.attempts.clear()
-        incident.status = IncidentStatus.HANDED_OVER
+        incident.status = IncidentStatus.ESCALATED
     else:
         _require_room(state, incident, operation.plan, is_operator=is_operator)
     request = PlanRequest(incident.key, state.author, operation, is_operator)
     state.handle(incident).requests.append(request)
-    state.tell("requested", incident.key)
+    state.emit("requested", incident.key)
     if is_operator:
         _start(state, incident, request)
 
 
 def require_permitted_plan(state: MachineState, plan: RemediationPlan) -> None:
     """Raise ``OperationIgnored`` if nobody may request ``plan`` now."""
-    objection = plan_rejection_reason(plan, state.manifest, state.law.catalogue)
+    objection = plan_rejection_reason(plan, state.manifest, state.effective_policy.catalogue)
     if objection:
         raise OperationIgnored(f"the plan {objection}")
     if state.frozen:
         raise OperationIgnored("automation is frozen")
     if any(action.service in state.planned for action in plan.actions):
         raise OperationIgnored("the plan acts on a service that is in a maintenance window")
-    if state.law.mode(plan) is Policy.OBSERVE:
+    if state.effective_policy.mode(plan) is Policy.OBSERVE:
         raise OperationIgnored("the policy for this action is set to observe")
     require_consistent_reverts(state, plan)
 
@@ -139,7 +139,7 @@ def start_waiting_requests(state: MachineState) -> None:
             require_not_repeated(state, incident, request.plan)
         except OperationIgnored as ignored:
             request.is_dropped = True
-            state.tell("request dropped", incident.key, note=str(ignored))
+            state.emit("request dropped", incident.key, note=str(ignored))
         else:
             _start(state, incident, request)
 
@@ -155,7 +155,7 @@ def _start(state: MachineState, incident: IncidentLifecycleState, request: PlanR
         earlier = state.current_request(incident)
         if earlier is not None and incident.status.is_automatic:
             request.returns_to = earlier.returns_to
-        state.tell("attempt", incident.key, note=f"{request.author} requested a plan")
+        state.emit("attempt", incident.key, note=f"{request.author} requested a plan")
     request.attempt = number
     state.handle(incident).uncounted_attempts += 1
     digest = proposal_digest(request.author, request.operation)

@@ -21,7 +21,7 @@ _CHANGE_KINDS = frozenset({FaultKind.BAD_DEPLOY, FaultKind.BAD_SETTINGS})
 def relapsed_incidents(state: MachineState, incident: IncidentLifecycleState) -> list[IncidentKey]:
     """Return the incidents whose fix is on probation, and whose fault has returned as ``incident``."""
     diagnosis = incident.last_conclusive_diagnosis
-    if diagnosis is None or not state.says_enough(incident.witnesses):
+    if diagnosis is None or not state.includes_honest_agent(incident.witnesses):
         return []
     return [
         key
@@ -59,7 +59,7 @@ def _settle(state: MachineState, key: IncidentKey, *, has_lasted: bool) -> None:
         record = state.records.setdefault(record_key(service, repair), ActionTrackRecord())
         record.helped = record.helped + 1 if has_lasted else 0
         record.failed += not has_lasted
-        for name in () if has_lasted else sharing_trust(service, state.law):
+        for name in () if has_lasted else sharing_trust(service, state.effective_policy):
             state.records.get(record_key(name, repair), record).helped = 0
     if not has_lasted:
         repairs = tuple((service, repair, False) for service, repair, _ in signature.repairs)

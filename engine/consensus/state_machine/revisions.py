@@ -26,7 +26,7 @@ def may_revise(state: MachineState, incident: IncidentLifecycleState) -> bool:
     return (
         state.keeps("follow_ups")
         and incident.status in OPERATOR_OWNED_STATUSES
-        and state.says_enough(incident.witnesses)
+        and state.includes_honest_agent(incident.witnesses)
         and len(state.follow_up_of(incident.key).revised) < MAX_REVISIONS
     )
 
@@ -39,10 +39,10 @@ def begin_revision(
         # The incident would count as planned work, which pages nobody.
         raise OperationIgnored("the revision suspects a service that is in a maintenance window")
     is_taken_over = incident.status is IncidentStatus.TAKEN_OVER
-    status = IncidentStatus.TAKEN_OVER if is_taken_over else IncidentStatus.HANDED_OVER
+    status = IncidentStatus.TAKEN_OVER if is_taken_over else IncidentStatus.ESCALATED
     elapsed = {
-        step: set(voices)
-        for step, voices in incident.attempt.elapsed.items()
+        step: set(voters)
+        for step, voters in incident.attempt.elapsed.items()
         if step in TAKEOVER_STEPS
     }
     incident.attempts.append(Attempt(operation.attempt, {state.author: operation}, elapsed=elapsed))
@@ -58,7 +58,7 @@ def begin_revision(
         and named - {(confirmed.service, confirmed.fault)}
     ):
         del state.causes[incident.key]  # The confirmed cause has ended, and the failure has not.
-    state.tell("revised", incident.key, note="the agents have found a new cause")
+    state.emit("revised", incident.key, note="the agents have found a new cause")
 
 
 def awaits_revised_plan(state: MachineState, incident: IncidentLifecycleState) -> bool:
@@ -66,7 +66,7 @@ def awaits_revised_plan(state: MachineState, incident: IncidentLifecycleState) -
     attempt = incident.attempt
     return (
         attempt.number in state.follow_up_of(incident.key).revised
-        and incident.status is IncidentStatus.HANDED_OVER
+        and incident.status is IncidentStatus.ESCALATED
         and not attempt.proposals
         and IncidentStep.PLAN not in attempt.elapsed
     )

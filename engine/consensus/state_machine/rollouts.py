@@ -33,7 +33,7 @@ def is_rollout(state: MachineState, attempt: Attempt) -> bool:
     """Check whether ``attempt`` has a certified plan that runs host by host."""
     certificate = attempt.certificate
     return certificate is not None and is_rolling(
-        certificate.plan, state.manifest, state.law.catalogue
+        certificate.plan, state.manifest, state.effective_policy.catalogue
     )
 
 
@@ -57,7 +57,7 @@ def pending_step(state: MachineState, incident: IncidentLifecycleState) -> Pendi
         undo,
         actions[step],
         actions[step - 1] if has_previous else None,
-        state.says_enough(state.clearances.get(incident.key, ())),
+        state.includes_honest_agent(state.clearances.get(incident.key, ())),
         execution is not None and (attempt.number, step, undo) in execution.started,
     )
 
@@ -117,7 +117,7 @@ def busy_sibling(
 
     A fix that can be undone keeps its turn until its effect is judged, because the undo may follow.
     """
-    if state.law.catalogue.version < SEVERAL_HOSTS_SINCE:
+    if state.effective_policy.catalogue.version < SEVERAL_HOSTS_SINCE:
         return ""
     siblings = {name for it in plan.actions for name in siblings_of(state.manifest, it.service)}
     for other in state.open_incidents if siblings else ():

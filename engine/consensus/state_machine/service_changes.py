@@ -88,11 +88,11 @@ def apply_observed_change(state: MachineState, operation: ChangeObserved) -> Non
     if reason:
         raise OperationIgnored(reason)
     is_node = is_executor_of(state, operation.service)
-    if not is_node and author_kind_of(state.author, state.genesis) is AuthorKind.HANDS:
+    if not is_node and author_kind_of(state.author, state.genesis) is AuthorKind.EXECUTOR:
         raise OperationIgnored("the service is not on this executor's node")
     change = _report_key(operation)
     reporters = state.change_reports.get(change, set()) | {state.author}
-    if not (is_node or state.says_enough(reporters)):
+    if not (is_node or state.includes_honest_agent(reporters)):
         own = [key for key, who in state.change_reports.items() if state.author in who]
         if len(own) >= MAX_UNCONFIRMED_CHANGES:
             _withdraw_report(state, own[0], state.author)
@@ -154,7 +154,7 @@ def _record(state: MachineState, change: AgreedChange) -> None:
     changes = state.service_changes.setdefault(change.record.service, [])
     changes.append(change)
     changes.sort(key=lambda it: it.record.at_ms)
-    state.tell("change-recorded", note=change.id.hex())
+    state.emit("change-recorded", note=change.id.hex())
 
 
 def _observed(state: MachineState, service: ServiceName) -> list[AgreedChange]:
@@ -193,7 +193,7 @@ def apply_change_verdict(state: MachineState, operation: ChangeJudged) -> None:
     change.judgements[state.author] = operation
     for verdict in _PRECEDENCE:
         supporters = {who: it for who, it in change.judgements.items() if it.verdict is verdict}
-        if state.says_enough(supporters):
+        if state.includes_honest_agent(supporters):
             _agree(state, change, verdict, supporters)
             return
 
@@ -209,9 +209,9 @@ def _agree(
     change.figures = _median_figures(state, supporters)
     if change.verdict is not verdict:
         change.verdict, change.judged_at = verdict, state.sequence_number
-        state.tell("change-verdict", note=change.id.hex())
+        state.emit("change-verdict", note=change.id.hex())
     elif (change.reason, change.figures) != before:
-        state.tell("change-updated", note=change.id.hex())
+        state.emit("change-updated", note=change.id.hex())
 
 
 def _median_figures(
@@ -231,7 +231,7 @@ def _median_figures(
             about=about,
         )
         for (metric, about), by_agent in reports.items()
-        if state.says_enough(by_agent)
+        if state.includes_honest_agent(by_agent)
     )
 
 
@@ -247,7 +247,7 @@ def apply_revert_request(state: MachineState, operation: RevertRequested) -> Non
         raise OperationIgnored("this change is already reverted")
     change.revert_requested_by = state.author
     change.revert_requested_at = state.sequence_number
-    state.tell("change-updated", note=change.id.hex())
+    state.emit("change-updated", note=change.id.hex())
 
 
 def require_consistent_reverts(state: MachineState, plan: RemediationPlan) -> None:
@@ -291,7 +291,7 @@ def mark_reverted(state: MachineState, action: RevertChange, incident: IncidentK
     for change in changes_reverted_by(state, action):
         if change.reverted_by is None:
             change.reverted_by = incident
-            state.tell("change-updated", note=change.id.hex())
+            state.emit("change-updated", note=change.id.hex())
 
 
 def mark_rolled_back(state: MachineState, action: RollBack, incident: IncidentKey) -> None:
@@ -305,14 +305,14 @@ def mark_rolled_back(state: MachineState, action: RollBack, incident: IncidentKe
             it.record.kind is ChangeKind.RELEASE
             or (it.record.object.kind, it.record.object.name) in POD_TEMPLATE
         )
-        and it.record.at_ms <= action.generation.started_ms + RELEASE_LAG_MS
+        and it.record.at_ms <= action.process_instance.started_ms + RELEASE_LAG_MS
     ]
     newest_ms = max((it.record.at_ms for it in releases), default=0)
     for change in releases:
         is_replaced = change.record.at_ms == newest_ms and change.verdict is ChangeVerdict.UNHEALTHY
         if is_replaced and change.reverted_by is None:
             change.reverted_by = incident
-            state.tell("change-updated", note=change.id.hex())
+            state.emit("change-updated", note=change.id.hex())
 
 
 def mark_reapplied(
@@ -323,7 +323,7 @@ def mark_reapplied(
         if change.reverted_by == incident:
             change.reverted_by, change.revert_requested_by = None, None
             change.revert_requested_at = 0
-            state.tell("change-updated", note=change.id.hex())
+            state.emit("change-updated", note=change.id.hex())
 
 
 def _transition(change: AgreedChange) -> tuple[Digest, Digest] | None:

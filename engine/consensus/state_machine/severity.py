@@ -27,7 +27,9 @@ def apply_assessed_severity(state: MachineState, operation: SeverityAssessed) ->
         level
         for level in SEVERITIES
         if level == handling.assessed_severity
-        or state.says_enough(agent for agent, rating in ratings.items() if rating <= level)
+        or state.includes_honest_agent(
+            agent for agent, rating in ratings.items() if rating <= level
+        )
     )
     handling.assessed_severity = next(agreed, 0)
     _report_change(state, incident, before)
@@ -53,4 +55,4 @@ def release_set_severity(state: MachineState, incident: IncidentLifecycleState) 
 
 def _report_change(state: MachineState, incident: IncidentLifecycleState, before: int) -> None:
     if (severity := state.severity_of(incident.key)) != before:
-        state.tell("severity", incident.key, note=str(severity))
+        state.emit("severity", incident.key, note=str(severity))

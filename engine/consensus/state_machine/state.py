@@ -58,7 +58,7 @@ class IncidentStatus(StrEnum):
     CERTIFIED = "certified"
     ACTED = "acted"
     UNDOING = "undoing"
-    HANDED_OVER = "handed over"
+    ESCALATED = "handed over"
     """Escalated to operators, because the swarm has nothing left to try or is not allowed to act."""
     OBSERVED = "only observed"
     """The swarm has a plan, but the policy allows it only to observe."""
@@ -94,7 +94,7 @@ _CLOSED = frozenset(
     }
 )
 OPERATOR_OWNED_STATUSES = frozenset(
-    {IncidentStatus.HANDED_OVER, IncidentStatus.OBSERVED, IncidentStatus.TAKEN_OVER}
+    {IncidentStatus.ESCALATED, IncidentStatus.OBSERVED, IncidentStatus.TAKEN_OVER}
 )
 """The open statuses in which only operators can act."""
 
@@ -126,7 +126,7 @@ class Attempt(msgspec.Struct):
     signatures: dict[AgentId, bytes] = {}
     certificate: Certificate | None = None
     outcomes: dict[int, OutcomeKind] = {}
-    generations: dict[int, InstanceId] = {}
+    process_instances: dict[int, InstanceId] = msgspec.field(name="generations", default={})
     why_not: str = ""
     """The actuator's explanation of why a step failed."""
     undo_outcomes: dict[int, OutcomeKind] = {}
@@ -262,7 +262,7 @@ class PlanRequest(msgspec.Struct):
     is_from_operator: bool
     attempt: int = 0
     """The attempt in which the agents vote on the plan, or 0 if the vote has not begun."""
-    returns_to: IncidentStatus = IncidentStatus.HANDED_OVER
+    returns_to: IncidentStatus = IncidentStatus.ESCALATED
     """The incident's status before that attempt."""
     is_dropped: bool = False
     """Whether the plan became invalid while it waited for its vote."""

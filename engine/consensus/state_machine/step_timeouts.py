@@ -32,43 +32,46 @@ later step short.
 """
 
 
-def apply_timeout_report(docket: MachineState, operation: StepTimedOut) -> None:
+def apply_timeout_report(state_machine: MachineState, operation: StepTimedOut) -> None:
     """Count an agent's timeout report. With f+1 reports, the step times out."""
-    incident, attempt = docket.current(operation.incident, operation.attempt)
-    voices = attempt.elapsed.get(operation.step, set())
-    if docket.author in voices:
+    incident, attempt = state_machine.current(operation.incident, operation.attempt)
+    voters = attempt.elapsed.get(operation.step, set())
+    if state_machine.author in voters:
         raise OperationIgnored("this agent has already reported this")
     if incident.status not in AWAITED_IN[operation.step]:
         raise OperationIgnored(f"the incident is {incident.status}, so this step cannot time out")
-    if docket.worked_on(incident) is not None and pending_step(docket, incident) is None:
+    if (
+        state_machine.worked_on(incident) is not None
+        and pending_step(state_machine, incident) is None
+    ):
         raise OperationIgnored("steps do not time out during a maintenance window")
-    attempt.elapsed[operation.step] = now = voices | {docket.author}
-    if docket.says_enough(now) and not docket.says_enough(voices):
-        docket.tell("elapsed", incident.key, note=str(operation.step))
-        _on_step_timeout(docket, incident, operation.step)
+    attempt.elapsed[operation.step] = now = voters | {state_machine.author}
+    if state_machine.includes_honest_agent(now) and not state_machine.includes_honest_agent(voters):
+        state_machine.emit("elapsed", incident.key, note=str(operation.step))
+        _on_step_timeout(state_machine, incident, operation.step)
 
 
 def _on_step_timeout(
-    docket: MachineState, incident: IncidentLifecycleState, step: IncidentStep
+    state_machine: MachineState, incident: IncidentLifecycleState, step: IncidentStep
 ) -> None:
-    if stop_late_rollout(docket, incident):
+    if stop_late_rollout(state_machine, incident):
         return
     match step:
         case IncidentStep.CORROBORATE:
-            close(docket, incident, IncidentStatus.UNFOUNDED)
+            close(state_machine, incident, IncidentStatus.UNFOUNDED)
         case IncidentStep.DIAGNOSE | IncidentStep.PROPOSE:
             pass  # Agents of other roles may now take over: see ``engine.consensus.state_machine.planning.require_role``.
         case IncidentStep.PLAN:
-            next_attempt(docket, incident, "nobody has a plan")
+            next_attempt(state_machine, incident, "nobody has a plan")
         case IncidentStep.ASSESS:
-            try_to_decide(docket, incident)
+            try_to_decide(state_machine, incident)
         case IncidentStep.APPROVE:
-            return_to_operators(docket, incident, "the plan was not approved in time")
+            return_to_operators(state_machine, incident, "the plan was not approved in time")
         case IncidentStep.CERTIFY:
-            next_attempt(docket, incident, "the agents did not sign the plan in time")
+            next_attempt(state_machine, incident, "the agents did not sign the plan in time")
         case IncidentStep.ACT:
-            next_attempt(docket, incident, "the fix was not executed in time")
+            next_attempt(state_machine, incident, "the fix was not executed in time")
         case IncidentStep.UNDO:
-            escalate_incident(docket, incident, "the undo did not finish in time")
+            escalate_incident(state_machine, incident, "the undo did not finish in time")
         case IncidentStep.RECOVER:
-            next_attempt(docket, incident, "the service did not recover in time")
+            next_attempt(state_machine, incident, "the service did not recover in time")

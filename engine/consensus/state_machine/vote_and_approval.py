@@ -45,25 +45,25 @@ _SIGNABLE = frozenset({IncidentStatus.DECIDED, IncidentStatus.CERTIFIED})
 # --- the vote -------------------------------------------------------------------------------------
 
 
-def apply_assessment(docket: MachineState, operation: PlanAssessed) -> None:
+def apply_assessment(state_machine: MachineState, operation: PlanAssessed) -> None:
     """Count an agent's assessment of a proposal. A second, different one quarantines the agent."""
-    incident = docket.incident(operation.incident)
+    incident = state_machine.incident(operation.incident)
     proposal = incident.attempt.proposals.get(operation.proposal)
     if proposal is None:
         raise OperationIgnored("no such proposal in the current attempt")
-    given = proposal.assessments.get(docket.author)
+    given = proposal.assessments.get(state_machine.author)
     if given == operation:
         raise OperationIgnored("this agent has already voted on this proposal")
     if given is not None:
         raise OperationContradicted("this agent cast two different votes on the same proposal")
     if not 0 <= operation.score_permille <= 1000:
         raise OperationIgnored("the score must be between 0 and 1000")
-    proposal.assessments[docket.author] = operation
-    try_to_decide(docket, incident)
+    proposal.assessments[state_machine.author] = operation
+    try_to_decide(state_machine, incident)
 
 
 def try_to_decide(
-    docket: MachineState,
+    state_machine: MachineState,
     incident: IncidentLifecycleState,
     why: str = "the agents rejected the plan",
 ) -> None:
@@ -72,22 +72,26 @@ def try_to_decide(
     The choice is made once every remaining plan has enough votes, so that they can be ranked. The
     wait is bounded, because f+1 ``StepTimedOut`` reports end the vote.
     """
-    if docket.frozen or incident.status not in AWAITING_DECISION or docket.worked_on(incident):
+    if (
+        state_machine.frozen
+        or incident.status not in AWAITING_DECISION
+        or state_machine.worked_on(incident)
+    ):
         return
     attempt = incident.attempt
     for proposal in attempt.proposals.values():
-        silenced = len(docket.convicted - proposal.assessments.keys())
-        if voting.cannot_pass(proposal, attempt, docket.genesis, silenced):
+        silenced = len(state_machine.quarantined - proposal.assessments.keys())
+        if voting.cannot_pass(proposal, attempt, state_machine.genesis, silenced):
             proposal.refused = True
     live = [proposal for proposal in attempt.proposals.values() if not proposal.refused]
     if not live:
-        next_attempt(docket, incident, why)
-    elif all(voting.has_passed(proposal, docket.genesis) for proposal in live):
-        _choose(docket, incident, voting.by_merit(live, docket.genesis))
+        next_attempt(state_machine, incident, why)
+    elif all(voting.has_passed(proposal, state_machine.genesis) for proposal in live):
+        _choose(state_machine, incident, voting.by_merit(live, state_machine.genesis))
 
 
 def _choose(
-    docket: MachineState, incident: IncidentLifecycleState, carried: list[ProposalState]
+    state_machine: MachineState, incident: IncidentLifecycleState, carried: list[ProposalState]
 ) -> None:
     """Pick the best of the plans that passed the vote, and apply the policy to it.
 
@@ -96,25 +100,26 @@ def _choose(
     approved = [
         proposal
         for proposal in carried
-        if proposal.approval is not None and docket.mode(proposal.plan, incident) is Policy.ASK
+        if proposal.approval is not None
+        and state_machine.mode(proposal.plan, incident) is Policy.ASK
     ]
     best = (approved or carried)[0]
-    match docket.mode(best.plan, incident):
+    match state_machine.mode(best.plan, incident):
         case Policy.OBSERVE:
             incident.attempt.chosen = best.digest
-            mark_observe_only(docket, incident)
+            mark_observe_only(state_machine, incident)
         case Policy.ASK if not approved:
             if incident.status is not IncidentStatus.AWAITING_APPROVAL:
                 incident.move(IncidentStatus.AWAITING_APPROVAL)
-                docket.tell("awaiting approval", incident.key)
+                state_machine.emit("awaiting approval", incident.key)
         case Policy.ASK | Policy.AUTO:
-            if not busy_sibling(docket, incident, best.plan):
-                _decide(docket, incident, best)
+            if not busy_sibling(state_machine, incident, best.plan):
+                _decide(state_machine, incident, best)
 
 
 def decide_waiting_plans(state: MachineState) -> None:
     """Decide on the plans that have waited while another instance of their service was being fixed."""
-    if state.law.catalogue.version < SEVERAL_HOSTS_SINCE:
+    if state.effective_policy.catalogue.version < SEVERAL_HOSTS_SINCE:
         return
     for incident in state.open_incidents:
         live = incident.attempt.live if incident.status in AWAITING_DECISION else None
@@ -123,7 +128,7 @@ def decide_waiting_plans(state: MachineState) -> None:
 
 
 def _decide(
-    docket: MachineState, incident: IncidentLifecycleState, proposal: ProposalState
+    state_machine: MachineState, incident: IncidentLifecycleState, proposal: ProposalState
 ) -> None:
     """Make ``proposal`` the chosen plan, and create the certificate body that the agents must sign.
 
@@ -133,38 +138,38 @@ def _decide(
     assert attempt.body is None, "an attempt is decided once"
     attempt.chosen = proposal.digest
     attempt.body = CertificateBody(
-        cluster=docket.genesis.cluster,
-        epoch=docket.genesis.epoch,
-        sequence_number=docket.sequence_number,
+        cluster=state_machine.genesis.cluster,
+        epoch=state_machine.genesis.epoch,
+        sequence_number=state_machine.sequence_number,
         incident=incident.key,
         attempt=attempt.number,
         plan=plan_digest(proposal.plan),
         undo=undo_digest(proposal.plan),
-        policy=docket.rules.digest,
+        policy=state_machine.rules.digest,
         approval=approval_digest(proposal.approval),
         not_after_ms=proposal.plan.not_after_ms,
     )
     incident.move(IncidentStatus.DECIDED)
-    docket.tell("decided", incident.key)
+    state_machine.emit("decided", incident.key)
 
 
 # --- operator approval ----------------------------------------------------------------------------
 
 
-def apply_approval(docket: MachineState, operation: PlanApproved) -> None:
+def apply_approval(state_machine: MachineState, operation: PlanApproved) -> None:
     """Record an operator's approval of the exact plan that the operator saw."""
-    incident = docket.seen(operation.incident, operation.version)
+    incident = state_machine.seen(operation.incident, operation.version)
     proposal = _find_pending_proposal(incident, operation.plan)
     if operation.not_after_ms != proposal.plan.not_after_ms:
         raise OperationIgnored("the approval's expiry time does not match the plan's")
     proposal.approval = operation
-    try_to_decide(docket, incident)
+    try_to_decide(state_machine, incident)
 
 
-def apply_rejection(docket: MachineState, operation: PlanRejected) -> None:
+def apply_rejection(state_machine: MachineState, operation: PlanRejected) -> None:
     """Record an operator's rejection of the exact plan that the operator saw. Another plan may still pass."""
-    incident = docket.seen(operation.incident, operation.version)
-    _reject(docket, incident, _find_pending_proposal(incident, operation.plan))
+    incident = state_machine.seen(operation.incident, operation.version)
+    _reject(state_machine, incident, _find_pending_proposal(incident, operation.plan))
 
 
 def apply_attempt_approval(state: MachineState, operation: AttemptApproved) -> None:
@@ -199,10 +204,10 @@ def _find_pending_proposal(incident: IncidentLifecycleState, plan: Digest) -> Pr
 # --- the certificate ------------------------------------------------------------------------------
 
 
-def apply_certificate_signature(docket: MachineState, operation: CertificateSigned) -> None:
+def apply_certificate_signature(state_machine: MachineState, operation: CertificateSigned) -> None:
     """Count an agent's signature. The first quorum of signatures in the log forms the certificate."""
-    incident = docket.incident(operation.incident)
-    attempt, agent = incident.attempt, AgentId(docket.author)
+    incident = state_machine.incident(operation.incident)
+    attempt, agent = incident.attempt, AgentId(state_machine.author)
     body = attempt.body
     if body is None or attempt.chosen != operation.proposal:
         raise OperationIgnored("this proposal was not chosen")
@@ -212,27 +217,29 @@ def apply_certificate_signature(docket: MachineState, operation: CertificateSign
         raise OperationIgnored("the signature is for a different certificate body")
     if agent in attempt.signatures:
         raise OperationIgnored("this agent has already signed this certificate")
-    if body.epoch != docket.genesis.epoch:
+    if body.epoch != state_machine.genesis.epoch:
         raise OperationIgnored("the plan was chosen in an earlier epoch")
-    key = docket.genesis.agent_keys()[agent]
-    if not docket.verifier.verify(key, Domain.CERTIFICATE, encode(body), operation.signature):
+    key = state_machine.genesis.agent_keys()[agent]
+    if not state_machine.verifier.verify(
+        key, Domain.CERTIFICATE, encode(body), operation.signature
+    ):
         raise OperationIgnored("the signature is invalid")
     attempt.signatures[agent] = operation.signature
-    if len(attempt.signatures) == docket.genesis.quorum:
-        _complete(docket, incident, body, attempt.proposals[operation.proposal])
+    if len(attempt.signatures) == state_machine.genesis.quorum:
+        _complete(state_machine, incident, body, attempt.proposals[operation.proposal])
 
 
 def _complete(
-    docket: MachineState,
+    state_machine: MachineState,
     incident: IncidentLifecycleState,
     body: CertificateBody,
     proposal: ProposalState,
 ) -> None:
     attempt = incident.attempt
     attempt.certificate = Certificate(body, proposal.plan, dict(attempt.signatures))
-    docket.clearances.pop(incident.key, None)
+    state_machine.clearances.pop(incident.key, None)
     for action in proposal.plan.actions:
         digest = action_digest(action)
         incident.tried[digest] = incident.tried.get(digest, 0) + 1
     incident.move(IncidentStatus.CERTIFIED)
-    docket.tell("certificate", incident.key)
+    state_machine.emit("certificate", incident.key)

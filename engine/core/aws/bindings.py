@@ -18,7 +18,7 @@ from engine.core.types import InstanceId
 ID_DIGITS = 12
 """Number of hex digits of an ID that form the fencing number: 48 bits, below any wire limit."""
 
-NO_GENERATION = InstanceId(0, 0, "")
+NO_PROCESS_INSTANCE = InstanceId(0, 0, "")
 """Placeholder for resources whose instances AWS does not distinguish."""
 
 
@@ -71,7 +71,7 @@ class AwsInstance(msgspec.Struct, frozen=True):
 
     id: str
     """The task ARN, EC2 instance ID or Lambda function version."""
-    generation: InstanceId
+    process_instance: InstanceId = msgspec.field(name="generation")
     alive: bool
     """Whether the instance is running and no stop was requested. A stop can take half a minute."""
     is_ending: bool = False
@@ -99,7 +99,11 @@ def newest_task(tasks: list[Mapping[str, Any]]) -> AwsInstance | None:
     ``tasks`` comes from ``DescribeTasks``.
     """
     runs = [_task_instance(task) for task in tasks]
-    return max(runs, key=lambda run: (run.alive, run.generation.started_ms), default=None)
+    return max(
+        runs,
+        key=lambda instance: (instance.alive, instance.process_instance.started_ms),
+        default=None,
+    )
 
 
 def tasks_by_service(tasks: Iterable[Mapping[str, Any]]) -> dict[str, list[Mapping[str, Any]]]:
@@ -147,7 +151,9 @@ def newest_instance(group: Mapping[str, Any]) -> AwsInstance | None:
         found.append(
             AwsInstance(instance["InstanceId"], InstanceId(number, 0, version), alive, is_ending)
         )
-    return max(found, key=lambda run: (run.alive, not run.is_ending), default=None)
+    return max(
+        found, key=lambda candidate: (candidate.alive, not candidate.is_ending), default=None
+    )
 
 
 def outdated_instances(group: Mapping[str, Any], release: str) -> list[str]:

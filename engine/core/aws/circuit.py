@@ -74,5 +74,5 @@ class CircuitBreaker:
         self.opened += self.failures_on_end == FAILURE_THRESHOLD
         self._probing = False
         self.why = why[:200]
-        most = min(MAX_WAIT_S, FIRST_WAIT_S * 2 ** min(self.failures_on_end - 1, 16))
-        self._not_before_s = now_s + most * jitter
+        backoff_s = min(MAX_WAIT_S, FIRST_WAIT_S * 2 ** min(self.failures_on_end - 1, 16))
+        self._not_before_s = now_s + backoff_s * jitter

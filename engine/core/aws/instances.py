@@ -6,7 +6,7 @@ from typing import Any, NamedTuple, assert_never
 import msgspec
 
 from engine.core.aws.bindings import (
-    NO_GENERATION,
+    NO_PROCESS_INSTANCE,
     AutoScalingGroup,
     AwsInstance,
     Binding,
@@ -53,7 +53,7 @@ class AwsInstanceReader:
         self._clients: dict[str, Client] = {}
         self._known: dict[EcsService, AwsInstance | None] = {}
         """The newest instance that ``fleet`` found for each service, or None if it never had one."""
-        self._turn = 0
+        self._rotation_index = 0
 
     def client(self, service: str) -> Client:
         """Return the cached client for an AWS service."""
@@ -79,7 +79,7 @@ class AwsInstanceReader:
             case AutoScalingGroup():
                 return newest_instance(self.group(binding))
             case SsmDocument():
-                return AwsInstance(binding.instance, NO_GENERATION, alive=True)
+                return AwsInstance(binding.instance, NO_PROCESS_INSTANCE, alive=True)
             case _:
                 assert_never(binding)
 
@@ -142,25 +142,31 @@ class AwsInstanceReader:
         return fleet
 
     def _is_gone(self, name: str, binding: EcsService, fleet: AwsFleetStatus) -> bool:
-        run = self._known.get(binding)
-        return name not in fleet.refused and (run is None or not run.alive)
+        instance = self._known.get(binding)
+        return name not in fleet.refused and (instance is None or not instance.alive)
 
     def _follow(
         self, cluster: str, services: Mapping[str, EcsService], fleet: AwsFleetStatus
     ) -> None:
         """Refresh the status of the ECS tasks that earlier polls found."""
-        known = [(name, it, run) for name, it in services.items() if (run := self._known.get(it))]
+        known = [
+            (name, it, instance)
+            for name, it in services.items()
+            if (instance := self._known.get(it))
+        ]
         for first in range(0, len(known), MAX_TASKS_PER_DESCRIBE):
             part = known[first : first + MAX_TASKS_PER_DESCRIBE]
             try:
-                told = self.described(cluster, [run.id for _, _, run in part])
+                descriptions = self.described(cluster, [instance.id for _, _, instance in part])
             except AWS_ERRORS as error:
                 fleet.refused.update({name: error for name, _, _ in part})
                 continue
-            tasks = {task["taskArn"]: task for task in told}
-            for name, binding, run in part:
-                task = tasks.get(run.id)
-                now = newest_task([task]) if task else msgspec.structs.replace(run, alive=False)
+            tasks = {task["taskArn"]: task for task in descriptions}
+            for name, binding, instance in part:
+                task = tasks.get(instance.id)
+                now = (
+                    newest_task([task]) if task else msgspec.structs.replace(instance, alive=False)
+                )
                 fleet.runs[name] = self._known[binding] = now
 
     def _search(self, cluster: str, gone: Mapping[str, EcsService], fleet: AwsFleetStatus) -> None:
@@ -173,7 +179,10 @@ class AwsInstanceReader:
             fleet.refused.update(dict.fromkeys(names, error))
         else:
             if by_service is None:
-                first, self._turn = self._turn % len(names), self._turn + MAX_LOOKUPS_BY_NAME
+                first, self._rotation_index = (
+                    self._rotation_index % len(names),
+                    self._rotation_index + MAX_LOOKUPS_BY_NAME,
+                )
                 names = (names[first:] + names[:first])[:MAX_LOOKUPS_BY_NAME]
             for name in names:
                 self._find(name, gone[name], by_service, fleet)
@@ -200,12 +209,12 @@ class AwsInstanceReader:
     ) -> None:
         try:
             if by_service is None:
-                run = newest_task(self.tasks(binding, "RUNNING"))
+                instance = newest_task(self.tasks(binding, "RUNNING"))
             else:
-                run = newest_task(by_service.get(binding.service.rpartition("/")[2], []))
-            if run is None and binding not in self._known:
-                run = newest_task(self.tasks(binding, "STOPPED"))
+                instance = newest_task(by_service.get(binding.service.rpartition("/")[2], []))
+            if instance is None and binding not in self._known:
+                instance = newest_task(self.tasks(binding, "STOPPED"))
         except AWS_ERRORS as error:
             fleet.refused[name] = error
             return
-        fleet.runs[name] = self._known[binding] = run or self._known.get(binding)
+        fleet.runs[name] = self._known[binding] = instance or self._known.get(binding)

@@ -44,8 +44,8 @@ class LogGroupCursor:
             self._span_ms = (begin_ms, now_ms)
             self._seen = {event: at_ms for event, at_ms in self._seen.items() if at_ms >= begin_ms}
         begin_ms, end_ms = self._span_ms
-        asked = {"logGroupName": self._group, "startTime": begin_ms, "endTime": end_ms}
-        return {**asked, "nextToken": self._token} if self._token else asked
+        request = {"logGroupName": self._group, "startTime": begin_ms, "endTime": end_ms}
+        return {**request, "nextToken": self._token} if self._token else request
 
     def news_in(self, page: Mapping[str, Any]) -> list[dict[str, Any]]:
         """Return the events in ``page`` that were not returned before, and advance the position."""

@@ -95,11 +95,13 @@ class MetricsPublisher:
             )
 
     async def _again(
-        self, tell: Callable[[], Awaitable[bool]], circuit: CircuitBreaker, every_s: float
+        self, publish: Callable[[], Awaitable[bool]], circuit: CircuitBreaker, every_s: float
     ) -> None:
         while True:
-            told = circuit.may_ask(self._now_s()) and await tell()
-            await asyncio.sleep(every_s if told else max(0.01, circuit.wait_s(self._now_s())))
+            is_published = circuit.may_ask(self._now_s()) and await publish()
+            await asyncio.sleep(
+                every_s if is_published else max(0.01, circuit.wait_s(self._now_s()))
+            )
 
     async def beat(self) -> bool:
         """Write a heartbeat with the time and the engine's build to DynamoDB. Return True on success."""
@@ -109,7 +111,7 @@ class MetricsPublisher:
             "build": {"S": self._home.build or "unknown"},
             **{name: {"S": value} for name, value in self._identity().items()},
         }
-        return await self._tell(self.circuits["state"], self._put_item, item)
+        return await self._call_with_breaker(self.circuits["state"], self._put_item, item)
 
     async def measure(self) -> bool:
         """Publish the CloudWatch metrics. Return True on success."""
@@ -119,13 +121,13 @@ class MetricsPublisher:
         starts = not self._has_decided and self._now_s() < self._began_s + STARTUP_GRACE_S
         if quorum is not None and not starts:
             values[QUORUM_MISSING] = float(not quorum)
-        return await self._tell(self.circuits["metrics"], self._put_metrics, values)
+        return await self._call_with_breaker(self.circuits["metrics"], self._put_metrics, values)
 
-    async def _tell(
-        self, circuit: CircuitBreaker, work: Callable[..., None], said: Mapping[str, object]
+    async def _call_with_breaker(
+        self, circuit: CircuitBreaker, work: Callable[..., None], payload: Mapping[str, object]
     ) -> bool:
         try:
-            await asyncio.to_thread(work, said)
+            await asyncio.to_thread(work, payload)
         except AWS_ERRORS as error:
             circuit.failed(self._now_s(), self._rng.random(), f"{error_code(error)}: {error}")
             return False

@@ -12,7 +12,7 @@ STATE_BYTES = 16 << 20
 """Size limit for the state files that our processes share. The largest of them fits."""
 
 
-def read_bounded_bytes(path: Path, most: int, remedy: str) -> bytes:
+def read_bounded_bytes(path: Path, max_bytes: int, remedy: str) -> bytes:
     """Read a file, up to the given size limit in bytes. Reading stops just past that limit.
 
     Raises:
@@ -20,13 +20,13 @@ def read_bounded_bytes(path: Path, most: int, remedy: str) -> bytes:
         Malformed: The file is too large. The message gives the file, the limit and the given fix.
     """
     with open_file(path) as file:
-        data = file.read(most + 1)
-    if len(data) > most:
-        raise Malformed(f"{path}: the file is larger than {format_size(most)}; {remedy}")
+        data = file.read(max_bytes + 1)
+    if len(data) > max_bytes:
+        raise Malformed(f"{path}: the file is larger than {format_size(max_bytes)}; {remedy}")
     return data
 
 
-def read_bounded_text(path: Path, most: int, remedy: str) -> str:
+def read_bounded_text(path: Path, max_bytes: int, remedy: str) -> str:
     """Read a text file up to a size limit in bytes, and normalize line endings.
 
     The file is UTF-8, or UTF-16 with a byte-order mark.
@@ -35,7 +35,7 @@ def read_bounded_text(path: Path, most: int, remedy: str) -> str:
         OSError: The file cannot be read.
         Malformed: The file is too large or not Unicode text. The message gives the file and the fix.
     """
-    data = read_bounded_bytes(path, most, remedy)
+    data = read_bounded_bytes(path, max_bytes, remedy)
     try:
         text: str = webencodings.decode(data, "utf-8", errors="strict")[0]
     except UnicodeDecodeError as error:

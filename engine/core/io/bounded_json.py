@@ -25,27 +25,27 @@ _NON_STRUCTURAL_BYTES = bytes(set(range(256)) - set(b'[]{},"'))
 _BRACKETS = bytes.maketrans(b"{}", b"[]")
 
 
-def check(data: bytes, most_values: int, most_depth: int = MAX_DEPTH) -> None:
+def check(data: bytes, max_values: int, max_depth: int = MAX_DEPTH) -> None:
     """Reject JSON data that is too large or too deeply nested. The JSON syntax is not checked.
 
     Raises:
         JsonLimitExceeded: The number of values or of nesting levels exceeds its given limit.
     """
     begun = data.count(b"[") + data.count(b"{")
-    if begun <= most_depth and begun + data.count(b",") <= most_values:
+    if begun <= max_depth and begun + data.count(b",") <= max_values:
         return
     signs = _structural_bytes(data)
     values = signs.count(b",") + signs.count(b"[") + signs.count(b"{")
-    if values > most_values:
-        raise JsonLimitExceeded(f"{values:,} values exceed the limit of {most_values:,}")
+    if values > max_values:
+        raise JsonLimitExceeded(f"{values:,} values exceed the limit of {max_values:,}")
     # Each round removes the innermost pairs of brackets, which is one level of nesting.
     brackets = signs.translate(_BRACKETS, b",")
-    for _ in range(most_depth):
+    for _ in range(max_depth):
         brackets = brackets.replace(b"[]", b"")
         if b"[]" not in brackets:
             break
-    if b"[]" in brackets or len(brackets) > most_depth:
-        raise JsonLimitExceeded(f"the JSON is nested more than {most_depth} levels deep")
+    if b"[]" in brackets or len(brackets) > max_depth:
+        raise JsonLimitExceeded(f"the JSON is nested more than {max_depth} levels deep")
 
 
 def _structural_bytes(data: bytes) -> bytes:
@@ -73,7 +73,7 @@ def gc_paused() -> Generator[None]:
             gc.enable()
 
 
-def read[T](data: bytes | str, kind: type[T], most_values: int, most_depth: int = MAX_DEPTH) -> T:
+def read[T](data: bytes | str, kind: type[T], max_values: int, max_depth: int = MAX_DEPTH) -> T:
     """Decode JSON data as a value of the given type, with limits on size and nesting.
 
     Raises:
@@ -82,7 +82,7 @@ def read[T](data: bytes | str, kind: type[T], most_values: int, most_depth: int 
     """
     if isinstance(data, str):
         data = data.encode(errors="replace")
-    check(data, most_values, most_depth)
+    check(data, max_values, max_depth)
     try:
         with gc_paused():
             return msgspec.json.decode(data, type=kind)

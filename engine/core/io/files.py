@@ -62,10 +62,10 @@ def _replace(
     try:
         with os.fdopen(descriptor, "wb") as file:
             if not keeps_owner and hasattr(os, "geteuid") and os.geteuid() == 0:
-                if (folder := path.parent.stat()).st_uid:
-                    os.fchown(descriptor, folder.st_uid, folder.st_gid)
+                if (directory := path.parent.stat()).st_uid:
+                    os.fchown(descriptor, directory.st_uid, directory.st_gid)
                 elif is_shared(path.parent):
-                    os.fchown(descriptor, 0, folder.st_gid)
+                    os.fchown(descriptor, 0, directory.st_gid)
                     os.fchmod(descriptor, 0o640 | mode & 0o004)
             file.writelines((data,) if isinstance(data, bytes) else data)
             if durable:
@@ -96,17 +96,17 @@ def open_to_group(socket: Path) -> None:
     If the group of the socket's directory has write access there, or the directory is one through
     which separate users communicate, allow that group too.
     """
-    folder = socket.parent.stat()
-    shared = bool(folder.st_mode & stat.S_IWGRP) or is_isolated(socket.parent)
-    shared |= socket.parent.name == INBOX and bool(folder.st_mode & stat.S_ISGID)
+    directory = socket.parent.stat()
+    shared = bool(directory.st_mode & stat.S_IWGRP) or is_isolated(socket.parent)
+    shared |= socket.parent.name == INBOX and bool(directory.st_mode & stat.S_ISGID)
     if shared:
-        os.chown(socket, -1, folder.st_gid)
+        os.chown(socket, -1, directory.st_gid)
     socket.chmod(0o660 if shared else PRIVATE)
 
 
-def fsync_directory(folder: Path) -> None:
+def fsync_directory(directory: Path) -> None:
     """Sync the entries of the given directory to disk."""
-    descriptor = os.open(folder, os.O_RDONLY)
+    descriptor = os.open(directory, os.O_RDONLY)
     try:
         os.fsync(descriptor)
     finally:

@@ -14,9 +14,9 @@ class AsyncByteStream(Protocol):
         ...
 
 
-async def read_up_to(most_bytes: int, pieces: AsyncByteStream) -> bytes:
+async def read_up_to(max_bytes: int, pieces: AsyncByteStream) -> bytes:
     """Read the stream to its end, or until the given maximum number of bytes has been read."""
     whole = bytearray()
-    while len(whole) < most_bytes and (piece := await pieces.read(most_bytes - len(whole))):
+    while len(whole) < max_bytes and (piece := await pieces.read(max_bytes - len(whole))):
         whole += piece
     return bytes(whole)

@@ -26,7 +26,7 @@ log = structlog.get_logger()
 
 
 @contextmanager
-def open_sqlite_readonly(path: Path, most: int) -> Generator[sqlite3.Connection]:
+def open_sqlite_readonly(path: Path, max_bytes: int) -> Generator[sqlite3.Connection]:
     """Open a consistent, read-only view of an SQLite file. Other processes may keep writing to the file.
 
     Raises:
@@ -34,7 +34,7 @@ def open_sqlite_readonly(path: Path, most: int) -> Generator[sqlite3.Connection]
     """
     address = f"file:{quote(str(checked_database(path).absolute()))}?mode=ro"
     with closing(sqlite3.connect(address, uri=True, isolation_level=None)) as database:
-        apply_sqlite_limits(database, most)
+        apply_sqlite_limits(database, max_bytes)
         database.execute("BEGIN")
         yield database
 
@@ -55,13 +55,13 @@ def disk_error_message(path: Path, error: BaseException) -> str:
     return f"{path}: cannot write the file: {error}. Free space on its disk or repair the disk, and keep the file."
 
 
-def apply_sqlite_limits(database: sqlite3.Connection, most: int) -> None:
+def apply_sqlite_limits(database: sqlite3.Connection, max_bytes: int) -> None:
     """Limit rows to the given number of bytes, and reject a database that has views or triggers.
 
     Raises:
         sqlite3.Error: The database has a view or a trigger, which might never terminate.
     """
-    database.setlimit(sqlite3.SQLITE_LIMIT_LENGTH, most)
+    database.setlimit(sqlite3.SQLITE_LIMIT_LENGTH, max_bytes)
     other = database.execute(
         "SELECT type, name FROM sqlite_schema WHERE type IN ('view', 'trigger') LIMIT 1"
     ).fetchone()

@@ -25,16 +25,16 @@ MAX_BYTES = 1 << 20
 _END = "-----END CERTIFICATE-----"
 
 
-def make_certificate(folder: Path) -> tuple[Path, Path]:
+def make_certificate(directory: Path) -> tuple[Path, Path]:
     """Create a self-signed one-hour certificate for 127.0.0.1, and return its path and its key's."""
-    return _generate(folder / "cert.pem", folder / "key.pem", HOUR)
+    return _generate(directory / "cert.pem", directory / "key.pem", HOUR)
 
 
 def own_certificate(
-    folder: Path, name: str = "stream", host: str = "127.0.0.1"
+    directory: Path, name: str = "stream", host: str = "127.0.0.1"
 ) -> tuple[Path, Path]:
     """Return the paths of the certificate for ``host`` and its key, creating both on first use."""
-    certificate, key = folder / f"{name}.crt", folder / f"{name}.key"
+    certificate, key = directory / f"{name}.crt", directory / f"{name}.key"
     if certificate.exists() and key.exists():
         return certificate, key
     return _generate(certificate, key, CERTIFICATE_LIFETIME, host)

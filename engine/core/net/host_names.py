@@ -48,19 +48,19 @@ _INSIDE_PREFIXES = frozenset(
 """The first two octets of the local IPv4 addresses. No such network is smaller than a /16."""
 
 
-def outside_network(address: str) -> bytes:
+def public_network(address: str) -> bytes:
     """Return a public IPv4 address or IPv6 /64 network in packed form, and nothing for other text."""
     # A busy log has more clients than a cache can hold, and ``ip_address`` is slow.
     try:
         a, b, c, d = address.split(".")
         octets = (_OCTETS[a], _OCTETS[b], _OCTETS[c], _OCTETS[d])
     except KeyError, ValueError:
-        return _parse_outside_network(address)
+        return _parse_public_network(address)
     return b"" if octets[:2] in _INSIDE_PREFIXES or not any(octets) else bytes(octets)
 
 
 @lru_cache(maxsize=4_096)
-def _parse_outside_network(address: str) -> bytes:
+def _parse_public_network(address: str) -> bytes:
     try:
         parsed = ip_address(address)
     except ValueError:

@@ -33,7 +33,7 @@ def start_thread_pool() -> None:
 
 
 async def run_in_daemon_thread[**Arguments, Answer](
-    work: Callable[Arguments, Answer], *of: Arguments.args, **asked: Arguments.kwargs
+    work: Callable[Arguments, Answer], *of: Arguments.args, **kwargs: Arguments.kwargs
 ) -> Answer:
     """Run ``work`` in a daemon thread, or in the pool if no thread can start, and return its result."""
     loop = asyncio.get_running_loop()
@@ -50,7 +50,7 @@ async def run_in_daemon_thread[**Arguments, Answer](
     def run() -> None:
         answer, error = None, None
         try:
-            answer = work(*of, **asked)
+            answer = work(*of, **kwargs)
         except Exception as raised:
             error = raised
         # The loop is already closed if the process is exiting.
@@ -60,5 +60,5 @@ async def run_in_daemon_thread[**Arguments, Answer](
     try:
         threading.Thread(target=copy_context().run, args=(run,), name="aside", daemon=True).start()
     except RuntimeError:
-        return await asyncio.to_thread(work, *of, **asked)
+        return await asyncio.to_thread(work, *of, **kwargs)
     return await done

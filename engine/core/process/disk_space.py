@@ -23,9 +23,9 @@ DISK_FULL_ERRNOS = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
 log = structlog.get_logger()
 
 
-def free_bytes(folder: Path) -> int:
+def free_bytes(directory: Path) -> int:
     """Return the bytes that this user can still write on the file system of the given directory."""
-    found = os.statvfs(folder)
+    found = os.statvfs(directory)
     return found.f_bavail * found.f_frsize
 
 
@@ -76,19 +76,19 @@ class RetriedWrites:
 class DiskSpaceGuard:
     """Delays writes to one directory while its disk is full."""
 
-    def __init__(self, folder: Path, free: Callable[[Path], int] = free_bytes) -> None:
-        self._folder = folder
+    def __init__(self, directory: Path, free: Callable[[Path], int] = free_bytes) -> None:
+        self._directory = directory
         self._free = free
         self.is_there = True
         """Whether the disk has space. False while a write is waiting for it."""
 
     async def appears(self) -> None:
         """Wait until the disk has enough free space."""
-        if self._free(self._folder) >= MIN_FREE_BYTES:
+        if self._free(self._directory) >= MIN_FREE_BYTES:
             return
-        self._say("too little disk space is free")
+        self._log_problem("too little disk space is free")
         # Poll, because other processes free the space and there is no event to wait for.
-        while self._free(self._folder) < MIN_FREE_BYTES:  # noqa: ASYNC110
+        while self._free(self._directory) < MIN_FREE_BYTES:  # noqa: ASYNC110
             await asyncio.sleep(POLL_INTERVAL_S)
         self._found()
 
@@ -106,23 +106,23 @@ class DiskSpaceGuard:
             except (OSError, sqlite3.Error) as error:
                 if not _is_full(error):
                     raise
-                self._say(str(error))
+                self._log_problem(str(error))
             else:
                 self._found()
                 return
             await asyncio.sleep(POLL_INTERVAL_S)
             await self.appears()
 
-    def _say(self, why: str) -> None:
+    def _log_problem(self, why: str) -> None:
         if self.is_there:
             self.is_there = False
             remedy = (
                 f"free space on that disk, and the process resumes automatically ({COMMAND} "
                 "doctor shows what uses the most)"
             )
-            log.critical("disk_full", folder=str(self._folder), why=why, remedy=remedy)
+            log.critical("disk_full", folder=str(self._directory), why=why, remedy=remedy)
 
     def _found(self) -> None:
         if not self.is_there:
             self.is_there = True
-            log.warning("disk_has_room", folder=str(self._folder))
+            log.warning("disk_has_room", folder=str(self._directory))

@@ -58,39 +58,39 @@ class ExitRecord(msgspec.Struct, frozen=True):
         return max((it.at_ms for it in self.exits if not it.error), default=0)
 
 
-def read_exits(folder: Path, process: str) -> ExitRecord:
+def read_exits(directory: Path, process: str) -> ExitRecord:
     """Return the record of ``process``, which is empty if the file is missing or damaged."""
     try:
-        content = read_regular_file(_file(folder, process), MAX_BYTES)
+        content = read_regular_file(_file(directory, process), MAX_BYTES)
         return msgspec.json.decode(content, type=ExitRecord)
     except OSError, ValueError:
         return ExitRecord()
 
 
-def read_all_exits(folder: Path) -> dict[str, ExitRecord]:
+def read_all_exits(directory: Path) -> dict[str, ExitRecord]:
     """Return the record of each process, by name."""
     files = []
     with suppress(OSError):
-        files = sorted(folder.glob(f"{_PREFIX}*{_SUFFIX}"))
+        files = sorted(directory.glob(f"{_PREFIX}*{_SUFFIX}"))
     names = [file.stem.removeprefix(_PREFIX) for file in files]
-    return {name: read_exits(folder, name) for name in names}
+    return {name: read_exits(directory, name) for name in names}
 
 
-def record_exit(folder: Path, process: str, error: str, *, is_running: bool = False) -> None:
+def record_exit(directory: Path, process: str, error: str, *, is_running: bool = False) -> None:
     """Record that ``process`` has just exited. ``error`` is empty if it was asked to stop."""
     newest = ProcessExit(SystemClock().unix_ms(), redact_output(error)[:MAX_ERROR_CHARS])
-    exits = (*read_exits(folder, process).exits, newest)[-LOOP_EXITS:]
-    _write(folder, process, ExitRecord(exits, is_running))
+    exits = (*read_exits(directory, process).exits, newest)[-LOOP_EXITS:]
+    _write(directory, process, ExitRecord(exits, is_running))
 
 
 @contextmanager
-def recording_exit(folder: Path, process: str) -> Generator[None]:
+def recording_exit(directory: Path, process: str) -> Generator[None]:
     """Record how the calling process leaves this context, and whether its predecessor was killed."""
-    before = read_exits(folder, process)
+    before = read_exits(directory, process)
     if before.is_running:
-        record_exit(folder, process, KILLED, is_running=True)
+        record_exit(directory, process, KILLED, is_running=True)
     else:
-        _write(folder, process, ExitRecord(before.exits, is_running=True))
+        _write(directory, process, ExitRecord(before.exits, is_running=True))
     error = ""
     try:
         yield
@@ -98,7 +98,7 @@ def recording_exit(folder: Path, process: str) -> Generator[None]:
         error = describe_error(raised)
         raise
     finally:
-        record_exit(folder, process, error)
+        record_exit(directory, process, error)
 
 
 def describe_error(error: BaseException) -> str:
@@ -108,10 +108,10 @@ def describe_error(error: BaseException) -> str:
     return str(error) or type(error).__name__
 
 
-def _file(folder: Path, process: str) -> Path:
-    return folder / f"{_PREFIX}{process}{_SUFFIX}"
+def _file(directory: Path, process: str) -> Path:
+    return directory / f"{_PREFIX}{process}{_SUFFIX}"
 
 
-def _write(folder: Path, process: str, record: ExitRecord) -> None:
+def _write(directory: Path, process: str, record: ExitRecord) -> None:
     with suppress(OSError):
-        replace_file(_file(folder, process), msgspec.json.encode(record), mode=PRIVATE)
+        replace_file(_file(directory, process), msgspec.json.encode(record), mode=PRIVATE)

@@ -49,7 +49,7 @@ def python(module: str, *arguments: str) -> tuple[str, ...]:
 class ForkedProcess:
     """A child of a fork server, with the same interface as an ``asyncio.subprocess`` process."""
 
-    def __init__(self, told: int, stdin: int) -> None:
+    def __init__(self, status_fd: int, stdin: int) -> None:
         """Wrap a forked child process, given two file descriptors.
 
         One is the pipe on which the fork server reports the child's PID and exit code. The other is
@@ -61,16 +61,16 @@ class ForkedProcess:
         self.stdin = os.fdopen(stdin, "wb", buffering=0)
         self.begun: asyncio.Future[None] = loop.create_future()
         self._ended: asyncio.Future[int] = loop.create_future()
-        loop.add_reader(told, self._hear, told)
+        loop.add_reader(status_fd, self._read_status, status_fd)
 
-    def _hear(self, told: int) -> None:
-        number = os.read(told, _STATUS_BYTES)
+    def _read_status(self, status_fd: int) -> None:
+        number = os.read(status_fd, _STATUS_BYTES)
         if number and not self.pid:
             self.pid = int.from_bytes(number, sys.byteorder)
             self.begun.set_result(None)
             return
-        asyncio.get_running_loop().remove_reader(told)
-        os.close(told)
+        asyncio.get_running_loop().remove_reader(status_fd)
+        os.close(status_fd)
         self.stdin.close()
         if not self.pid:
             self.begun.set_exception(
@@ -147,20 +147,24 @@ class ForkServer:
             OSError: The server has exited. The next call starts a new one.
         """
         self.launch()
-        told, tells = os.pipe()
+        status_read_fd, status_write_fd = os.pipe()
         stdin, ours = os.pipe()
         try:
             request = msgspec.msgpack.encode((str(Path.cwd()), argv[1:]))
-            given = (tells, stdin, output) if passed is None else (tells, stdin, output, passed)
+            given = (
+                (status_write_fd, stdin, output)
+                if passed is None
+                else (status_write_fd, stdin, output, passed)
+            )
             socket.send_fds(self._control, [request], given)
-            child = ForkedProcess(told, ours)
+            child = ForkedProcess(status_read_fd, ours)
             child.signal_sender = self._send_signal
         except OSError:
-            os.close(told)
+            os.close(status_read_fd)
             os.close(ours)
             raise
         finally:
-            os.close(tells)
+            os.close(status_write_fd)
             os.close(stdin)
         try:
             await asyncio.shield(child.begun)
@@ -204,8 +208,8 @@ def serve_forks(modules: Sequence[str], admit: Admission) -> None:
     # them.
     gc.collect()
     gc.freeze()
-    folder, arguments = _serve(socket.socket(fileno=sys.stdin.fileno()), admit)
-    os.chdir(folder)
+    directory, arguments = _serve(socket.socket(fileno=sys.stdin.fileno()), admit)
+    os.chdir(directory)
     setproctitle(" ".join([sys.executable, *arguments]))
     if arguments[0] == "-m":
         sys.argv = arguments[1:]
@@ -230,9 +234,9 @@ def _serve(owner: socket.socket, admit: Admission) -> ChildCommand:
             if key.fd in children:
                 selector.unregister(key.fd)
                 os.close(key.fd)
-                pid, tells = children.pop(key.fd)
-                _send_status(tells, os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
-                os.close(tells)
+                pid, status_fd = children.pop(key.fd)
+                _send_status(status_fd, os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
+                os.close(status_fd)
                 continue
             request, descriptors, _, _ = socket.recv_fds(owner, MAX_REQUEST_BYTES, 4)
             if not request:
@@ -242,7 +246,7 @@ def _serve(owner: socket.socket, admit: Admission) -> ChildCommand:
                 continue
             if (enter := _admitted(request, descriptors, admit)) is None:
                 continue
-            tells, *given = descriptors
+            status_fd, *given = descriptors
             try:
                 pid = os.fork()
             except OSError as error:  # The running children would end with this process.
@@ -251,15 +255,15 @@ def _serve(owner: socket.socket, admit: Admission) -> ChildCommand:
             if pid == 0:
                 die_with_parent_hook(me)()
                 selector.close()
-                _close_all([tells, *children, *(other for _, other in children.values())])
+                _close_all([status_fd, *children, *(other for _, other in children.values())])
                 owner.detach()
                 _install_descriptors(*given)
                 os.setsid()
                 return enter()
             _close_all(given)
-            _send_status(tells, pid)
+            _send_status(status_fd, pid)
             pidfd = pidfd_open(pid)
-            children[pidfd] = pid, tells
+            children[pidfd] = pid, status_fd
             selector.register(pidfd, selectors.EVENT_READ)
 
 
@@ -302,9 +306,9 @@ def _install_descriptors(stdin: int, output: int, passed: int | None = None) -> 
         os.close(passed)
 
 
-def _send_status(tells: int, number: int) -> None:
+def _send_status(status_fd: int, number: int) -> None:
     with contextlib.suppress(BrokenPipeError):
-        os.write(tells, number.to_bytes(_STATUS_BYTES, sys.byteorder, signed=True))
+        os.write(status_fd, number.to_bytes(_STATUS_BYTES, sys.byteorder, signed=True))
 
 
 if __name__ == "__main__":

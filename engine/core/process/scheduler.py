@@ -83,12 +83,12 @@ class Scheduler:
         event.clear()
         return max(0.0, asyncio.get_running_loop().time() - due_s)
 
-    async def rest(self, pause_s: float, idle_s: float = IDLE_TICK_S) -> None:
-        """Sleep for the whole of ``pause_s``, or until the next idle tick while the process is idle."""
-        if self.is_idle and pause_s < idle_s:
+    async def rest(self, delay_s: float, idle_s: float = IDLE_TICK_S) -> None:
+        """Sleep for the whole of ``delay_s``, or until the next idle tick while the process is idle."""
+        if self.is_idle and delay_s < idle_s:
             await self.wait(asyncio.Event(), 0.0, idle_s)
         else:
-            await asyncio.sleep(pause_s)
+            await asyncio.sleep(delay_s)
 
     def _fire(self, due_s: float) -> None:
         for callback in self._due.pop(due_s):

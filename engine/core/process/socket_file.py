@@ -24,7 +24,7 @@ ConnectionHandler = Callable[
 
 @asynccontextmanager
 async def serve_socket(
-    path: Path, attend: ConnectionHandler, limit: int = MAX_LINE_BYTES, *, shared: bool = False
+    path: Path, handler: ConnectionHandler, limit: int = MAX_LINE_BYTES, *, shared: bool = False
 ) -> AsyncGenerator[None]:
     """Listen on the Unix socket ``path`` within this context, and disconnect all clients on exit.
 
@@ -36,7 +36,7 @@ async def serve_socket(
 
     def admit(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         # Create the task ourselves, because asyncio logs an error if one of its own is cancelled.
-        task = asyncio.create_task(attend(reader, writer))
+        task = asyncio.create_task(handler(reader, writer))
         callers.add(task)
         task.add_done_callback(callers.discard)
         task.add_done_callback(lambda _: writer.close())

@@ -20,7 +20,7 @@ MAX_READ_GAP_MS = 100
 log = structlog.get_logger()
 
 
-async def watch_wall_clock(clock: Clock, begin_anew: Callable[[], None]) -> None:
+async def watch_wall_clock(clock: Clock, restart: Callable[[], None]) -> None:
     """Call the given callback whenever the wall clock is stepped back significantly, until cancelled."""
     known_ms = _wall_clock_offset_ms(clock)
     while True:
@@ -31,7 +31,7 @@ async def watch_wall_clock(clock: Clock, begin_anew: Callable[[], None]) -> None
         if known_ms is not None and known_ms - ahead_ms >= MIN_BACKWARD_STEP_MS:
             remedy = "none needed: detection restarts with new baselines"
             log.warning("clock_set_back", seconds=(known_ms - ahead_ms) / 1_000, remedy=remedy)
-            begin_anew()
+            restart()
         known_ms = ahead_ms
 
 

@@ -87,7 +87,7 @@ _FRAME = re.compile(
     rf'File "[^"]+", line \d+(?:, in [\w<>.]+)?|at (?:async |new )?[\w$.<>/`\[\]]+ ?\([\w./@:-]+:\d+\)'
     rf"|\S+{_SOURCE}:\d+:in [`'][\w .#:<>?!()]+'|(?:[\w/-]+\.)+[\w()*.]+\((?:0x\w+|[{{}}, .?])*\)"
 )
-_PLACE = re.compile(rf'([\w./@-]+{_SOURCE})(?:", line |:| on line |\()(\d+)')
+_CODE_LOCATION = re.compile(rf'([\w./@-]+{_SOURCE})(?:", line |:| on line |\()(\d+)')
 _TOP_DIRECTORIES = re.compile(
     r"/(?:etc|run|proc|sys|dev(?!/shm)|(?:usr/(?:local/)?)?(?:s?bin|lib\w*|etc))/\S*"
     r"|/var/(?:lib|log|backups|cache|run)/[a-z\d_.-]+(?![^/])"
@@ -174,11 +174,11 @@ def without_free_text(line: str) -> str:
     return re.sub(rf"{TEXT}(?:[\s:;,.-]+{TEXT})+", TEXT, shown)
 
 
-def place_in(trace: list[str]) -> str:
+def code_location_in(trace: list[str]) -> str:
     """Return the innermost place in the application's own code, such as ``app.py:12``, or ""."""
     frames = trace[::-1] if any(it.startswith('File "') for it in trace) else trace
     own = (it for it in frames if not _LIBRARY.search(it))
-    found = next(filter(None, map(_PLACE.search, (*own, *frames))), None)
+    found = next(filter(None, map(_CODE_LOCATION.search, (*own, *frames))), None)
     return f"{found[1]}:{found[2]}" if found else ""
 
 
@@ -197,7 +197,8 @@ def _clause(tokens: list[tuple[str, re.Match[str]]]) -> str:
     for it in shown:
         piece = (
             it
-            if re.fullmatch(rf"{_TYPE}|ERROR|FATAL|PANIC|CRITICAL", it) or _PLACE.fullmatch(it)
+            if re.fullmatch(rf"{_TYPE}|ERROR|FATAL|PANIC|CRITICAL", it)
+            or _CODE_LOCATION.fullmatch(it)
             else TEXT
         )
         kept += f" {piece}" if kept != tokens[0][0] else piece

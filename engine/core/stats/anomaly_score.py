@@ -26,9 +26,9 @@ class AnomalyScorer:
     """Computes the anomaly scores of one signal. Pass it every sample in order."""
 
     def __init__(self) -> None:
-        self._reach = NormalRange()
+        self._normal_range = NormalRange()
         self._alone = Baseline()
-        self._after = [(place, 1.0 / length, Baseline()) for place, length in enumerate(LEVELS)]
+        self._after = [(index, 1.0 / length, Baseline()) for index, length in enumerate(LEVELS)]
         self._levels: list[float] = []
         self._season = SeasonalBaseline()
         self._seen = 0
@@ -44,17 +44,17 @@ class AnomalyScorer:
             self.gaps += 1
             return 0.0
         self._seen += 1
-        reach = self._reach
-        reach.learn(value)
-        if not reach.is_known:
+        normal_range = self._normal_range
+        normal_range.learn(value)
+        if not normal_range.is_known:
             return 0.0
-        place = reach.place(value)
-        levels = self._levels = self._levels or [place] * len(LEVELS)
-        digits = self._alone.surprise(0, place) + self._season.surprise(place)
-        for number, share, habit in self._after:
+        normalized = normal_range.normalize(value)
+        levels = self._levels = self._levels or [normalized] * len(LEVELS)
+        digits = self._alone.surprise(0, normalized) + self._season.surprise(normalized)
+        for number, share, baseline in self._after:
             level = levels[number]
-            digits += habit.surprise(level // STEP, place)
-            levels[number] = level + (place - level) * share
+            digits += baseline.surprise(level // STEP, normalized)
+            levels[number] = level + (normalized - level) * share
         return min(MAX_SCORE, digits) if self._seen > WARM_UP else 0.0
 
 
@@ -66,7 +66,7 @@ class PeakScoreFilter:
     """
 
     RECENT_SHARE = 0.03
-    LEAST_RECENT = 10
+    MIN_RECENT = 10
 
     def __init__(self) -> None:
         self._highest: deque[tuple[int, float]] = deque()
@@ -75,7 +75,7 @@ class PeakScoreFilter:
     def new(self, score: float) -> float:
         """Return ``score`` if it is higher than all recent scores, or else 0."""
         self._seen += 1
-        recent = max(self.LEAST_RECENT, self.RECENT_SHARE * self._seen)
+        recent = max(self.MIN_RECENT, self.RECENT_SHARE * self._seen)
         while self._highest and self._highest[0][0] < self._seen - recent:
             self._highest.popleft()
         is_new = not self._highest or score > self._highest[0][1]

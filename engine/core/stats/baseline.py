@@ -19,7 +19,7 @@ class Baseline:
         self._known: dict[float, tuple[float, float]] = {}
         self._seen = self._new = 0
 
-    def surprise(self, situation: float, place: float) -> float:
+    def surprise(self, situation: float, normalized: float) -> float:
         """Add a sample to the baseline and return how unusual the sample is.
 
         The inputs are the normalized value and the context in which it occurred, such as the time
@@ -29,13 +29,16 @@ class Baseline:
         self._seen += 1
         known = self._known.get(situation)
         if known is None:
-            self._known[situation] = known = (place, place)
-        elif known[0] <= place <= known[1]:
+            self._known[situation] = known = (normalized, normalized)
+        elif known[0] <= normalized <= known[1]:
             return 0.0
         # Also widen the ranges of the neighbouring contexts.
         for near in (situation - 1, situation, situation + 1):
             if near in self._known:
                 low, high = self._known[near]
-                self._known[near] = min(low, place - STEP / 2), max(high, place + STEP / 2)
+                self._known[near] = (
+                    min(low, normalized - STEP / 2),
+                    max(high, normalized + STEP / 2),
+                )
         self._new += 1
         return log10((self._seen + 1) / self._new)

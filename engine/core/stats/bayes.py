@@ -16,7 +16,7 @@ def _log_beta(a: float, b: float) -> float:
     return lgamma(a) + lgamma(b) - lgamma(a + b)
 
 
-def log_bayes_factor(bad: int, total: int, habit_share: float, habit_weight: float) -> float:
+def log_bayes_factor(bad: int, total: int, baseline_share: float, baseline_weight: float) -> float:
     """Return how strongly the given counts of failed and total requests indicate a raised failure ratio.
 
     The result is the natural log of the Bayes factor of "a new ratio" against "the baseline ratio".
@@ -26,14 +26,14 @@ def log_bayes_factor(bad: int, total: int, habit_share: float, habit_weight: flo
     distribution with the given mean and weight. The weight is a number of requests, and is capped.
     The new ratio is uniformly distributed.
     """
-    if total <= 0 or bad <= 0 or bad / total <= habit_share:
+    if total <= 0 or bad <= 0 or bad / total <= baseline_share:
         return 0.0
-    weight = min(habit_weight, MAX_BASELINE_WEIGHT)
-    a = max(habit_share, MIN_BASELINE_SHARE) * weight
+    weight = min(baseline_weight, MAX_BASELINE_WEIGHT)
+    a = max(baseline_share, MIN_BASELINE_SHARE) * weight
     b = max(weight - a, 1.0)
-    habit = _log_beta(bad + a, total - bad + b) - _log_beta(a, b)
+    baseline_log_likelihood = _log_beta(bad + a, total - bad + b) - _log_beta(a, b)
     new = _log_beta(bad + 1.0, total - bad + 1.0)
-    return new - habit
+    return new - baseline_log_likelihood
 
 
 def softmax(log_weights: Sequence[float]) -> list[float]:

@@ -40,7 +40,7 @@ class ExhaustionForecast:
     usual_share: float
     """The used fraction before the rise began."""
     began_s: float
-    said_s: float
+    confirmed_s: float
     """When the forecast was last confirmed."""
     crosses_s: float
     earliest_s: float
@@ -57,7 +57,7 @@ class _TrackedResource:
     def __init__(self) -> None:
         self.runway = TimeToLimitForecaster(1.0, is_above=True)
         self.past: deque[tuple[float, float]] = deque(maxlen=HISTORY_SAMPLES)
-        self.standing: ExhaustionForecast | None = None
+        self.active_forecast: ExhaustionForecast | None = None
         self.unsaid = 0
         """Number of samples since the forecast was last confirmed."""
         self.peak = self.earlier_peak = 0.0
@@ -67,33 +67,33 @@ class _TrackedResource:
         crossing = self.runway.step(at_s, share)
         if crossing is not None:
             forecast = _make_forecast(crossing, at_s, service, kind, share, self.past)
-            self.standing, self.unsaid = replace(forecast, earlier_peak=self.earlier_peak), 0
+            self.active_forecast, self.unsaid = replace(forecast, earlier_peak=self.earlier_peak), 0
             self.peak = max(self.peak, share)
-        elif self.standing is not None:
+        elif self.active_forecast is not None:
             self.unsaid, self.peak = self.unsaid + 1, max(self.peak, share)
-            self._look_back(share)
+            self._cancel_if_recovered(share)
 
-    def _look_back(self, share: float) -> None:
+    def _cancel_if_recovered(self, share: float) -> None:
         """Cancel the exhaustion forecast if the resource's usage has fallen back towards its usual level.
 
         The samples of the rise are also erased from the history, so that the same leak is detected again.
         """
-        standing = self.standing
-        assert standing is not None
-        climbed = standing.share - standing.usual_share
-        if share > standing.usual_share + FALLBACK_FRACTION * climbed:
+        active = self.active_forecast
+        assert active is not None
+        climbed = active.share - active.usual_share
+        if share > active.usual_share + FALLBACK_FRACTION * climbed:
             return
-        kept = [(at_s, earlier) for at_s, earlier in self.past if at_s < standing.began_s]
-        self.runway, self.standing = TimeToLimitForecaster(1.0, is_above=True), None
+        kept = [(at_s, earlier) for at_s, earlier in self.past if at_s < active.began_s]
+        self.runway, self.active_forecast = TimeToLimitForecaster(1.0, is_above=True), None
         self.earlier_peak, self.peak = self.peak, 0.0
         self.past.clear()
         for at_s, earlier in kept:
             self.past.append((at_s, earlier))
             self.runway.step(at_s, earlier)
 
-    def stands(self, now_s: float) -> bool:
+    def has_active_forecast(self, now_s: float) -> bool:
         """Check whether the resource has an exhaustion forecast that has not expired at ``now_s``."""
-        if self.standing is None or self.unsaid > MAX_UNCONFIRMED_SAMPLES:
+        if self.active_forecast is None or self.unsaid > MAX_UNCONFIRMED_SAMPLES:
             return False
         (first_s, _), (last_s, _) = self.past[0], self.past[-1]
         period_s = (last_s - first_s) / max(1, len(self.past) - 1)
@@ -126,12 +126,12 @@ class ExhaustionForecaster:
         watched.add(at_s, service, kind, share)
         return True
 
-    def standing(self, now_s: float) -> tuple[ExhaustionForecast, ...]:
+    def active_forecasts(self, now_s: float) -> tuple[ExhaustionForecast, ...]:
         """Return the forecasts that are active at ``now_s``, soonest first."""
         found = [
-            watched.standing
+            watched.active_forecast
             for watched in self._watched.values()
-            if watched.standing is not None and watched.stands(now_s)
+            if watched.active_forecast is not None and watched.has_active_forecast(now_s)
         ]
         return tuple(sorted(found, key=lambda foreseen: foreseen.crosses_s))
 

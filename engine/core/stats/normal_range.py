@@ -42,10 +42,10 @@ class NormalRange:
             self._early = []
         self._low, self._high, width = low, high, high - low
         # Keep the width positive even for a nearly constant signal.
-        least = 1e-9 * abs(high) + _MIN_WIDTH
-        self.width = max(least, width)
+        min_width = 1e-9 * abs(high) + _MIN_WIDTH
+        self.width = max(min_width, width)
 
-    def place(self, value: float) -> float:
+    def normalize(self, value: float) -> float:
         """Rescale ``value`` so that the signal's normal range runs from 0 to about 1.
 
         Values far outside that range are compressed logarithmically.

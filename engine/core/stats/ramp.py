@@ -64,20 +64,20 @@ class RampFitter:
         """Add the signal's next sample to the history in which trends are detected."""
         if self._count == _CAPACITY:
             self._forget()
-        place = self._count
-        self._values[place] = value
-        newest = self._values[max(0, place - 3) : place + 1]
+        index = self._count
+        self._values[index] = value
+        newest = self._values[max(0, index - 3) : index + 1]
         # Equivalent to ``mean``, whose checks cost more than summing four values.
-        self._smooth[place] = np.add.reduce(newest) / len(newest)
-        self._sums[:, place + 1] = self._sums[:, place] + (value, value * place, value * value)
+        self._smooth[index] = np.add.reduce(newest) / len(newest)
+        self._sums[:, index + 1] = self._sums[:, index] + (value, value * index, value * value)
         self._count += 1
 
     def _forget(self) -> None:
         kept = self._values[_CAPACITY - HISTORY_SAMPLES - 1 :].copy()
         self._smooth[: len(kept)] = self._smooth[_CAPACITY - HISTORY_SAMPLES - 1 :]
         self._values[: len(kept)] = kept
-        places = np.arange(len(kept))
-        for row, terms in enumerate((kept, kept * places, kept * kept)):
+        indexes = np.arange(len(kept))
+        for row, terms in enumerate((kept, kept * indexes, kept * kept)):
             self._sums[row, 1 : len(kept) + 1] = np.cumsum(terms)
         self._count = len(kept)
 
@@ -112,8 +112,8 @@ class RampFitter:
         Returns the best fit if its trend is downward, otherwise None.
         """
         last, first = self._count - 1, self._first
-        least_before = np.maximum(WARM_UP, MIN_BEFORE_SHARE * AGES)
-        ages = AGES[AGES + least_before <= last - first]
+        min_before = np.maximum(WARM_UP, MIN_BEFORE_SHARE * AGES)
+        ages = AGES[AGES + min_before <= last - first]
         if not len(ages):
             return None
         slope, middle, rest = self._lines(last - ages, last)

@@ -33,11 +33,11 @@ class IntervalCount(NamedTuple):
 class StallGuard(NamedTuple):
     """Thresholds that keep one brief stall of the machine from being reported as an anomaly.
 
-    A minimum number of polling intervals must have bad requests (``least_steps``), and a number of
+    A minimum number of polling intervals must have bad requests (``min_steps``), and a number of
     the worst intervals are ignored (``worst_left_out``).
     """
 
-    least_steps: int
+    min_steps: int
     worst_left_out: int
 
 
@@ -51,8 +51,8 @@ class RatioAnomaly(NamedTuple):
 
 def score_ratio(
     tallies: Sequence[IntervalCount],
-    habit_share: float,
-    habit_weight: float,
+    baseline_share: float,
+    baseline_weight: float,
     guard: StallGuard,
     now_ms: int,
 ) -> RatioAnomaly:
@@ -63,23 +63,23 @@ def score_ratio(
 
     Args:
         tallies: Request counts per polling interval, oldest first. They must cover the longest window.
-        habit_share: The baseline ratio of bad requests.
-        habit_weight: The number of requests on which the baseline is based.
+        baseline_share: The baseline ratio of bad requests.
+        baseline_weight: The number of requests on which the baseline is based.
         guard: The thresholds that rule out a single stall.
         now_ms: The time at which the windows end.
     """
     bad_at = [tally.end_ms for tally in tallies if tally.bad]
-    if len(bad_at) < guard.least_steps or bad_at[-1] < now_ms - SPANS_MS[0]:
+    if len(bad_at) < guard.min_steps or bad_at[-1] < now_ms - SPANS_MS[0]:
         return RatioAnomaly()
     best = RatioAnomaly()
     for span_ms in SPANS_MS:
         inside = [tally for tally in tallies if tally.begin_ms >= now_ms - span_ms]
-        if sum(tally.bad > 0 for tally in inside) < guard.least_steps:
+        if sum(tally.bad > 0 for tally in inside) < guard.min_steps:
             continue
         inside.sort(key=lambda tally: tally.bad)
         kept = inside[: len(inside) - guard.worst_left_out]
         bad, total = sum(tally.bad for tally in kept), sum(tally.total for tally in kept)
-        factor = log_bayes_factor(bad, total, habit_share, habit_weight)
+        factor = log_bayes_factor(bad, total, baseline_share, baseline_weight)
         permille = permille_from_log_odds(factor + PRIOR_LOG_ODDS)
         if permille > best.permille:
             best = RatioAnomaly(permille, bad, total)

@@ -55,11 +55,11 @@ def season_of(past: NDArray[np.float64]) -> int:
     return season if is_peak and highest >= MIN_CORRELATION else 0
 
 
-def _peaks(values: NDArray[np.float64], least: float) -> NDArray[np.bool_]:
+def _peaks(values: NDArray[np.float64], min_height: float) -> NDArray[np.bool_]:
     """Return a mask of the local maxima of ``values`` that reach the given minimum height."""
     peaks = np.zeros(len(values), dtype=np.bool_)
     inner = values[1:-1]
-    peaks[1:-1] = (inner >= values[:-2]) & (inner > values[2:]) & (inner >= least)
+    peaks[1:-1] = (inner >= values[:-2]) & (inner > values[2:]) & (inner >= min_height)
     return peaks
 
 
@@ -72,32 +72,32 @@ class SeasonalBaseline:
     def __init__(self) -> None:
         self._past: deque[float] = deque(maxlen=HISTORY_SAMPLES)
         self._seen = 0
-        self._look_at = _FIRST_SEARCH_SAMPLES
+        self._next_search_at = _FIRST_SEARCH_SAMPLES
         self._of_value, self._of_level = Baseline(), Baseline()
         self._level = 0.0
         self.length = 0
         """The period in samples, or 0 while none is known."""
 
-    def surprise(self, place: float) -> float:
+    def surprise(self, normalized: float) -> float:
         """Add a normalized sample to the baseline, and return how unusual it is for this part of the cycle.
 
         The score is on a log10 scale. It is 0 if no cycle has been detected in the signal.
         """
-        self._keep(place)
-        return self._learn(self._seen, place) if self.length else 0.0
+        self._keep(normalized)
+        return self._learn(self._seen, normalized) if self.length else 0.0
 
-    def _keep(self, place: float) -> None:
+    def _keep(self, normalized: float) -> None:
         """Add a sample to the history.
 
         Each time the number of samples has doubled, the length of the signal's cycle is estimated again.
         """
-        if self._seen >= self._look_at:
-            self._look_at *= 2
-            self._look()
-        self._past.append(place)
+        if self._seen >= self._next_search_at:
+            self._next_search_at *= 2
+            self._estimate_period()
+        self._past.append(normalized)
         self._seen += 1
 
-    def _look(self) -> None:
+    def _estimate_period(self) -> None:
         """Estimate the length of the signal's cycle. If it changed, rebuild the baselines from the history."""
         length = season_of(np.array(self._past))
         if length == self.length:
@@ -105,10 +105,12 @@ class SeasonalBaseline:
         self.length, self._level = length, self._past[0]
         self._of_value, self._of_level = Baseline(), Baseline()
         if length:
-            for seen, place in enumerate(self._past, self._seen - len(self._past) + 1):
-                self._learn(seen, place)
+            for seen, normalized in enumerate(self._past, self._seen - len(self._past) + 1):
+                self._learn(seen, normalized)
 
-    def _learn(self, seen: int, place: float) -> float:
+    def _learn(self, seen: int, normalized: float) -> float:
         phase = seen % self.length // max(1, self.length // PHASES)
-        self._level += (place - self._level) / LEVEL_SAMPLES
-        return self._of_value.surprise(phase, place) + self._of_level.surprise(phase, self._level)
+        self._level += (normalized - self._level) / LEVEL_SAMPLES
+        return self._of_value.surprise(phase, normalized) + self._of_level.surprise(
+            phase, self._level
+        )

@@ -1,5 +1,7 @@
 """The operations that agents, the actuator and the SLO probe submit: observations, votes and results."""
 
+import msgspec
+
 from engine.core.types.evidence import (
     Anomaly,
     Hypothesis,
@@ -113,7 +115,7 @@ class StepExecuted(Value, frozen=True, tag="acted"):
     """SHA-256 of the encoded ``CertificateBody``."""
     step: int
     outcome: OutcomeKind
-    generation: InstanceId | None = None
+    process_instance: InstanceId | None = msgspec.field(name="generation", default=None)
     """The service's process instance after the step, if it is known."""
 
 

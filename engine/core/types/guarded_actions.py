@@ -4,6 +4,8 @@ No action contains a path to delete, an SQL statement or command-line arguments.
 need at least revision 2 of format 4 (``docs/adr/0007``).
 """
 
+import msgspec
+
 from engine.core.types.check_findings import ObjectRef
 from engine.core.types.evidence import InstanceId, RecordedFact
 from engine.core.types.names import Digest, Grown, ServiceName
@@ -58,7 +60,7 @@ class RestartReplica(Grown, frozen=True, tag="restart-replica"):
     REVISION = 2
     service: ServiceName
     replica: ObjectRef
-    generation: InstanceId
+    process_instance: InstanceId = msgspec.field(name="generation")
 
 
 class DrainReplica(Grown, frozen=True, tag="drain-replica"):
@@ -68,7 +70,7 @@ class DrainReplica(Grown, frozen=True, tag="drain-replica"):
     REVISION = 2
     service: ServiceName
     replica: ObjectRef
-    generation: InstanceId
+    process_instance: InstanceId = msgspec.field(name="generation")
     drained: bool = True
 
 
@@ -101,7 +103,7 @@ class ReloadService(Grown, frozen=True, tag="reload-service"):
     SINCE = 4
     REVISION = 2
     service: ServiceName
-    generation: InstanceId
+    process_instance: InstanceId = msgspec.field(name="generation")
     certificate: str
     """The fingerprint of the valid certificate that the service must serve afterwards."""
 

@@ -126,7 +126,7 @@ class SignalKind(StrEnum):
     """Connections in use, as a fraction of the pool's size."""
     QUEUE = "queue"
     QUOTA = "quota"
-    PROCESSOR = "processor"
+    CPU = "processor"
     """CPU usage as a fraction of the limit. This and the following kinds are valid since log format 2."""
     RESTARTS = "restarts"
     """How often the orchestrator has restarted the service."""
@@ -147,7 +147,7 @@ _BOUNDED = frozenset(
         SignalKind.POOL,
         SignalKind.QUEUE,
         SignalKind.QUOTA,
-        SignalKind.PROCESSOR,
+        SignalKind.CPU,
     }
 )
 
@@ -184,7 +184,7 @@ class OperatorRole(StrEnum):
 class ManualResolution(StrEnum):
     """The reason that an operator gave for closing an incident manually."""
 
-    MENDED = "mended"
+    FIXED = "mended"
     FALSE_ALARM = "false-alarm"
     DUPLICATE = "duplicate"
 
@@ -195,7 +195,7 @@ class ManualResolution(StrEnum):
 class SourceKind(StrEnum):
     """The kind of telemetry source through which an agent observes a failure."""
 
-    PROMISE = "promise"
+    PROBE = "promise"
     """The synthetic probe of the user-facing URL."""
     HEALTH = "health"
     """The service's health check."""
@@ -238,7 +238,7 @@ class ChangeInitiator(StrEnum):
 class EnrolledRole(StrEnum):
     """The role of an additional cluster member: an executor on a node, or an external monitor."""
 
-    HANDS = "hands"
+    EXECUTOR = "hands"
     """An executor, which carries out certified plans on the services of its own node."""
-    WATCHER = "watcher"
+    EXTERNAL_MONITOR = "watcher"
     """An external monitor, which probes the user-facing URLs from outside."""

@@ -3,6 +3,8 @@
 ``KeyRevoked`` revokes such a token, and ``InvitationExpired`` reports its expiry.
 """
 
+import msgspec
+
 from engine.core.types.kinds import Policy
 from engine.core.types.names import AuthorId, CommandId, Grown
 
@@ -23,7 +25,7 @@ class JoinTokenCreated(Grown, frozen=True, tag="join-token-created"):
     """The highest level of autonomy that the swarm has over the services of these nodes."""
     until_ms: int
     """Expiry time in Unix milliseconds. The token expires once f+1 agents report that time as passed."""
-    founding: bytes = b""
+    bootstrap_fleet: bytes = msgspec.field(name="founding", default=b"")
     """The encoded bootstrap fleet, if it was never replaced. The epoch configuration has only its digest."""
 
 

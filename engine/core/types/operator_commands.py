@@ -1,5 +1,7 @@
 """The operations that operators submit: commands on plans, on incidents and on the swarm itself."""
 
+import msgspec
+
 from engine.core.types.kinds import EnrolledRole, ManualResolution, OperatorRole
 from engine.core.types.names import (
     AgentId,
@@ -111,7 +113,7 @@ class IncidentAcknowledged(Grown, frozen=True, tag="acknowledged"):
     """Expiry time in Unix milliseconds."""
     person: str = ""
     """The person's name in an external tool, if the notifier submits the acknowledgement for them."""
-    way: str = ""
+    channel: str = msgspec.field(name="way", default="")
     """The external tool (channel) through which the person acknowledged."""
 
 
@@ -122,7 +124,7 @@ class ExternalNoteAdded(Grown, frozen=True, tag="remarked"):
     incident: IncidentKey
     text: str
     person: str
-    way: str
+    channel: str = msgspec.field(name="way")
 
 
 class IncidentClosedManually(Grown, frozen=True, tag="ended"):
@@ -171,7 +173,7 @@ class RoleGranted(Grown, frozen=True, tag="appointed"):
     public_key: bytes
     claim: bytes
     """The key's own signature over the name, which proves possession."""
-    duty: OperatorRole | None = None
+    role: OperatorRole | None = msgspec.field(name="duty", default=None)
     """The operator's role, or None for a notifier, which submits responses on behalf of people."""
 
 
@@ -221,7 +223,7 @@ class MemberEnrolled(Grown, frozen=True, tag="enrolled"):
     public_key: bytes
     claim: bytes
     """The key's own signature over the name, which proves possession."""
-    place: str = ""
+    node: str = msgspec.field(name="place", default="")
     """The member's node or site. An executor acts on the fleet's services on that node."""
 
 
@@ -234,7 +236,7 @@ class MemberMoved(Grown, frozen=True, tag="moved"):
     SINCE = 3
     command: CommandId
     name: AuthorId
-    place: str
+    node: str = msgspec.field(name="place")
 
 
 class OperatorInvited(Grown, frozen=True, tag="invited"):
@@ -248,7 +250,7 @@ class OperatorInvited(Grown, frozen=True, tag="invited"):
     name: AuthorId
     public_key: bytes
     claim: bytes
-    duty: OperatorRole
+    role: OperatorRole = msgspec.field(name="duty")
     """The role that the invited person gets after accepting."""
     until_ms: int
     """Expiry time in Unix milliseconds. The key expires once f+1 agents report that time as passed."""

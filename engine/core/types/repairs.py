@@ -1,5 +1,7 @@
 """The typed remediation actions, and the plans that consist of them."""
 
+import msgspec
+
 from engine.core.types.evidence import Hypothesis, InstanceId
 from engine.core.types.guarded_actions import GuardedAction
 from engine.core.types.kinds import RiskLevel, RuntimeParameterKind
@@ -10,14 +12,14 @@ class RestartService(Value, frozen=True, tag="restart-service"):
     """Action that stops the given process instance, if it still runs, and starts the same release again."""
 
     service: ServiceName
-    generation: InstanceId
+    process_instance: InstanceId = msgspec.field(name="generation")
 
 
 class RollBack(Value, frozen=True, tag="roll-back"):
     """Action that rolls a service back to an earlier release, replacing the given process instance."""
 
     service: ServiceName
-    generation: InstanceId
+    process_instance: InstanceId = msgspec.field(name="generation")
     to_release: str
 
 
@@ -39,7 +41,7 @@ class SetParameter(Grown, frozen=True, tag="adjust"):
     """
 
     service: ServiceName
-    knob: RuntimeParameterKind
+    parameter: RuntimeParameterKind = msgspec.field(name="knob")
     old: str
     new: str
     about: str = ""
@@ -62,7 +64,7 @@ class FlushCache(Grown, frozen=True, tag="flush-cache"):
     """Action that empties the cache of the given process instance."""
 
     service: ServiceName
-    generation: InstanceId
+    process_instance: InstanceId = msgspec.field(name="generation")
 
 
 Repair = Action | SetParameter | EndSession | FlushCache | GuardedAction

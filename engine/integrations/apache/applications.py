@@ -55,9 +55,9 @@ def with_scripts(
     """
     found = {it.path: it for it in locations}
     front = found["/"]
-    places = [front] if has_document_root or front.kind is RouteKind.FILES else []
-    places += (it for it in locations if it.kind is RouteKind.FILES and it is not front)
-    served = [it for it in places if it.directory]
+    file_locations = [front] if has_document_root or front.kind is RouteKind.FILES else []
+    file_locations += (it for it in locations if it.kind is RouteKind.FILES and it is not front)
+    served = [it for it in file_locations if it.directory]
     is_static = not inherited or (
         front.kind is RouteKind.FILES and not holds(FileQuery(front.directory, _PHP_INDEX))
     )
@@ -74,24 +74,26 @@ def with_scripts(
                 if holds(FileQuery(it[1], _PHP_FILES, is_recursive=True)) is not False
             ]
             candidates = used or ([] if handler.is_server_wide else candidates)
-        for place, scripts in candidates:
+        for location, scripts in candidates:
             route = replace(handler.location, directory=scripts)
-            if place.path == "/":
+            if location.path == "/":
                 found.setdefault(route.path, route)
-            elif found[place.path] is not place:
+            elif found[location.path] is not location:
                 continue  # A handler that takes precedence runs this application.
             elif (
                 handler.is_php
-                and place.path.startswith("/")
-                and (is_static or place.path not in inherited)
-                and holds(FileQuery(place.directory, _PHP_FILES))
+                and location.path.startswith("/")
+                and (is_static or location.path not in inherited)
+                and holds(FileQuery(location.directory, _PHP_FILES))
             ):
                 # Apache itself answers a directory's path without the slash.
-                is_file = re.fullmatch(_PHP_FILES, place.directory)
-                path = place.path if is_file else place.path.rstrip("/") + "/"
-                found[place.path] = replace(route, path=path, directory=place.directory, pattern="")
+                is_file = re.fullmatch(_PHP_FILES, location.directory)
+                path = location.path if is_file else location.path.rstrip("/") + "/"
+                found[location.path] = replace(
+                    route, path=path, directory=location.directory, pattern=""
+                )
             elif route.path not in found:
-                path = scoped_pattern(route.path, place.path)
+                path = scoped_pattern(route.path, location.path)
                 found.setdefault(path, replace(route, path=path))
     return [
         replace(it, directory="")

@@ -109,8 +109,8 @@ class BudgetedCalls:
             is_young &= known.end == parameters.get("EndTime")
             if known.read_s >= self._began_s or (is_young and not is_fresh):
                 return known.value
-        patience = 15 if is_fresh else 3 if is_urgent or known is None else 1
-        value = self._pages(operation, parameters, patience * self._share.wait_s)
+        wait_factor = 15 if is_fresh else 3 if is_urgent or known is None else 1
+        value = self._pages(operation, parameters, wait_factor * self._share.wait_s)
         if isinstance(value, CallFailure) and (
             value.code == OVER_BUDGET or value.is_throttled or value.is_unreachable
         ):
@@ -136,9 +136,9 @@ class BudgetedCalls:
             )
         if operation.startswith("cloudwatch:"):
             return usual_s
-        return self.turn_s(operation)
+        return self.max_age_s(operation)
 
-    def turn_s(self, operation: str) -> float:
+    def max_age_s(self, operation: str) -> float:
         """Return how long a response about a healthy resource is reused."""
         # In a large account, all resources take turns, and a quarter of the budget stays free.
         users, rate = self._users[quota_of(operation)[0]], self._buckets_of(operation)[0].rate
@@ -151,12 +151,12 @@ class BudgetedCalls:
         new = (_Bucket(rate * (1 - burst), rate * burst * WINDOW_S), _Bucket(quota / 5, quota / 5))
         return self._buckets.setdefault(name, new)
 
-    def _pages(self, operation: str, parameters: Json, patience_s: float) -> Json | CallFailure:
+    def _pages(self, operation: str, parameters: Json, max_wait_s: float) -> Json | CallFailure:
         spec, whole, tokens = READS[operation], dict[str, Any](), dict[str, Any]()
         for _ in range(spec.sample_pages or MAX_PAGES):
             # A list that has begun is finished, or its first pages would use up every poll.
             page = self._page(
-                operation, {**parameters, **tokens}, WINDOW_S if tokens else patience_s
+                operation, {**parameters, **tokens}, WINDOW_S if tokens else max_wait_s
             )
             if isinstance(page, CallFailure):
                 return page
@@ -172,7 +172,7 @@ class BudgetedCalls:
             else CallFailure(operation, TOO_LONG, f"over {MAX_PAGES} pages")
         )
 
-    def _page(self, operation: str, parameters: Json, patience_s: float) -> Json | CallFailure:
+    def _page(self, operation: str, parameters: Json, max_wait_s: float) -> Json | CallFailure:
         (quota, _), buckets, now_s = (
             quota_of(operation),
             self._buckets_of(operation),
@@ -182,7 +182,7 @@ class BudgetedCalls:
             if now_s < until_s:
                 return failure._replace(operation=operation)
         if wait_s := max(it.wait_s(now_s) for it in buckets):
-            if self._waited_s.get(quota, 0.0) + wait_s > patience_s:
+            if self._waited_s.get(quota, 0.0) + wait_s > max_wait_s:
                 return CallFailure(operation, OVER_BUDGET)
             self._waited_s[quota] = self._waited_s.get(quota, 0.0) + wait_s
             self._timer.sleep(wait_s)
@@ -192,9 +192,9 @@ class BudgetedCalls:
         if isinstance(page, CallFailure) and (
             page.is_login or page.is_throttled or page.is_unreachable
         ):
-            pause_s = THROTTLE_PAUSE_S if page.is_throttled else URGENT_S
+            delay_s = THROTTLE_PAUSE_S if page.is_throttled else URGENT_S
             self._failed["" if page.is_login else quota] = (
-                self._timer.monotonic_s() + pause_s,
+                self._timer.monotonic_s() + delay_s,
                 page,
             )
         return page

@@ -161,7 +161,7 @@ async def restart_replica(task: _Task, effect: ActionContext) -> str:
         return task.replica_name not in running and len(running) >= resource.desired
 
     call = stop_call(
-        task.binding.key, task.replica_name, reason=f"incident-commander {effect.order}"
+        task.binding.key, task.replica_name, reason=f"incident-commander {effect.action_id}"
     )
     effect.begin()
     return await run_calls(task.binding, [call], is_replaced)

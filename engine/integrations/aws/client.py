@@ -179,7 +179,7 @@ class RegionAccess:
             now_ms,
             frozenset(fresh),
             is_for_vote,
-            turn_s=self.calls.turn_s,
+            max_age_s=self.calls.max_age_s,
         )
 
 

@@ -29,7 +29,7 @@ class Discovery(NamedTuple):
 
 
 def questions(
-    _where: object, _tell: Callable[[DiscoveryResult], None]
+    _where: object, _on_result: Callable[[DiscoveryResult], None]
 ) -> list[Awaitable[DiscoveryResult]]:
     """Return no query for the discovery of a machine."""
     return []

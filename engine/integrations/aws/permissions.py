@@ -17,7 +17,7 @@ _API_PATHS = (
 """``apigateway:GET`` on all paths would also reveal API keys."""
 
 
-def rights(
+def permissions(
     bindings: Sequence[AwsResource], _user: str, _watched: Sequence[object] = ()
 ) -> Iterator[RequiredPermission]:
     """Yield the policy for reading. That for fixes needs the ARNs, which ``connect --aws`` reads."""

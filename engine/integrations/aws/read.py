@@ -21,7 +21,7 @@ class _RegionStates:
         self._poller = poller_of(binding.location)
         self._has_read = False
 
-    async def look(
+    async def poll(
         self, bindings: Mapping[str, AwsResource]
     ) -> dict[str, ObservedState | StateUnavailableError]:
         keys = [it.key for it in bindings.values()]

@@ -116,7 +116,7 @@ class Reader:
     """Whether only the target of a fix is wanted, and nothing about the rest of the region."""
     failures: list[CallFailure] = field(default_factory=list[CallFailure])
     subjects: Sequence[Key] = ()
-    turn_s: Callable[[str], float] = field(default=lambda _: 0.0)
+    max_age_s: Callable[[str], float] = field(default=lambda _: 0.0)
     """Returns how old a response of an operation may be while its resource is healthy."""
 
     def about(self, *keys: Key) -> Reader:

@@ -3,16 +3,16 @@
 from engine.observe.checks.traffic.log_fields import (
     ABANDONED,
     METHOD_KEYS,
+    MIN_CLIENT_WAIT_MS,
     PATH_KEYS,
-    PATIENCE_MS,
     STAMP_KEYS,
     Fields,
     LogFormat,
     Request,
-    asked_host,
     first_text,
     host_of,
     milliseconds,
+    requested_host,
 )
 
 
@@ -28,7 +28,7 @@ def _parse(fields: Fields, head: str) -> Request | None:
     agents = headers.get("User-Agent") if isinstance(headers, dict) else None
     duration_ms = milliseconds(fields.get("duration"), 1_000)
     if status == 0:  # No handler wrote a response: an empty route, or the client left.
-        status = ABANDONED if duration_ms >= PATIENCE_MS else 200
+        status = ABANDONED if duration_ms >= MIN_CLIENT_WAIT_MS else 200
     # Caddy fills client_ip from X-Forwarded-For only for the proxies that it trusts.
     client = host_of(first_text(request, ("client_ip", "remote_ip", "remote_addr")))
     agent = str(agents[0]) if isinstance(agents, list) and agents else ""
@@ -41,7 +41,7 @@ def _parse(fields: Fields, head: str) -> Request | None:
         agent,
         duration_ms,
         stamp=stamp,
-        host=asked_host(request),
+        host=requested_host(request),
     )
 
 

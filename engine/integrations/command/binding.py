@@ -41,7 +41,7 @@ class CommandBinding(OrchestratorBinding, frozen=True, forbid_unknown_fields=Tru
     """The command that restarts the service."""
     roll_back: tuple[str, ...] = ()
     """The command that rolls the service back. ``{release}`` in the command is replaced by the release to deploy."""
-    within_s: CommandTimeouts | Seconds = CommandTimeouts()
+    timeout_s: CommandTimeouts | Seconds = msgspec.field(name="within_s", default=CommandTimeouts())
     """Command timeouts. A single number applies to ``restart`` and ``roll_back``."""
 
     def __post_init__(self) -> None:
@@ -56,9 +56,9 @@ class CommandBinding(OrchestratorBinding, frozen=True, forbid_unknown_fields=Tru
     @property
     def limits(self) -> CommandTimeouts:
         """The timeout of each command."""
-        if isinstance(self.within_s, CommandTimeouts):
-            return self.within_s
-        return CommandTimeouts(restart=self.within_s, roll_back=self.within_s)
+        if isinstance(self.timeout_s, CommandTimeouts):
+            return self.timeout_s
+        return CommandTimeouts(restart=self.timeout_s, roll_back=self.timeout_s)
 
     def argv_for(self, action: Action) -> tuple[str, ...]:
         """Return the command for ``action``, or an empty tuple if there is none."""

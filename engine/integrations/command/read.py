@@ -11,7 +11,7 @@ from engine.observe.platforms.user_commands import (
 )
 
 
-async def look(binding: CommandBinding) -> ObservedState:
+async def read_state(binding: CommandBinding) -> ObservedState:
     """Run the status command and return the service's state.
 
     Raises:

@@ -5,6 +5,8 @@ import shlex
 from collections.abc import Sequence
 from typing import ClassVar
 
+import msgspec
+
 from engine.core.types import Action, RestartService, SetParameter
 from engine.observe.platforms.base_binding import RECENT_LOG_LINES, OrchestratorBinding, no_line
 from engine.observe.platforms.names import MaxReplicas, check_name
@@ -78,7 +80,7 @@ class Compose(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="c
     """The project name, as shown by ``docker compose ls``."""
     service: str
     """The service name in the Compose file."""
-    most_replicas: MaxReplicas = 0
+    max_replicas: MaxReplicas = msgspec.field(name="most_replicas", default=0)
     """The maximum number of replicas under overload. 0 disables scaling."""
 
     def __post_init__(self) -> None:
@@ -102,9 +104,9 @@ class Compose(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="c
         return True
 
     @property
-    def most_runs(self) -> int:
+    def max_instances(self) -> int:
         """The maximum number of containers."""
-        return self.most_replicas
+        return self.max_replicas
 
     @property
     def recent_log_line(self) -> str:

@@ -22,7 +22,7 @@ _DESCRIPTIVE_LABEL = re.compile(
 _LOOPBACK = ("127.", "::1")
 
 
-def rights_of(definition: Definition) -> dict[str, Any]:
+def privileges_of(definition: Definition) -> dict[str, Any]:
     """Return the settings that an undo changes only with approval. The sources of mounts are left out."""
     settings = {**definition.config, **definition.host, "Networks": sorted(definition.networks)}
     found = {name: value for name, value in settings.items() if not _GRANTS_NOTHING.fullmatch(name)}

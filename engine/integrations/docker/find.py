@@ -48,7 +48,7 @@ DOCKER = DiscoveryTool(
 
 
 def questions(
-    where: DiscoveryOptions, _tell: Callable[[DiscoveryResult], None]
+    where: DiscoveryOptions, _on_result: Callable[[DiscoveryResult], None]
 ) -> list[Awaitable[DiscoveryResult]]:
     """Return the discovery queries: a single one for all containers."""
     return [discover_containers(is_far=where.docker_is_far)]
@@ -109,8 +109,8 @@ async def discover_containers(*, is_far: bool = False) -> DiscoveryResult:
         if len(ids) > MAX_CONTAINERS
         else ""
     )
-    said = f"{pluralize(len(services), 'service')} in {pluralize(min(len(ids), MAX_CONTAINERS), 'container')}{more}"
-    return DiscoveryResult("docker", True, said, services=services)
+    summary = f"{pluralize(len(services), 'service')} in {pluralize(min(len(ids), MAX_CONTAINERS), 'container')}{more}"
+    return DiscoveryResult("docker", True, summary, services=services)
 
 
 async def _list_by_socket() -> tuple[list[str], str] | None:
@@ -125,9 +125,9 @@ async def _list_by_socket() -> tuple[list[str], str] | None:
 async def _list_by_tool() -> tuple[list[str], str] | DiscoveryResult:
     known = await query_or_explain(DOCKER, "ps", "--all", "--quiet", "--no-trunc")
     if isinstance(known, DiscoveryResult):
-        if known.mend != DOCKER.for_silence:
+        if known.fix != DOCKER.for_silence:
             return known
-        return msgspec.structs.replace(known, mend=start_line(await docker_address()))
+        return msgspec.structs.replace(known, fix=start_line(await docker_address()))
     if not (ids := known.text.split()):
         return ids, ""
     answer = await query_or_explain(DOCKER, "inspect", *ids[:MAX_CONTAINERS])

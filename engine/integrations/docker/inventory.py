@@ -63,7 +63,7 @@ def services(
             continue
         service = _service(container, labels, (listens or {}).get(str(container.get("Id"))))
         routed += _routed_names(labels)
-        key = (service.place, service.name)
+        key = (service.location, service.name)
         # Among several replicas, prefer one that is running.
         if key not in found or (found[key].state and not service.state):
             found[key] = service
@@ -80,9 +80,9 @@ def _routed_names(labels: Mapping[str, str]) -> list[str]:
     return [name for rule in rules for name in _ROUTED_NAME.findall(rule)]
 
 
-def _get_nested(container: Mapping[str, Any], *way: str) -> Any:  # noqa: ANN401 -- as Docker prints it
+def _get_nested(container: Mapping[str, Any], *key_path: str) -> Any:  # noqa: ANN401 -- as Docker prints it
     value: Any = container
-    for key in way:
+    for key in key_path:
         value = value.get(key) if isinstance(value, Mapping) else None
     return value
 
@@ -115,10 +115,10 @@ def _service(
     for network in networks.values():
         hosts += [*(network.get("Aliases") or ()), network.get("IPAddress") or ""]
     if project and service:
-        place, called = f"compose {project}", service
+        location, called = f"compose {project}", service
         resource = {"type": "compose", "project": project, "service": service}
     else:
-        place, called, resource = "docker", name, {"type": "docker", "container": name}
+        location, called, resource = "docker", name, {"type": "docker", "container": name}
     config = container.get("Config") or {}
     texts = [str(it) for it in config.get("Env") or ()]
     for words in (config.get("Cmd"), config.get("Entrypoint")):
@@ -128,7 +128,7 @@ def _service(
     waited = str(labels.get(f"{COMPOSE}depends_on") or "")
     return DiscoveredService(
         name=called,
-        place=place,
+        location=location,
         resource=resource,
         state=_state(_get_nested(container, "State") or {}),
         pid=_get_nested(container, "State", "Pid") or 0,
@@ -138,7 +138,7 @@ def _service(
         inner_ports={outer: inner for inner, outer in published.items()},
         pages=_health_check_urls(_get_nested(config, "Healthcheck", "Test") or (), published),
         after=tuple(it.partition(":")[0] for it in waited.split(",") if it),
-        told=StartupSettings(texts),
+        startup_settings=StartupSettings(texts),
         aliases=find_telemetry_names(texts),
         has_health_check=bool(_get_nested(container, "State", "Health", "Status")),
     )
@@ -185,7 +185,7 @@ def _health_check_urls(test: Iterable[str], published: Mapping[int, int]) -> tup
     """Return the URLs of a container's health check that this machine can also reach."""
     found = []
     for port, path in _URL.findall(" ".join(map(str, test))):
-        outside = published.get(int(port or 80))
-        if outside and is_health_path(path or "/"):
-            found.append(f"http://127.0.0.1:{outside}{path or '/'}")
+        host_port = published.get(int(port or 80))
+        if host_port and is_health_path(path or "/"):
+            found.append(f"http://127.0.0.1:{host_port}{path or '/'}")
     return tuple(found)

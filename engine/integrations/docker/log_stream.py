@@ -98,9 +98,9 @@ class _ServiceLog:
         self._selector = selector
         self._chunks: asyncio.Queue[bytes | OSError] = asyncio.Queue(MAX_QUEUED_CHUNKS)
         self._readers: set[asyncio.Task[None]] = set()
-        self._watcher = asyncio.create_task(self._watch(since_s))
+        self._watch_task = asyncio.create_task(self._watch(since_s))
 
-    async def read(self, _most: int, /) -> bytes:
+    async def read(self, _max_bytes: int, /) -> bytes:
         """Return the next complete lines.
 
         Raises:
@@ -113,7 +113,7 @@ class _ServiceLog:
 
     async def close(self) -> None:
         """Close all connections."""
-        tasks = [self._watcher, *self._readers]
+        tasks = [self._watch_task, *self._readers]
         for task in tasks:
             task.cancel()
         await asyncio.wait(tasks)

@@ -11,8 +11,8 @@ def follow(
     """Return the name of a service's log and a function that builds the command to follow it."""
     if isinstance(binding, Docker):
         return f"of container {binding.container}", docker_logs(binding.container)
-    asked = ("compose", f"--project-name={binding.project}", binding.service)
-    return f"of {binding.project}/{binding.service}", docker_logs(*asked)
+    arguments = ("compose", f"--project-name={binding.project}", binding.service)
+    return f"of {binding.project}/{binding.service}", docker_logs(*arguments)
 
 
 def docker_logs(*container: str) -> Callable[[int], Sequence[str]]:

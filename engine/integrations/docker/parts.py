@@ -13,7 +13,7 @@ from engine.integrations.docker.container_data import (
     has_data_mount,
     is_data_store,
 )
-from engine.integrations.docker.container_privileges import rights_of
+from engine.integrations.docker.container_privileges import privileges_of
 from engine.integrations.docker.spec import (
     COMPOSE_PREFIX,
     ContainerSpec,
@@ -24,7 +24,12 @@ from engine.integrations.docker.spec import (
 )
 from engine.integrations.docker.state import ID_DIGITS
 from engine.observe.changes.observer import ContentFormat, Part
-from engine.observe.changes.undo_risks import DATA_STORE_VERSION, MOUNTS, POSSIBLE_MIGRATION, RIGHTS
+from engine.observe.changes.undo_risks import (
+    DATA_STORE_VERSION,
+    MOUNTS,
+    PERMISSIONS,
+    POSSIBLE_MIGRATION,
+)
 
 RESTORE_KEY = "docker"
 """The key in ``Part.restore`` that says which part of a container's specification a part is."""
@@ -84,7 +89,7 @@ def parts_of(
             },
             fingerprints={
                 MOUNTS: _json(mounts) if mounts else "",
-                RIGHTS: _json(rights_of(definition)),
+                PERMISSIONS: _json(privileges_of(definition)),
             },
         ),
     )
@@ -96,7 +101,7 @@ def _image_fingerprints(
     found: dict[str, str] = {}
     user = (image.get("Config") or {}).get("User")
     if user and "User" not in spec.definition.config:
-        found[RIGHTS] = user
+        found[PERMISSIONS] = user
     if is_data_store(spec, image):
         found[DATA_STORE_VERSION] = spec.image_id
     elif has_data_mount(spec, (path for own in volumes.values() for path in own)):

@@ -27,7 +27,7 @@ class _DockerEvent(msgspec.Struct):
 
 def parse_docker_events(text: str, names: ServiceNames) -> ContainerEventHistory:
     """Parse the output of ``docker events --format '{{json .}}'``, skipping invalid lines."""
-    starts, troubles, times = list[ChangeEvent](), list[LogRecord](), list[float]()
+    starts, failures, times = list[ChangeEvent](), list[LogRecord](), list[float]()
     for line in text.splitlines():
         try:
             event = msgspec.json.decode(line, type=_DockerEvent)
@@ -38,12 +38,12 @@ def parse_docker_events(text: str, names: ServiceNames) -> ContainerEventHistory
         service = match_service(
             (attributes.get("com.docker.compose.service", ""), attributes.get("name", "")), names
         )
-        trouble = _failure_message(event.action, attributes.get("exitCode", ""))
+        failure = _failure_message(event.action, attributes.get("exitCode", ""))
         if service and event.action == "start":
             starts.append(ChangeEvent(event.time, STARTED, "", service))
-        elif service and trouble:
-            troubles.append(LogRecord(event.time, service, "error", trouble))
-    return ContainerEventHistory(starts, troubles, min(times, default=None))
+        elif service and failure:
+            failures.append(LogRecord(event.time, service, "error", failure))
+    return ContainerEventHistory(starts, failures, min(times, default=None))
 
 
 def _failure_message(action: str, exit_code: str) -> str:

@@ -17,7 +17,7 @@ _COMPOSE = (
 )
 
 
-def rights(bindings: Sequence[Docker | Compose], user: str) -> Iterator[RequiredPermission]:
+def permissions(bindings: Sequence[Docker | Compose], user: str) -> Iterator[RequiredPermission]:
     """Yield the permissions that ``user`` needs for the containers and Compose services."""
     if bindings:
         yield RequiredPermission("restart containers", "", _DOCKER)

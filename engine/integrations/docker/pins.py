@@ -123,8 +123,8 @@ def changed_containers(
     first = {it.labels[SERVICE]: it.id for it in there}
     known = {name: set(hashes_of(it, first)) for name, it in definitions_in(config).items()}
     for line in hashes.splitlines():
-        name, _, said = line.partition(" ")
-        known.setdefault(name, set()).add(said.strip())
+        name, _, config_hash = line.partition(" ")
+        known.setdefault(name, set()).add(config_hash.strip())
     return [
         it
         for it in there

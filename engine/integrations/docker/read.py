@@ -78,9 +78,9 @@ def source(_binding: Docker | Compose) -> tuple[ContainerReader, EventStream]:
 class ContainerEvents(EventStream):
     """Triggers a poll on each event of a container."""
 
-    async def _hear(self) -> None:
+    async def _listen(self) -> None:
         if not (socket := await client.local_socket()):
-            await super()._hear()
+            await super()._listen()
             return
         filters = {"type": ["container"], "event": _CHANGES}
         async with client.stream(socket, "/events", {"filters": filters}) as events:
@@ -98,7 +98,7 @@ class ContainerReader:
         self._passed: set[str] = set()
         """The containers that were seen to pass their health check."""
 
-    async def look(
+    async def poll(
         self, bindings: Mapping[str, Docker | Compose]
     ) -> dict[str, ObservedState | StateUnavailableError]:
         """Return the current state of each service in ``bindings``.
@@ -122,30 +122,30 @@ class ContainerReader:
         self._remember(everything, listed, now_ms)
         self._ends = {name: end for name, end in self._ends.items() if name in found}
         ends = {it.id: await self._end(it) for it in found.values()}
-        looks: dict[str, ObservedState | StateUnavailableError] = {}
+        states: dict[str, ObservedState | StateUnavailableError] = {}
         for service, binding in bindings.items():
             containers = current([found[it] for it in ids[service] if it in found], now_ms)
             if not containers:
-                looks[service] = _not_found_error(binding, listed)
+                states[service] = _not_found_error(binding, listed)
                 continue
-            look = _look(binding, containers, ends)
+            observed = _observed_state(binding, containers, ends)
             # The event of a manual stop may follow that of the exit.
-            if now_ms - look.ended_ms > EXIT_EVENTS_DELAY_MS and all(
+            if now_ms - observed.ended_ms > EXIT_EVENTS_DELAY_MS and all(
                 has_quit(it, ends[it.id], everything.values()) for it in containers
             ):
-                look = msgspec.structs.replace(
-                    look, exit=UNEXPECTED_EXIT, phase=OrchestratorPhase.NONE
+                observed = msgspec.structs.replace(
+                    observed, exit=UNEXPECTED_EXIT, phase=OrchestratorPhase.NONE
                 )
             is_busy = any(it.labels.get(PROJECT) in busy for it in containers)
-            looks[service] = msgspec.structs.replace(
-                look,
-                complaints=findings(containers, ends, self._halted, self._passed, now_ms),
+            states[service] = msgspec.structs.replace(
+                observed,
+                findings=findings(containers, ends, self._halted, self._passed, now_ms),
                 each_replica=replica_statuses(containers, ends, self._halted, self._passed),
-                hold=ActionHold.DEPLOYMENT if is_busy else look.hold,
+                hold=ActionHold.DEPLOYMENT if is_busy else observed.hold,
                 containers=tuple((it.id, it.state.pid) for it in containers if is_local(it)),
                 revision=revision_of(containers),
             )
-        return looks
+        return states
 
     def _remember(self, seen: Mapping[str, DockerContainer], listed: str, now_ms: int) -> None:
         """Record which of the inspected containers have passed a health check or are suspended.
@@ -223,14 +223,16 @@ async def project_containers(project: str) -> list[DockerContainer]:
     return await inspect_containers(ids.split())
 
 
-def _look(
+def _observed_state(
     binding: Docker | Compose,
     containers: Sequence[DockerContainer],
     ends: Mapping[str, ContainerExit],
 ) -> ObservedState:
-    most = binding.most_replicas if isinstance(binding, Compose) else 0
-    look = state_from_docker(containers, ends, grows=bool(most))
-    return msgspec.structs.replace(look, dials=replicas_parameter(len(containers), most))
+    max_replicas = binding.max_replicas if isinstance(binding, Compose) else 0
+    observed = state_from_docker(containers, ends, grows=bool(max_replicas))
+    return msgspec.structs.replace(
+        observed, parameters=replicas_parameter(len(containers), max_replicas)
+    )
 
 
 def is_container_halted(container: DockerContainer) -> bool:
@@ -249,10 +251,12 @@ async def list_containers() -> str:
     if socket := await client.local_socket():
         with _explained():
             return await list_at(socket)
-    said = await tools.run(("docker", "ps", "--all", "--no-trunc", "--format", PS_FORMAT), 10.0)
-    if said.code:
-        raise StateUnavailableError(f"docker: {said.why}", _remedy(said.why.lower()))
-    return said.output
+    completed = await tools.run(
+        ("docker", "ps", "--all", "--no-trunc", "--format", PS_FORMAT), 10.0
+    )
+    if completed.code:
+        raise StateUnavailableError(f"docker: {completed.why}", _remedy(completed.why.lower()))
+    return completed.output
 
 
 async def inspect_containers(ids: Iterable[str]) -> list[DockerContainer]:
@@ -280,10 +284,10 @@ async def _inspect(ids: Iterable[str]) -> str:
     if socket := await client.local_socket():
         with _explained():
             return await inspect_at(socket, wanted)
-    said = await tools.run(("docker", "inspect", "--type", "container", *wanted), 10.0)
-    if said.code and "no such" not in said.errors.lower():
-        raise StateUnavailableError(f"docker: {said.why}", "docker ps")
-    return said.output
+    completed = await tools.run(("docker", "inspect", "--type", "container", *wanted), 10.0)
+    if completed.code and "no such" not in completed.errors.lower():
+        raise StateUnavailableError(f"docker: {completed.why}", "docker ps")
+    return completed.output
 
 
 async def list_at(socket: str) -> str:

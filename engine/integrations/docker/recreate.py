@@ -210,7 +210,7 @@ async def replace_containers(
     waiting = sorted(replicas, key=lambda it: (it.container.is_serving, -_number(it.container)))
     for replica in waiting:
         if PROJECT not in replica.container.labels:
-            await _retire_kept_container(name_of(replica.inspected), context.folder)
+            await _retire_kept_container(name_of(replica.inspected), context.directory)
     context.begin()
     deadline = time.monotonic() + MAX_READY_WAIT_S
     known = {each for it in waiting for each in (it.container.id, *it.known_ids)}
@@ -330,7 +330,7 @@ class _Replacement:
         Compose keeps the containers with the lowest numbers, and fails if two of those have the same
         number. A replica is therefore committed in advance while a higher one runs.
         """
-        arguments = (self._replica.inspected, self.name, self._context.folder)
+        arguments = (self._replica.inspected, self.name, self._context.directory)
         present = (await self._containers()).values()
         if any(it.alive and _number(it) > _number(self._old) for it in present):
             return not await save_files(*arguments)
@@ -354,11 +354,11 @@ class _Replacement:
         return {it.id: it for it in await inspect_containers(ids)}
 
 
-async def _retire_kept_container(name: str, folder: Path) -> None:
+async def _retire_kept_container(name: str, directory: Path) -> None:
     """Save and remove the plain container that the previous undo kept, if there is one."""
     kept = f"{name}{REPLACED_SUFFIX}"
     for container, inspected in await inspect_in_full((kept,)):
-        why = await save_files(inspected, name, folder)
+        why = await save_files(inspected, name, directory)
         if why := why or (await tools.run(("docker", "rm", container.id), SWAP_TIMEOUT_S)).why:
             raise ActionRefusedError(f"{kept} could not be saved and removed: {why}")
 

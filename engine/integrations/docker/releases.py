@@ -159,7 +159,7 @@ class ComposeFiles(NamedTuple):
 async def _files(
     binding: Compose, containers: Sequence[DockerContainer], effect: ActionContext
 ) -> ComposeFiles:
-    pins_file = effect.folder / "compose" / f"{binding.project}.json"
+    pins_file = effect.directory / "compose" / f"{binding.project}.json"
     return ComposeFiles(command(await _tool(), containers[0].labels, pins_file), pins_file)
 
 
@@ -195,10 +195,12 @@ async def _refuse_other_changes(
 
 
 async def _definition(compose: Sequence[str], service: str) -> ComposeServiceDefinition:
-    said = await tools.tool_stdout(
+    output = await tools.tool_stdout(
         (*compose, *ALL_PROFILES, "config", "--format", "json"), CONFIG_TIMEOUT_S
     )
-    return msgspec.json.decode(said, type=Project).services.get(service, ComposeServiceDefinition())
+    return msgspec.json.decode(output, type=Project).services.get(
+        service, ComposeServiceDefinition()
+    )
 
 
 async def _tool() -> tuple[str, ...]:

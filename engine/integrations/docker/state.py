@@ -260,9 +260,9 @@ class DockerContainer(msgspec.Struct, frozen=True, rename="pascal"):
     def release(self) -> str:
         """The release name: the image tag plus the image ID, because tags can move."""
         image = self.image.removeprefix("sha256:")[:ID_DIGITS]
-        told = self.labels.get(RELEASE, "")
-        if image_of(told) == image:
-            return told
+        release_label = self.labels.get(RELEASE, "")
+        if image_of(release_label) == image:
+            return release_label
         return release_name(self.config.image, self.image)
 
 

@@ -119,8 +119,8 @@ async def swap(
     # These have the form of Compose's temporary name, which uses the first digits of the ID.
     temporary = f"{old.id[-ID_DIGITS:]}_{name}"
     aside = f"{name}{REPLACED_SUFFIX}" if is_kept else f"{old.id[1 : ID_DIGITS + 1]}_{name}"
-    with tempfile.TemporaryDirectory(dir=context.folder, prefix="swap-") as folder:
-        os.mkfifo(path := f"{folder}/pipe")
+    with tempfile.TemporaryDirectory(dir=context.directory, prefix="swap-") as directory:
+        os.mkfifo(path := f"{directory}/pipe")
         pipe = os.open(path, os.O_RDWR)
         argv = ("sh", "-c", _SWAP, "sh", old.id, name, temporary, aside, "yes" * is_kept, path)
         commit = (copy_name(name, old.id), f"{COPY_TIMEOUT_S:.0f}")

@@ -37,11 +37,11 @@ docker rm --volumes "$1"; exit $code
 """The only volumes of the temporary container are those that Docker has just created for it."""
 
 
-async def save_layer(container: Json, name: str, folder: Path) -> bool:
+async def save_layer(container: Json, name: str, directory: Path) -> bool:
     """Save a stopped container's files as an image, if that is fast. Return whether they are safe."""
     with (
         suppress(OSError, StateUnavailableError),
-        tempfile.NamedTemporaryFile(dir=folder, prefix="layer-") as archive,
+        tempfile.NamedTemporaryFile(dir=directory, prefix="layer-") as archive,
     ):
         if (listing := await _export(container, archive.name)) is None:
             return False
@@ -62,9 +62,9 @@ def _has_space(container: Json, archive: Path) -> bool:
     return False
 
 
-async def save_files(container: Json, name: str, folder: Path) -> str:
+async def save_files(container: Json, name: str, directory: Path) -> str:
     """Save a stopped container's files as an image. Return why that failed, or an empty string."""
-    if await save_layer(container, name, folder):
+    if await save_layer(container, name, directory):
         return ""
     copy = copy_name(name, container["Id"])
     try:

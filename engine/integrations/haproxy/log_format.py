@@ -6,7 +6,7 @@ from engine.observe.checks.traffic.log_fields import (
     ABANDONED,
     BAD_GATEWAY,
     BAD_REQUEST,
-    PATIENCE_MS,
+    MIN_CLIENT_WAIT_MS,
     Fields,
     LogFormat,
     Request,
@@ -32,7 +32,7 @@ def parse_haproxy(line: str) -> Request | None:
 
 def _haproxy_status(status: int, flags: str, waited_ms: int) -> int:
     """Convert HAProxy's termination ``flags`` (a letter for the cause, then one for the phase) to an HTTP status."""
-    if flags in ("CQ", "CC", "CH") or (flags == "CD" and waited_ms >= PATIENCE_MS):
+    if flags in ("CQ", "CC", "CH") or (flags == "CD" and waited_ms >= MIN_CLIENT_WAIT_MS):
         return ABANDONED
     if flags in ("CR", "cR", "cH", "PR", "PT"):  # An incomplete, denied or tarpitted request.
         return BAD_REQUEST

@@ -27,36 +27,41 @@ class _Probe(NamedTuple):
 
 
 def addresses(
-    workload: Mapping[str, Any], fronts: Sequence[Mapping[str, Any]], ways: Iterable[Any]
+    workload: Mapping[str, Any], fronts: Sequence[Mapping[str, Any]], network_objects: Iterable[Any]
 ) -> tuple[ExposedAddress, ...]:
     """Return the addresses at which a Kubernetes workload can be reached, best first.
 
     They are derived from the Services that select the workload, and from the given Ingresses and Nodes.
     """
-    ways = tuple(ways)
+    network_objects = tuple(network_objects)
     pod = workload["spec"].get("template", {}).get("spec", {})
     probes = tuple(_probes(pod.get("containers") or ()))
     names = {str(it["metadata"]["name"]) for it in fronts}
-    place = workload["metadata"].get("namespace")
+    namespace = workload["metadata"].get("namespace")
     found = [
         address
-        for way in ways
-        if way.get("kind") == "Ingress" and way["metadata"].get("namespace") == place
-        for address in _by_ingress(way, names, probes)
+        for network_object in network_objects
+        if network_object.get("kind") == "Ingress"
+        and network_object["metadata"].get("namespace") == namespace
+        for address in _by_ingress(network_object, names, probes)
     ]
     for front in fronts:
         found += _by_balancer(front, probes)
-    within = {
+    internal_addresses = {
         str(it["metadata"]["name"]): [*_cluster_internal_addresses(it, pod, probes)]
         for it in fronts
     }
-    nodes = [host for it in ways if it.get("kind") == "Node" and (host := _node_host(it))]
+    nodes = [
+        host for it in network_objects if it.get("kind") == "Node" and (host := _node_host(it))
+    ]
     for front in filter(has_node_ports, fronts):
         by_node = [*_by_node(front, nodes[:MAX_NODES], probes)]
         # Without permission to read nodes, still record that the Service is exposed.
-        inside = within[str(front["metadata"]["name"])]
-        found += by_node or (msgspec.structs.replace(it, way=ExposureKind.NODE) for it in inside)
-    found += (address for those in within.values() for address in those)
+        inside = internal_addresses[str(front["metadata"]["name"])]
+        found += by_node or (
+            msgspec.structs.replace(it, exposure=ExposureKind.NODE) for it in inside
+        )
+    found += (address for those in internal_addresses.values() for address in those)
     return tuple(dict.fromkeys(found))
 
 
@@ -67,13 +72,19 @@ def has_node_ports(service: Mapping[str, Any]) -> bool:
 
 def _node_host(node: Mapping[str, Any]) -> str:
     """Return the external IP address of ``node``, or else its internal one."""
-    told = {it["type"]: it["address"] for it in (node.get("status") or {}).get("addresses") or ()}
-    return _bracketed(str(told.get("ExternalIP") or told.get("InternalIP") or ""))
+    addresses_by_type = {
+        it["type"]: it["address"] for it in (node.get("status") or {}).get("addresses") or ()
+    }
+    return _bracketed(
+        str(addresses_by_type.get("ExternalIP") or addresses_by_type.get("InternalIP") or "")
+    )
 
 
-def count_address_owners(ways: Iterable[Mapping[str, Any]]) -> Counter[str]:
+def count_address_owners(network_objects: Iterable[Mapping[str, Any]]) -> Counter[str]:
     """Count the Services at each address. Services behind one load balancer may share an address."""
-    return Counter(host for it in ways if it.get("kind") == "Service" for host in _own_hosts(it))
+    return Counter(
+        host for it in network_objects if it.get("kind") == "Service" for host in _own_hosts(it)
+    )
 
 
 def service_endpoints(
@@ -149,8 +160,8 @@ def _by_node(
     for node in nodes:
         for port in _ports(service):
             if port.get("nodePort"):
-                place = _base_url(node, port, port["nodePort"])
-                yield from (ExposedAddress(f"{place}{it}", ExposureKind.NODE) for it in pages)
+                base_url = _base_url(node, port, port["nodePort"])
+                yield from (ExposedAddress(f"{base_url}{it}", ExposureKind.NODE) for it in pages)
 
 
 def _cluster_internal_addresses(
@@ -166,9 +177,11 @@ def _cluster_internal_addresses(
         page = pages.get(
             _number(port.get("targetPort") or port["port"], pod.get("containers") or ())
         )
-        said = f"{port.get('name', '')} {port.get('appProtocol', '')}"
-        if page or port["port"] in _WEB_PORTS or _HTTP_PORT_NAME.search(said):
-            yield ExposedAddress(f"{_base_url(host, port)}{page or '/'}", ExposureKind.WITHIN)
+        port_label = f"{port.get('name', '')} {port.get('appProtocol', '')}"
+        if page or port["port"] in _WEB_PORTS or _HTTP_PORT_NAME.search(port_label):
+            yield ExposedAddress(
+                f"{_base_url(host, port)}{page or '/'}", ExposureKind.CLUSTER_INTERNAL
+            )
 
 
 def _ports(service: Mapping[str, Any]) -> list[Mapping[str, Any]]:
@@ -206,11 +219,11 @@ def _balancers(thing: Mapping[str, Any]) -> list[str]:
 def _probes(containers: Sequence[Mapping[str, Any]]) -> Iterator[_Probe]:
     for container in containers:
         for kind in ("readinessProbe", "livenessProbe"):
-            asked = (container.get(kind) or {}).get("httpGet") or {}
-            path = str(asked.get("path") or "/")
+            http_get = (container.get(kind) or {}).get("httpGet") or {}
+            path = str(http_get.get("path") or "/")
             # Other paths could contain a secret.
-            if asked and is_health_path(path):
-                yield _Probe(_number(asked.get("port"), containers), path)
+            if http_get and is_health_path(path):
+                yield _Probe(_number(http_get.get("port"), containers), path)
 
 
 def _number(port: int | str | None, containers: Iterable[Mapping[str, Any]]) -> int:

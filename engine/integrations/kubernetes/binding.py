@@ -5,6 +5,8 @@ import shlex
 from collections.abc import Sequence
 from typing import ClassVar, Literal
 
+import msgspec
+
 from engine.core.types import Action, ChangeKind, RestartService, SetParameter
 from engine.observe.changes.model import Change
 from engine.observe.platforms.base_binding import OrchestratorBinding, no_line
@@ -27,7 +29,7 @@ class Kubernetes(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, t
     """The workload's namespace."""
     deployment: str
     """The workload's name, whatever its ``kind``."""
-    most_replicas: MaxReplicas = 0
+    max_replicas: MaxReplicas = msgspec.field(name="most_replicas", default=0)
     """The maximum number of replicas under overload. 0 disables scaling."""
     kind: Literal[
         "Deployment",
@@ -100,9 +102,9 @@ class Kubernetes(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, t
         return not self.is_left_alone
 
     @property
-    def most_runs(self) -> int:
+    def max_instances(self) -> int:
         """The maximum number of pods."""
-        return self.most_replicas
+        return self.max_replicas
 
     def why_unsupported(self, action: Action) -> str:
         """Return why ``action`` cannot run, or an empty string if it can."""

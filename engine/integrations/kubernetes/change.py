@@ -64,7 +64,7 @@ async def change(binding: Kubernetes, action: Action, effect: ActionContext) -> 
         )
     rollout = await read_with_owner(binding)
     deployment = rollout.deployment
-    if deployment.metadata.annotations.get(ACTION_ANNOTATION) == effect.order:
+    if deployment.metadata.annotations.get(ACTION_ANNOTATION) == effect.action_id:
         effect.begin()  # An earlier actuator applied this action and then crashed, losing its record.
         return await _wait_for_rollout(binding, rollout)
     now = datetime.now(UTC)
@@ -80,10 +80,10 @@ async def change(binding: Kubernetes, action: Action, effect: ActionContext) -> 
     failure = await finish_rollout(binding, rollout)
     if failure:
         then = await rollout_of(binding)
-        if then.is_under_way and not then.sets[-1].status.available_replicas:
+        if then.is_in_progress and not then.sets[-1].status.available_replicas:
             # The old pods still serve and the new ones will never start, so revert the rollout.
             why = state_from_kubernetes(msgspec.structs.replace(then, sets=then.sets[-1:])).exit
-            nobody = effect._replace(order="")
+            nobody = effect._replace(action_id="")
             taken_back = await _patch(binding, then, then.deployment.spec.template, before, nobody)
             return f"the new pods did not start ({why}); {taken_back or 'the change was reverted'}"
     return failure
@@ -195,7 +195,7 @@ async def _patch(
     binding: Kubernetes, rollout: Rollout, before: Template, after: Template, effect: ActionContext
 ) -> str:
     deployment = rollout.deployment
-    changes = patch(deployment, before, after, effect.order)
+    changes = patch(deployment, before, after, effect.action_id)
     return await _apply(binding, deployment, changes, effect)
 
 
@@ -242,11 +242,11 @@ def _step_timeout_s(before: Rollout) -> int:
 
 async def _wait_for_rollout(binding: Kubernetes, before: Rollout) -> str:
     """Wait until the rollout completes. Return the failure reason, or an empty string."""
-    within_s = _step_timeout_s(before)
-    argv = (*binding.kubectl, "rollout", "status", binding.workload, f"--timeout={within_s}s")
+    timeout_s = _step_timeout_s(before)
+    argv = (*binding.kubectl, "rollout", "status", binding.workload, f"--timeout={timeout_s}s")
     why, ready = "", 0
     for _ in range(MAX_STEPS):
-        why = (await tools.run(argv, within_s + REQUEST_TIMEOUT_S)).why
+        why = (await tools.run(argv, timeout_s + REQUEST_TIMEOUT_S)).why
         if not why:
             return ""
         now = (await rollout_of(binding)).ready

@@ -93,12 +93,12 @@ class ContainerChecks(ExporterChecks):
             self._last(by, "kube_pod_container_resource_limits_cpu_cores"),
             self._rate(by, CPU_TIME),
         )  # fmt: skip
-        paused = self._rate(by, "container_cpu_cfs_throttled_seconds_total")
+        throttled_seconds = self._rate(by, "container_cpu_cfs_throttled_seconds_total")
         found = {
             "used": formula("{0} and {0} / {1} >= 0.9", used, limit),
             "limit": formula("{1} and {0} / {1} >= 0.9", used, limit),
             "throttled": throttled,
-            "paused": formula("{} and {}", paused, throttled),
+            "paused": formula("{} and {}", throttled_seconds, throttled),
             "quota": formula("{} and {}", quota, throttled),
         }
         found |= self._counter_signals("restarts", RESTARTS, by, "")

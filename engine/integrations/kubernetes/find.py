@@ -57,11 +57,11 @@ _RETRY_PER_NAMESPACE = re.compile(r"forbidden|the output is too large", re.IGNOR
 
 
 def questions(
-    where: DiscoveryOptions, tell: Callable[[DiscoveryResult], None]
+    where: DiscoveryOptions, on_result: Callable[[DiscoveryResult], None]
 ) -> list[Awaitable[DiscoveryResult]]:
     """Return the discovery queries: a single one for the selected context."""
     if where.context is None:
-        tell(no_cluster())
+        on_result(no_cluster())
         return []
     return [discover_workloads(where.context, where.namespaces)]
 
@@ -92,11 +92,11 @@ async def discover_workloads(
 ) -> DiscoveryResult:
     """Discover the workloads in ``namespaces``, or in all readable non-system namespaces."""
     cluster = ClusterDiscoveryClient(context)
-    items, complaint = await cluster.everything(inventory.KINDS, namespaces)
+    items, stderr = await cluster.everything(inventory.KINDS, namespaces)
     if items:
         rollouts, unread = await cluster.everything(inventory.ROLLOUTS, namespaces)
         items += [it for it in rollouts if it.get("kind") == "Rollout"]
-        complaint += f"\n{unread}" if parse_denials(unread) else ""
+        stderr += f"\n{unread}" if parse_denials(unread) else ""
     left_out = set()
     if not namespaces:
         there = {it["metadata"].get("namespace", "") for it in items}
@@ -105,39 +105,47 @@ async def discover_workloads(
     maps: ConfigMaps = {}
     if uses_config_maps({"items": items}):
         held, unread = await cluster.everything("configmaps", namespaces)
-        maps, complaint = config_maps_in({"items": held}), f"{complaint}\n{unread}"
+        maps, stderr = config_maps_in({"items": held}), f"{stderr}\n{unread}"
     if any(map(has_node_ports, items)):
         items += await cluster.nodes()
     services = inventory.services({"items": items}, context, maps)
-    if not services and complaint.strip():
-        said, hint = explain_kubectl_error(complaint, context)
-        if cluster.looked_in:
-            said, hint = f"{said} in {' or '.join(cluster.looked_in)}; {_UNLISTED}", _NAMESPACE_HINT
-        return DiscoveryResult("kubernetes", False, f"{context.name}: {said}", hint)
+    if not services and stderr.strip():
+        problem, hint = explain_kubectl_error(stderr, context)
+        if cluster.searched_namespaces:
+            problem, hint = (
+                f"{problem} in {' or '.join(cluster.searched_namespaces)}; {_UNLISTED}",
+                _NAMESPACE_HINT,
+            )
+        return DiscoveryResult("kubernetes", False, f"{context.name}: {problem}", hint)
     if not services:
-        names = ", ".join(namespaces or cluster.looked_in) or "any namespace that you can read"
-        said, hint = f"{context.account}: no services found in {names}", ""
-        if cluster.looked_in:
-            said, hint = f"{said}; {_UNLISTED}", _NAMESPACE_HINT
-        return DiscoveryResult("kubernetes", True, said, hint)
-    places = {str(it.resource["namespace"]) for it in services}
-    may, hint = await cluster.rights(services)
+        names = (
+            ", ".join(namespaces or cluster.searched_namespaces)
+            or "any namespace that you can read"
+        )
+        problem, hint = f"{context.account}: no services found in {names}", ""
+        if cluster.searched_namespaces:
+            problem, hint = f"{problem}; {_UNLISTED}", _NAMESPACE_HINT
+        return DiscoveryResult("kubernetes", True, problem, hint)
+    service_namespaces = {str(it.resource["namespace"]) for it in services}
+    permissions, hint = await cluster.permissions(services)
     beside = f"; skipped: {', '.join(sorted(left_out))}" if left_out else ""
     if cluster.unseen:
         beside += (
             f"; {pluralize(cluster.unseen, 'namespace')} not searched: select yours with "
             "--namespace"
         )
-    if cluster.looked_in:
+    if cluster.searched_namespaces:
         beside += f"; {_UNLISTED}: add others with --namespace"
     # Ignore denials in namespaces where nothing was found, which belong to other teams.
-    refused = [it for it in parse_denials(complaint) if it.place in places.union(namespaces)]
+    refused = [
+        it for it in parse_denials(stderr) if it.namespace in service_namespaces.union(namespaces)
+    ]
     if refused:
-        said, hint = describe_denials(refused, context)
-        beside += f"; {said}"
-    found = f"{pluralize(len(services), 'service')} in {pluralize(len(places), 'namespace')}"
+        problem, hint = describe_denials(refused, context)
+        beside += f"; {problem}"
+    found = f"{pluralize(len(services), 'service')} in {pluralize(len(service_namespaces), 'namespace')}"
     return DiscoveryResult(
-        "kubernetes", True, f"{context.account}: {found}; {may}{beside}", hint, services
+        "kubernetes", True, f"{context.account}: {found}; {permissions}{beside}", hint, services
     )
 
 
@@ -149,7 +157,7 @@ class ClusterDiscoveryClient:
         self._few = asyncio.Semaphore(MAX_CONCURRENT_REQUESTS)
         self.unseen = 0
         """Number of namespaces that were skipped because there were too many."""
-        self.looked_in: tuple[str, ...] = ()
+        self.searched_namespaces: tuple[str, ...] = ()
         """The namespaces that were tried because the user is not permitted to list namespaces."""
 
     async def everything(
@@ -158,41 +166,45 @@ class ClusterDiscoveryClient:
         """Return all readable objects of ``kinds``, and the error output of ``kubectl``."""
         found: list[dict[str, Any]] = []
         if not namespaces:
-            found, complaint = await self._get(kinds, "--all-namespaces")
-            if not _RETRY_PER_NAMESPACE.search(complaint):
-                return found, complaint
-            kinds = ",".join(dict.fromkeys(it.asked for it in parse_denials(complaint))) or kinds
+            found, stderr = await self._get(kinds, "--all-namespaces")
+            if not _RETRY_PER_NAMESPACE.search(stderr):
+                return found, stderr
+            kinds = (
+                ",".join(dict.fromkeys(it.kubectl_kind for it in parse_denials(stderr))) or kinds
+            )
             namespaces = await self._namespaces()
             self.unseen = max(0, len(namespaces) - MAX_NAMESPACES)
-        places = [f"--namespace={it}" for it in namespaces[:MAX_NAMESPACES]]
-        answers = await asyncio.gather(*(self._get(kinds, it) for it in places))
+        namespace_flags = [f"--namespace={it}" for it in namespaces[:MAX_NAMESPACES]]
+        answers = await asyncio.gather(*(self._get(kinds, it) for it in namespace_flags))
         found += [it for items, _ in answers for it in items]
-        return found, "\n".join(said for _, said in answers)
+        return found, "\n".join(error_output for _, error_output in answers)
 
     async def nodes(self) -> list[dict[str, Any]]:
         """Return the cluster's nodes, or an empty list if they cannot be read. They are optional."""
         return [it for it in (await self._get("nodes"))[0] if it.get("kind") == "Node"]
 
-    async def rights(self, services: Iterable[DiscoveredService]) -> tuple[str, str]:
+    async def permissions(self, services: Iterable[DiscoveredService]) -> tuple[str, str]:
         """Return a summary of the permissions on ``services``, and a command to get missing ones."""
         kinds: dict[tuple[str, str], list[str]] = defaultdict(list)
         for it in services:
             kind = str(it.resource.get("kind", "Deployment")).lower()
             if not it.job and kind not in {"replicationcontroller", "rollout"}:
-                place = str(it.resource["namespace"])
-                kinds[f"{kind}s.apps", place].append(str(it.resource["deployment"]))
+                namespace = str(it.resource["namespace"])
+                kinds[f"{kind}s.apps", namespace].append(str(it.resource["deployment"]))
         all_of_them = await asyncio.gather(*(self._may_patch(*it) for it in kinds))
         # The user may have permission for some workloads by name, though not for the whole kind.
         rest = [
-            (f"{kind}/{name}", place)
-            for ((kind, place), names), may in zip(kinds.items(), all_of_them, strict=True)
+            (f"{kind}/{name}", namespace)
+            for ((kind, namespace), names), is_allowed in zip(
+                kinds.items(), all_of_them, strict=True
+            )
             for name in names
-            if not may
+            if not is_allowed
         ][:MAX_NAMES]
         named = await asyncio.gather(*(self._may_patch(*it) for it in rest))
         if all(named):
             return ("can read and restart" if kinds else "can read"), ""
-        refused = [it for (it, _), may in zip(rest, named, strict=True) if not may]
+        refused = [it for (it, _), is_allowed in zip(rest, named, strict=True) if not is_allowed]
         some = any(all_of_them) or any(named)
         short = ", ".join(it.partition("/")[2] for it in refused[:MAX_NAMES_SHOWN])
         more = (
@@ -208,11 +220,13 @@ class ClusterDiscoveryClient:
         return isinstance(answer, ToolOutput) and answer.text.startswith("yes")
 
     async def _namespaces(self) -> list[str]:
-        items, complaint = await self._get("namespaces")
-        if not items and (refused := parse_denials(complaint)):
+        items, stderr = await self._get("namespaces")
+        if not items and (refused := parse_denials(stderr)):
             own = account_namespace(refused[0].user)
-            self.looked_in = tuple(dict.fromkeys(filter(None, (own, self._context.namespace))))
-            return [*self.looked_in]
+            self.searched_namespaces = tuple(
+                dict.fromkeys(filter(None, (own, self._context.namespace)))
+            )
+            return [*self.searched_namespaces]
         names = (str(it["metadata"]["name"]) for it in items)
         wanted = [it for it in names if not inventory.is_system_namespace(it)]
         return list(dict.fromkeys([self._context.namespace, *wanted]))
@@ -223,7 +237,7 @@ class ClusterDiscoveryClient:
             return [], answer
         found = parse_json_or_none(answer.text)
         items = found.get("items") or [] if isinstance(found, dict) else []
-        return items, answer.complaint if answer.code else ""
+        return items, answer.stderr if answer.code else ""
 
     async def _ask(self, *words: str) -> ToolOutput | str:
         """Run ``kubectl`` and return its output, or an error message if it gave none."""

@@ -67,10 +67,10 @@ def services(
     items = with_referenced_templates(
         it for it in listed.get("items") or () if isinstance(it, Mapping)
     )
-    ways = [it for it in items if it.get("kind") in _ROUTING_KINDS]
-    shared = count_address_owners(ways)
+    routes = [it for it in items if it.get("kind") in _ROUTING_KINDS]
+    shared = count_address_owners(routes)
     return tuple(
-        _service(it, ways, shared, context, maps or {}) for it in items if is_user_workload(it)
+        _service(it, routes, shared, context, maps or {}) for it in items if is_user_workload(it)
     )
 
 
@@ -102,7 +102,7 @@ def is_user_workload(item: Mapping[str, Any]) -> bool:
 
 def _service(
     workload: Mapping[str, Any],
-    ways: Sequence[Mapping[str, Any]],
+    routes: Sequence[Mapping[str, Any]],
     shared: Mapping[str, int],
     context: KubeContext,
     maps: ConfigMaps,
@@ -125,19 +125,19 @@ def _service(
         resource["kind"] = kind
     elif _is_safe_to_scale(workload, program):
         resource["most_replicas"] = spec["replicas"] + EXTRA_REPLICAS
-    fronts = [it for it in ways if _leads_to(it, namespace, labels)]
+    fronts = [it for it in routes if _leads_to(it, namespace, labels)]
     names = (name, *(it["metadata"]["name"] for it in fronts))
     return DiscoveredService(
         name=name,
-        place=f"kubernetes {namespace}",
+        location=f"kubernetes {namespace}",
         resource=resource,
         state=_job_state(workload) if is_job else _state(workload),
         program=program,
         hosts=(*names, *(f"{it}.{namespace}" for it in names)),
-        told=pod_startup_settings(template["spec"], namespace, maps),
+        startup_settings=pod_startup_settings(template["spec"], namespace, maps),
         aliases=find_telemetry_names(texts_in(template["spec"], namespace, maps)),
         job=is_job,
-        addresses=() if is_job else addresses(workload, fronts, ways),
+        addresses=() if is_job else addresses(workload, fronts, routes),
         leading=tuple(service_endpoints(fronts, shared)),
     )
 

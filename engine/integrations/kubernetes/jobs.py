@@ -54,8 +54,8 @@ class Job(msgspec.Struct, frozen=True, tag_field="kind", tag="Job"):
 
     def condition(self, kind: str) -> Condition | None:
         """Return the Job's condition ``kind`` (``Complete`` or ``Failed``) if it is true, else None."""
-        said = (it for it in self.status.conditions if (it.type, it.status) == (kind, "True"))
-        return next(said, None)
+        matching = (it for it in self.status.conditions if (it.type, it.status) == (kind, "True"))
+        return next(matching, None)
 
 
 class CronJob(msgspec.Struct, frozen=True, tag_field="kind", tag="CronJob"):

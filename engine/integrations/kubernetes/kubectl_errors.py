@@ -19,15 +19,15 @@ _EXPLANATIONS = (
 _TOO_OLD = re.compile(r"continue (parameter|token)|too old", re.IGNORECASE)
 
 
-def explain_failure(said: str) -> str:
+def explain_failure(stderr: str) -> str:
     """Return why the cluster's state is unknown, based on the error output of ``kubectl``."""
-    found = (meant for words, meant in _EXPLANATIONS if re.search(words, said, re.IGNORECASE))
-    return f"cannot read the cluster's state: {next(found, 'kubectl failed')}; {said}"
+    found = (meant for words, meant in _EXPLANATIONS if re.search(words, stderr, re.IGNORECASE))
+    return f"cannot read the cluster's state: {next(found, 'kubectl failed')}; {stderr}"
 
 
-def needs_login(said: str) -> bool:
+def needs_login(stderr: str) -> bool:
     """Check whether an error means that the user must log in again."""
-    return re.search(_LOGIN, said, re.IGNORECASE) is not None
+    return re.search(_LOGIN, stderr, re.IGNORECASE) is not None
 
 
 def is_list_expired(errors: str) -> bool:

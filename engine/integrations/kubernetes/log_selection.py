@@ -22,10 +22,10 @@ def choose_log_pod(pods: Sequence[Pod]) -> str:
     containers = _containers(pod)
     if len(containers) <= MAX_STREAMS:
         return pod.metadata.name
-    ill = min(
+    least_healthy = min(
         filter(_has_begun, reversed(containers)), key=lambda it: (it.ready, -it.restart_count)
     )
-    return f"{pod.metadata.name} {ill.name}"
+    return f"{pod.metadata.name} {least_healthy.name}"
 
 
 def started_containers(pod: Pod) -> list[ContainerStatus]:

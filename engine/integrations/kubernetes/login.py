@@ -43,18 +43,18 @@ class AccessDenial(NamedTuple):
     user: str
     kind: str
     group: str
-    place: str
+    namespace: str
     """The namespace; empty for the whole cluster."""
 
     @property
-    def asked(self) -> str:
+    def kubectl_kind(self) -> str:
         """The kind as an argument for ``kubectl get``."""
         return f"{self.kind}.{self.group}" if self.group else self.kind
 
 
-def parse_denials(complaint: str) -> tuple[AccessDenial, ...]:
+def parse_denials(stderr: str) -> tuple[AccessDenial, ...]:
     """Return all permission denials in the error output of ``kubectl``."""
-    return tuple(AccessDenial(*it) for it in _FORBIDDEN.findall(complaint))
+    return tuple(AccessDenial(*it) for it in _FORBIDDEN.findall(stderr))
 
 
 def account_namespace(user: str) -> str:
@@ -65,34 +65,34 @@ def account_namespace(user: str) -> str:
 def describe_denials(refusals: Sequence[AccessDenial], context: KubeContext) -> tuple[str, str]:
     """Return a description of the denials, and the command that grants the permission."""
     kinds = ", ".join(dict.fromkeys(it.kind for it in refusals))
-    user, place = refusals[0].user, refusals[0].place or context.namespace
-    return f"{user} has no permission to read {kinds}", _grant(user, place)
+    user, namespace = refusals[0].user, refusals[0].namespace or context.namespace
+    return f"{user} has no permission to read {kinds}", _grant(user, namespace)
 
 
-def explain_kubectl_error(complaint: str, context: KubeContext) -> tuple[str, str]:
+def explain_kubectl_error(stderr: str, context: KubeContext) -> tuple[str, str]:
     """Return an explanation of a ``kubectl`` error, and a command that fixes or diagnoses it."""
-    asked = shlex.join(("kubectl", "--context", context.name, "get", "pods"))
-    program = _NO_PLUGIN.search(complaint)
+    check_command = shlex.join(("kubectl", "--context", context.name, "get", "pods"))
+    program = _NO_PLUGIN.search(stderr)
     if program:
         return (
             f"the credential plugin {program[1]} is not installed",
             f"command -v {program[1]}",
         )
-    if _NOT_YET_VALID.search(complaint):
+    if _NOT_YET_VALID.search(stderr):
         return (
             "the cluster's certificate is not valid yet: this machine's clock is behind",
             "timedatectl",
         )
-    if needs_login(complaint):
-        return "your login has expired: log in again", context.login or asked
-    refused = parse_denials(complaint)
+    if needs_login(stderr):
+        return "your login has expired: log in again", context.login or check_command
+    refused = parse_denials(stderr)
     if refused:
         return describe_denials(refused, context)
-    slow = _SLOW.search(complaint)
+    slow = _SLOW.search(stderr)
     if slow:
-        return f"{slow[0]}: it may be waiting for you to log in", context.login or asked
-    is_silent = any(word in complaint.lower() for word in UNREACHABLE)
-    return ("cannot connect" if is_silent else "kubectl failed"), asked
+        return f"{slow[0]}: it may be waiting for you to log in", context.login or check_command
+    is_silent = any(word in stderr.lower() for word in UNREACHABLE)
+    return ("cannot connect" if is_silent else "kubectl failed"), check_command
 
 
 def _grant(user: str, namespace: str) -> str:

@@ -46,8 +46,8 @@ def kubectl_logs(
         if since_s:
             begin = [f"--since-time={rfc3339(since_s)}"]
         which = f"--container={container}" if container else "--all-containers=true"
-        asked = ("logs", f"{kind}/{deployment}", which, "--follow")
-        return ("kubectl", *where, *asked, *begin)
+        arguments = ("logs", f"{kind}/{deployment}", which, "--follow")
+        return ("kubectl", *where, *arguments, *begin)
 
     return argv
 

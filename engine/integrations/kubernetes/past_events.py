@@ -43,7 +43,7 @@ def parse_kubernetes_events(text: str, names: ServiceNames) -> ContainerEventHis
         found = msgspec.json.decode(text, type=_List)
     except (msgspec.DecodeError, UnicodeEncodeError, RecursionError) as error:
         raise Malformed(f"the output of kubectl is not a list of events: {error}") from None
-    starts, troubles, times = list[ChangeEvent](), list[LogRecord](), list[float]()
+    starts, failures, times = list[ChangeEvent](), list[LogRecord](), list[float]()
     for event in found.items:
         at_s = seconds_of(event.last_timestamp or event.event_time)
         if at_s is None:
@@ -52,10 +52,10 @@ def parse_kubernetes_events(text: str, names: ServiceNames) -> ContainerEventHis
         service = match_service((event.involved_object.name,), names)
         if service and event.type == "Warning":
             body = f"{event.reason}: {event.message}"
-            troubles.append(LogRecord(at_s, service, "error", body))
+            failures.append(LogRecord(at_s, service, "error", body))
         elif service and event.reason == "Started":
             starts.append(ChangeEvent(at_s, STARTED, "", service))
-    return ContainerEventHistory(starts, troubles, min(times, default=None))
+    return ContainerEventHistory(starts, failures, min(times, default=None))
 
 
 PAST_EVENTS = PastEvents(

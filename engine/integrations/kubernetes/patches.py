@@ -94,11 +94,14 @@ def objection_to(
         lease = "describe lease kube-controller-manager --namespace=kube-system"
         see = f"{' '.join(binding.anywhere)} {lease}"
         return f"no Kubernetes controller has applied its last change yet; see {see}"
-    if rollout.is_under_way:
+    if rollout.is_in_progress:
         return f"another rollout is in progress; see {rollouts} status {name}, or {undo}"
     live = release_of(rollout.deployment.spec.template)
     # A workload that never ran has no known release.
-    if not isinstance(action, RedeployRelease) and action.generation.release not in ("", live):
+    if not isinstance(action, RedeployRelease) and action.process_instance.release not in (
+        "",
+        live,
+    ):
         return "another release was just deployed"
     if isinstance(action, RestartService):
         if now_ms is not None and _restart_would_break_undo(rollout, now_ms):
@@ -146,7 +149,7 @@ def wanted_template(rollout: Rollout, action: Action, now: str) -> Template:
 
 
 def patch(
-    deployment: Deployment, before: Mapping[str, Any], after: Mapping[str, Any], order: str
+    deployment: Deployment, before: Mapping[str, Any], after: Mapping[str, Any], action_id: str
 ) -> list[dict[str, Any]]:
     """Return a JSON patch (RFC 6902) that fails if the template was changed meanwhile.
 
@@ -163,5 +166,9 @@ def patch(
         {"op": "test", "path": "/spec/template", "value": before},
         {"op": "replace", "path": "/spec/template", "value": after},
         *([] if deployment.metadata.annotations else none),
-        {"op": "add", "path": f"{marks}/{ACTION_ANNOTATION.replace('/', '~1')}", "value": order},
+        {
+            "op": "add",
+            "path": f"{marks}/{ACTION_ANNOTATION.replace('/', '~1')}",
+            "value": action_id,
+        },
     ]

@@ -59,7 +59,7 @@ MAX_DELETABLE_PODS = 10
 """Number of a StatefulSet's pods that may be deleted. It would wait forever for a failing one."""
 
 
-def rights(
+def permissions(
     bindings: Iterable[Kubernetes], _user: str, watched: Sequence[KubernetesConfig] = ()
 ) -> Iterator[RequiredPermission]:
     """Yield the permissions needed in each cluster. One account covers all its namespaces."""
@@ -73,18 +73,18 @@ def rights(
         )
         done = f"restart, roll back and scale {kinds}" if kinds else "monitor workloads"
         more = (name for it in configs for name in it.namespaces)
-        places = list(dict.fromkeys([*(it.namespace for it in here), *more]))
+        namespaces = list(dict.fromkeys([*(it.namespace for it in here), *more]))
         # ``kubectl apply --namespace`` rejects objects of other namespaces.
-        kubectl = here[0].kubectl if len(places) == 1 else here[0].anywhere
-        what, command = f"{done} in {' and '.join(places)}", (*kubectl, "apply", "-f", "-")
+        kubectl = here[0].kubectl if len(namespaces) == 1 else here[0].anywhere
+        what, command = f"{done} in {' and '.join(namespaces)}", (*kubectl, "apply", "-f", "-")
         yield RequiredPermission(what, " ".join(command), role_for(here, watched=configs))
 
 
-def without_rights(bindings: Iterable[Kubernetes]) -> Iterator[str]:
+def revoke_commands(bindings: Iterable[Kubernetes]) -> Iterator[str]:
     """Yield the commands that remove the permissions that were granted for ``bindings``."""
-    places = {it.kubectl: it for it in bindings}
+    bindings_by_kubectl = {it.kubectl: it for it in bindings}
     clusters: dict[tuple[str, ...], list[str]] = {}
-    for kubectl, it in places.items():
+    for kubectl, it in bindings_by_kubectl.items():
         clusters.setdefault(it.anywhere, []).append(it.namespace)
         names = (ACCOUNT, f"{ACCOUNT}-helm")
         own = ("delete", "serviceaccount,role,rolebinding", *names, "--ignore-not-found")
@@ -122,18 +122,20 @@ def role_for(
 
 
 def _roles(
-    places: Mapping[str, Mapping[str, Iterable[str]]], home: str, whole: Container[str] = ()
+    workloads_by_namespace: Mapping[str, Mapping[str, Iterable[str]]],
+    home: str,
+    whole: Container[str] = (),
 ) -> str:
     """Return the manifests for one service account and its Role in each of the given namespaces."""
     own = [
         _NAMESPACE_ROLE.format(
             account=ACCOUNT,
-            namespace=place,
+            namespace=namespace,
             home=home,
-            workloads=_rules(workloads) + (_ALL_WORKLOADS_RULE if place in whole else ""),
+            workloads=_rules(workloads) + (_ALL_WORKLOADS_RULE if namespace in whole else ""),
             watched=_watch_rules(namespaced=True),
         )
-        for place, workloads in places.items()
+        for namespace, workloads in workloads_by_namespace.items()
     ]
     first = _ACCOUNT.format(account=ACCOUNT, home=home)
     last = _CLUSTER_ROLE.format(account=ACCOUNT, home=home, watched=_watch_rules(namespaced=False))

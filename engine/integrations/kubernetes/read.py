@@ -126,7 +126,7 @@ class NamespaceEvents(EventStream):
         if not resource.is_busy or self._reader.has_new_failure:
             self._spoken.set()
 
-    def _hears(self) -> bool:
+    def _is_streaming(self) -> bool:
         cache = self._reader.cache
         pods = cache.collections["pods"] if cache is not None else None
         return pods is not None and not pods.is_polled and not pods.error
@@ -154,30 +154,30 @@ class WorkloadReader:
         self._diagnosed: tuple[int, float] = (-1, 0.0)
         """The cache's count of changes at the latest diagnosis, and the time of that diagnosis."""
         self._around: dict[str, str] = {}
-        self._asked_s: dict[str, float] = {}
+        self._queried_s: dict[str, float] = {}
         """When each additional query last ran, or else the time of the first poll."""
         self._read_s: dict[str, float] = {}
         """When each additional query last succeeded."""
         self.own_kinds: frozenset[str] = frozenset()
         """The kinds that every poll reads anyway."""
         self._ailed = False
-        self._ailing: frozenset[str] = frozenset()
-        self._ailing_s = float("inf")
+        self._unhealthy: frozenset[str] = frozenset()
+        self._unhealthy_changed_s = float("inf")
         """When the set of failing workloads last changed."""
         self._unread: set[str] = set()
         self._unheeded: dict[str, UnobservedChange] = {}
         self._took_ms: dict[str, int] = {}
         """For each workload, how long its pods last took to start."""
-        self._said: dict[str, tuple[OrchestratorFinding, ...]] | None = None
+        self._latest_findings: dict[str, tuple[OrchestratorFinding, ...]] | None = None
         """The latest findings, or None before the first poll."""
 
     @property
     def has_new_failure(self) -> bool:
         """Whether pods have begun to fail recently, so that every change may explain why."""
         now_s = asyncio.get_running_loop().time()
-        return bool(self._ailing) and now_s - self._ailing_s < NEW_FAILURE_S
+        return bool(self._unhealthy) and now_s - self._unhealthy_changed_s < NEW_FAILURE_S
 
-    async def look(
+    async def poll(
         self, bindings: Mapping[str, Kubernetes]
     ) -> dict[str, ObservedState | StateUnavailableError]:
         """Return the current state of each service in ``bindings``.
@@ -201,22 +201,29 @@ class WorkloadReader:
                 and found[it.kind, it.deployment].deployment.metadata.deletion_timestamp
             )
         }
-        ailing = frozenset(
+        unhealthy = frozenset(
             name for name, it in there.items() if not found[it.kind, it.deployment].is_complete
         )
-        looks = {name: self._seen(it, found[it.kind, it.deployment]) for name, it in there.items()}
-        new = ailing - self._ailing
-        if ailing != self._ailing:
-            self._ailing, self._ailing_s = ailing, asyncio.get_running_loop().time()
-        told = self._said
+        states = {name: self._seen(it, found[it.kind, it.deployment]) for name, it in there.items()}
+        new = unhealthy - self._unhealthy
+        if unhealthy != self._unhealthy:
+            self._unhealthy, self._unhealthy_changed_s = (
+                unhealthy,
+                asyncio.get_running_loop().time(),
+            )
+        findings_by_service = self._latest_findings
         # Report a workload that has just begun to start at once. If it still fails, the next poll
         # diagnoses it.
-        is_starting = new and all(looks[it].phase is OrchestratorPhase.STARTING for it in new)
-        if told is None or (not is_starting and self._needs_diagnosis(told)):
-            told = await self._complaints(one, printed, there, ail=bool(ailing))
-            self._said = told
+        is_starting = new and all(states[it].phase is OrchestratorPhase.STARTING for it in new)
+        if findings_by_service is None or (
+            not is_starting and self._needs_diagnosis(findings_by_service)
+        ):
+            findings_by_service = await self._read_findings(
+                one, printed, there, ail=bool(unhealthy)
+            )
+            self._latest_findings = findings_by_service
         return {
-            name: msgspec.structs.replace(looks[name], complaints=told.get(name, ()))
+            name: msgspec.structs.replace(states[name], findings=findings_by_service.get(name, ()))
             if name in there
             else self._absent(binding, found)
             for name, binding in bindings.items()
@@ -241,7 +248,7 @@ class WorkloadReader:
 
     def _needs_diagnosis(self, findings: Mapping[str, Sequence[OrchestratorFinding]]) -> bool:
         """Check whether the findings may differ now. A healthy namespace is diagnosed when it changes."""
-        if self.cache is None or self._ailing or any(findings.values()):
+        if self.cache is None or self._unhealthy or any(findings.values()):
             return True
         changes, at_s = self._diagnosed
         age_s = asyncio.get_running_loop().time() - at_s
@@ -250,10 +257,10 @@ class WorkloadReader:
     def _seen(self, binding: Kubernetes, rollout: Rollout) -> ObservedState:
         took = measured_startup_ms(rollout.pods) or self._took_ms.get(binding.workload, 0)
         self._took_ms[binding.workload] = took
-        dials = replicas_parameter(rollout.deployment.spec.replicas, binding.most_replicas)
-        return msgspec.structs.replace(state_from_kubernetes(rollout, took), dials=dials)
+        parameters = replicas_parameter(rollout.deployment.spec.replicas, binding.max_replicas)
+        return msgspec.structs.replace(state_from_kubernetes(rollout, took), parameters=parameters)
 
-    async def _complaints(
+    async def _read_findings(
         self, one: Kubernetes, printed: str, bindings: Mapping[str, Kubernetes], *, ail: bool
     ) -> dict[str, tuple[OrchestratorFinding, ...]]:
         """Return, for each service, why its pods do not work."""
@@ -275,7 +282,7 @@ class WorkloadReader:
             history=self._history if self.cache is None else self.cache.histories[type(self)],
         )
         why, dropped = await judged
-        self._say("objects", f"{dropped} objects could not be parsed" if dropped else "")
+        self._log_unreadable("objects", f"{dropped} objects could not be parsed" if dropped else "")
         return why
 
     async def _cached_context(
@@ -287,7 +294,7 @@ class WorkloadReader:
         max_age_s = MIN_LIST_INTERVAL_S if self.has_new_failure else float("inf")
         await cache.wait_until_read(kinds, max_age_s)
         for kind in kinds:
-            self._say(kind, cache.collections[kind].error)
+            self._log_unreadable(kind, cache.collections[kind].error)
         text = cache.text(it for it in kinds if it != "controllerrevisions")
         listed_versions(one).note(f"context of {type(self).__name__}", text)
         listed = (it.resource.kind for it in cache.collections.values() if not it.error)
@@ -299,8 +306,8 @@ class WorkloadReader:
         """Run the diagnostic queries that are due. Return all results, and the kinds known to be complete."""
         now_s = asyncio.get_running_loop().time()
         due = [name for name in CONTEXT_QUERIES if self._is_due(name, now_s, ail=ail)]
-        told = await asyncio.gather(*(self._ask_around(one, name) for name in due))
-        for name, printed_now in zip(due, told, strict=True):
+        outputs = await asyncio.gather(*(self._ask_around(one, name) for name in due))
+        for name, printed_now in zip(due, outputs, strict=True):
             if printed_now:
                 self._read_s[name] = now_s
                 if name != _OTHERS:  # That query is not repeated while all pods work.
@@ -309,9 +316,9 @@ class WorkloadReader:
                 self._around[name] = printed_now
             # A single failed query does not discard the previous result.
             self._around.setdefault(name, "")
-        self._asked_s |= dict.fromkeys(due, now_s)
+        self._queried_s |= dict.fromkeys(due, now_s)
         self._ailed = ail
-        around = [told for name, told in self._around.items() if ail or name != _OTHERS]
+        around = [outputs for name, outputs in self._around.items() if ail or name != _OTHERS]
         is_whole = bool(self._around.get(_SETTINGS)) and _SETTINGS not in self._unread
         return around, frozenset(["ConfigMap"] if is_whole else [])
 
@@ -324,32 +331,34 @@ class WorkloadReader:
         """
         if name == _OTHERS:
             return (
-                ail and now_s - self._asked_s.get(name, -CONTEXT_INTERVAL_S) >= CONTEXT_INTERVAL_S
+                ail and now_s - self._queried_s.get(name, -CONTEXT_INTERVAL_S) >= CONTEXT_INTERVAL_S
             )
-        is_news = ail and now_s - self._ailing_s < NEW_FAILURE_S
+        is_news = ail and now_s - self._unhealthy_changed_s < NEW_FAILURE_S
         if is_news and not (self._ailed and name == _SETTINGS):
             return True
-        return now_s - self._asked_s.setdefault(name, now_s) >= CONTEXT_INTERVAL_S
+        return now_s - self._queried_s.setdefault(name, now_s) >= CONTEXT_INTERVAL_S
 
     async def _ask_around(self, one: Kubernetes, name: str) -> str:
         """Run the named diagnostic ``kubectl get`` query, such as events, and return its output.
 
         Return an empty string if the query fails, because these queries are optional.
         """
-        asked, *flags = CONTEXT_QUERIES[name]
-        kinds = [it for it in asked.split(",") if _without_groups(it).isdisjoint(self.own_kinds)]
+        resources, *flags = CONTEXT_QUERIES[name]
+        kinds = [
+            it for it in resources.split(",") if _without_groups(it).isdisjoint(self.own_kinds)
+        ]
         try:
-            said = await tools.run(
+            completed = await tools.run(
                 (*one.kubectl, "get", ",".join(kinds), *flags), REQUEST_TIMEOUT_S
             )
         except StateUnavailableError as error:
-            self._say(name, str(error))
+            self._log_unreadable(name, str(error))
             return ""
-        refused = ", ".join(dict.fromkeys(_REFUSED.findall(said.errors)))
-        self._say(name, f"no permission to list {refused}" if refused else said.why)
-        return said.output  # If only some kinds are readable, this contains those.
+        refused = ", ".join(dict.fromkeys(_REFUSED.findall(completed.errors)))
+        self._log_unreadable(name, f"no permission to list {refused}" if refused else completed.why)
+        return completed.output  # If only some kinds are readable, this contains those.
 
-    def _say(self, name: str, why: str) -> None:
+    def _log_unreadable(self, name: str, why: str) -> None:
         """Log once that the named kind of cluster data cannot be read, with the given reason.
 
         An empty reason marks the data as readable, so that the next failure is logged again.
@@ -365,11 +374,11 @@ class JobReader(WorkloadReader):
 
     def __init__(self) -> None:
         super().__init__()
-        self._told: dict[str, tuple[OrchestratorFinding, ...]] = {}
-        self._told_of: object = None
-        self._told_s = 0.0
+        self._cached_findings: dict[str, tuple[OrchestratorFinding, ...]] = {}
+        self._findings_cache_key: object = None
+        self._findings_cached_s = 0.0
 
-    async def look(
+    async def poll(
         self, bindings: Mapping[str, Kubernetes]
     ) -> dict[str, ObservedState | StateUnavailableError]:
         """Return the current state of each service in ``bindings``.
@@ -381,31 +390,38 @@ class JobReader(WorkloadReader):
         self.own_kinds = _without_groups(JOB_KINDS)
         printed = await self._cached() or await _query_jobs(one)
         listed_versions(one).note("jobs", printed)
-        looks = parse_job_states(printed, bindings)
-        ill = {
+        states = parse_job_states(printed, bindings)
+        unhealthy = {
             name: bindings[name]
-            for name, it in looks.items()
+            for name, it in states.items()
             if not it.alive and it.phase is not OrchestratorPhase.ENDED
         }
         # A Job stays failed until the next one runs, perhaps for a day, so do not diagnose it on
         # every poll.
-        now_s, seen = asyncio.get_running_loop().time(), (hash(printed), *ill)
-        if seen != self._told_of or now_s - self._told_s >= CONTEXT_INTERVAL_S:
-            told = await self._complaints(one, printed, ill, ail=True) if ill else {}
+        now_s, seen = asyncio.get_running_loop().time(), (hash(printed), *unhealthy)
+        if (
+            seen != self._findings_cache_key
+            or now_s - self._findings_cached_s >= CONTEXT_INTERVAL_S
+        ):
+            findings_by_service = (
+                await self._read_findings(one, printed, unhealthy, ail=True) if unhealthy else {}
+            )
             # Findings about an earlier Job do not apply to a new one that is only starting.
-            self._told = {
+            self._cached_findings = {
                 name: tuple(
                     it
-                    for it in said
-                    if looks[name].phase is not OrchestratorPhase.STARTING
-                    or it.since_ms >= looks[name].started_ms
+                    for it in findings
+                    if states[name].phase is not OrchestratorPhase.STARTING
+                    or it.since_ms >= states[name].started_ms
                 )
-                for name, said in told.items()
+                for name, findings in findings_by_service.items()
             }
-            self._told_of, self._told_s = seen, now_s
+            self._findings_cache_key, self._findings_cached_s = seen, now_s
         return {
-            name: msgspec.structs.replace(looks[name], complaints=self._told.get(name, ()))
-            if name in looks
+            name: msgspec.structs.replace(
+                states[name], findings=self._cached_findings.get(name, ())
+            )
+            if name in states
             else self._absent(binding, {})
             for name, binding in bindings.items()
         }
@@ -446,40 +462,42 @@ def _kinds_to_query(bindings: Iterable[Kubernetes]) -> str:
 
     Their pods and revisions are included.
     """
-    asked = "deployments,replicasets,pods"
+    resources = "deployments,replicasets,pods"
     kinds = {it.kind for it in bindings}
     if not kinds.isdisjoint(("StatefulSet", "DaemonSet")):
-        asked += ",statefulsets,daemonsets,controllerrevisions"
+        resources += ",statefulsets,daemonsets,controllerrevisions"
     if "Rollout" in kinds:
-        asked += ",rollouts.argoproj.io"
-    return f"{asked},replicationcontrollers" if "ReplicationController" in kinds else asked
+        resources += ",rollouts.argoproj.io"
+    return f"{resources},replicationcontrollers" if "ReplicationController" in kinds else resources
 
 
-def _without_groups(asked: str) -> frozenset[str]:
+def _without_groups(resources: str) -> frozenset[str]:
     """Return the kinds without their API groups, such as ``jobs`` for ``jobs.batch``."""
-    return frozenset(it.partition(".")[0] for it in asked.split(","))
+    return frozenset(it.partition(".")[0] for it in resources.split(","))
 
 
 async def _query_workloads(one: Kubernetes, *bindings: Kubernetes) -> str:
     """Return the ``kubectl get`` JSON for the monitored workload types, with pods and revisions."""
     argv = (*one.kubectl, "get", _kinds_to_query(bindings or (one,)))
     try:
-        said = await tools.run((*argv, "--output=json"), REQUEST_TIMEOUT_S)
-        if said.code and is_list_expired(said.errors):
-            said = await tools.run((*argv, "--chunk-size=0", "--output=json"), REQUEST_TIMEOUT_S)
+        completed = await tools.run((*argv, "--output=json"), REQUEST_TIMEOUT_S)
+        if completed.code and is_list_expired(completed.errors):
+            completed = await tools.run(
+                (*argv, "--chunk-size=0", "--output=json"), REQUEST_TIMEOUT_S
+            )
     except StateUnavailableError as error:
-        raise StateUnavailableError(explain_failure(str(error)), error.mend) from None
-    if said.code:
-        raise StateUnavailableError(explain_failure(said.why), " ".join(argv))
-    return said.output
+        raise StateUnavailableError(explain_failure(str(error)), error.fix) from None
+    if completed.code:
+        raise StateUnavailableError(explain_failure(completed.why), " ".join(argv))
+    return completed.output
 
 
 async def _query_jobs(one: Kubernetes) -> str:
     argv = (*one.kubectl, "get", JOB_KINDS)
-    said = await tools.run((*argv, "--output=json"), REQUEST_TIMEOUT_S)
-    if said.code:
-        raise StateUnavailableError(explain_failure(said.why), " ".join(argv))
-    return said.output
+    completed = await tools.run((*argv, "--output=json"), REQUEST_TIMEOUT_S)
+    if completed.code:
+        raise StateUnavailableError(explain_failure(completed.why), " ".join(argv))
+    return completed.output
 
 
 def _workloads_in(printed: str) -> dict[tuple[str, str], Rollout]:

@@ -78,7 +78,7 @@ class Rollout(msgspec.Struct, frozen=True):
         return next((it for it in reversed(older) if it.status.available_replicas), newest)
 
     @property
-    def is_under_way(self) -> bool:
+    def is_in_progress(self) -> bool:
         """Whether a rollout to another revision is in progress."""
         return self.live is not None and (self.live is not self.sets[-1] or self.is_awaited)
 

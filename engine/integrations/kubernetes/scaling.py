@@ -77,7 +77,7 @@ def objection_to_scaling(
             )
     if int(action.new) < int(action.old):
         return ""  # Scaling back down is allowed even during a rollout.
-    if rollout.deployment.spec.paused or rollout.is_under_way:
+    if rollout.deployment.spec.paused or rollout.is_in_progress:
         rollouts = f"{' '.join(binding.kubectl)} rollout"
         return f"a rollout is paused or in progress; see {rollouts} status {binding.workload}"
     return ""

@@ -23,9 +23,11 @@ def namespaces_to_watch(
         with suppress(msgspec.ValidationError):
             binding = msgspec.convert(it.resource, Kubernetes)
             found.setdefault(binding.context, {})[binding.namespace] = None
-    asked = [it for it in more if _NAMESPACE.fullmatch(it)]
+    extra_namespaces = [it for it in more if _NAMESPACE.fullmatch(it)]
     return [
-        KubernetesConfig(context, tuple(dict.fromkeys([*names, *asked]))[:MAX_NAMESPACES])
+        KubernetesConfig(
+            context, tuple(dict.fromkeys([*names, *extra_namespaces]))[:MAX_NAMESPACES]
+        )
         for context, names in found.items()
     ]
 

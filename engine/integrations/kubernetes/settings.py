@@ -55,8 +55,8 @@ def _value(
     source = variable.get("valueFrom") or {}
     if (source.get("fieldRef") or {}).get("fieldPath") in _NODE_FIELD_PATHS:
         return NODE
-    place = source.get("configMapKeyRef") or {}
-    held = maps.get((namespace, str(place.get("name"))), {}).get(str(place.get("key")))
+    key_ref = source.get("configMapKeyRef") or {}
+    held = maps.get((namespace, str(key_ref.get("name"))), {}).get(str(key_ref.get("key")))
     return _expand_variables(str(variable.get("value") or ""), known) or held or ""
 
 

@@ -54,21 +54,21 @@ def startup_timeout_ms(spec: Spec, pods: Sequence[Pod], usual_ms: int) -> int:
     multiple of ``usual_ms``, and pods that are not running yet get at least the default startup
     timeout.
     """
-    most_ms = spec.progress_deadline_seconds * 1_000
+    deadline_ms = spec.progress_deadline_seconds * 1_000
     if any(it.serves for it in pods):
-        return most_ms
+        return deadline_ms
     if any(map(_is_unschedulable, pods)):
-        return min(MIN_START_MS, most_ms)
+        return min(MIN_START_MS, deadline_ms)
     running = [it for it in pods if it.alive]
     if not running:
-        return min(most_ms, max(UNKNOWN_START_MS, step_ms(spec, usual_ms)))
+        return min(deadline_ms, max(UNKNOWN_START_MS, step_ms(spec, usual_ms)))
     waited_ms = max(
         unix_ms(it.state.running.started_at) - unix_ms(pod.metadata.creation_timestamp)
         for pod in running
         for it in pod.status.container_statuses
         if it.state.running
     )
-    return min(most_ms, waited_ms + step_ms(spec, usual_ms))
+    return min(deadline_ms, waited_ms + step_ms(spec, usual_ms))
 
 
 def step_ms(spec: Spec, usual_ms: int) -> int:

@@ -169,8 +169,8 @@ def _normalize_replication_controller(
 
 
 def _is_of_revision(it: StatefulSet | DaemonSet, revision: ControllerRevision, pod: Pod) -> bool:
-    said, name = pod.metadata.labels.get(REVISION_HASH_LABEL, ""), revision.metadata.name
-    return bool(said) and name in {said, f"{it.metadata.name}-{said}"}
+    revision_hash, name = pod.metadata.labels.get(REVISION_HASH_LABEL, ""), revision.metadata.name
+    return bool(revision_hash) and name in {revision_hash, f"{it.metadata.name}-{revision_hash}"}
 
 
 def _with_revision_owner(revision: ControllerRevision, pod: Pod) -> Pod:

@@ -24,7 +24,7 @@ async def change(binding: Pm2, action: Action, effect: ActionContext) -> str:
     try:
         named = (await list_applications(*daemon)).get(binding.app, ())
     except DaemonDownError as error:
-        raise ActionRefusedError(f"{error}; run: {error.mend}") from None
+        raise ActionRefusedError(f"{error}; run: {error.fix}") from None
     if not (instances := in_namespace(named, binding.namespace)):
         raise ActionRefusedError(f"PM2 has no application {binding.app!r}")
     if len({it.namespace for it in instances}) > 1:

@@ -45,7 +45,7 @@ ENABLED_UNITS = Path("/etc/systemd/system/multi-user.target.wants")
 
 
 def questions(
-    _where: DiscoveryOptions, _tell: Callable[[DiscoveryResult], None]
+    _where: DiscoveryOptions, _on_result: Callable[[DiscoveryResult], None]
 ) -> list[Awaitable[DiscoveryResult]]:
     """Return one query for each daemon that runs, or that should have started at boot."""
     daemons = dict(islice(_daemons(), MAX_DAEMONS))
@@ -78,7 +78,7 @@ async def find_applications(user: str, home: str) -> DiscoveryResult:
             applications, state = _saved_applications(home), "down (PM2 is not running)"
     except StateUnavailableError as error:
         return DiscoveryResult(
-            "pm2", False, one_line(str(error)), one_line(error.mend), is_denied=error.is_denied
+            "pm2", False, one_line(str(error)), one_line(error.fix), is_denied=error.is_denied
         )
     resources: dict[str, dict[str, str]] = {}
     for app, named in list(applications.items()):
@@ -95,7 +95,7 @@ async def find_applications(user: str, home: str) -> DiscoveryResult:
     services = tuple(
         DiscoveredService(
             name=name,
-            place=f"pm2 {user}",
+            location=f"pm2 {user}",
             resource={**resources[name]},
             state=state or _state(instances),
             pid=next(iter(pids := application_state(instances).processes), 0),
@@ -164,7 +164,7 @@ def _saved_applications(home: str) -> dict[str, list[Pm2Instance]]:
 def _state(instances: Sequence[Pm2Instance]) -> str:
     seen = application_state(instances)
     if seen.alive:
-        return f"{pluralize(len(seen.complaints), 'instance')} errored" if seen.complaints else ""
+        return f"{pluralize(len(seen.findings), 'instance')} errored" if seen.findings else ""
     if seen.phase is OrchestratorPhase.ENDED:
         return "completed"
     return "stopped" if seen.on_purpose else f"down ({seen.exit})"

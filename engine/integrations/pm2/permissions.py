@@ -6,7 +6,7 @@ from engine.integrations.pm2.binding import Pm2
 from engine.observe.platforms.permission import RequiredPermission
 
 
-def rights(bindings: Iterable[Pm2], user: str) -> Iterator[RequiredPermission]:
+def permissions(bindings: Iterable[Pm2], user: str) -> Iterator[RequiredPermission]:
     """Yield advice for each daemon of another user. PM2 has no finer permissions."""
     for owner in sorted({it.user for it in bindings if user not in ("root", it.user)}):
         advice = f"Run Incident Commander as {owner}, or install it as root."

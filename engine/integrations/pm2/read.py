@@ -38,7 +38,7 @@ class ApplicationReader:
         self._stopped = set[str]()
         """The services that have not been listed since an orderly shutdown, as in ``pm2 update``."""
 
-    async def look(
+    async def poll(
         self, bindings: Mapping[str, Pm2]
     ) -> dict[str, ObservedState | StateUnavailableError]:
         """Return the current state of each service in ``bindings``, which share one daemon.

@@ -162,5 +162,5 @@ def _running(seen: ObservedState, instances: Sequence[Pm2Instance]) -> ObservedS
         pid=next(iter(pids), 0),
         processes=pids,
         phase=next(phase for status, phase in _RUNNING.items() if status in statuses),
-        complaints=tuple(findings[:MAX_FINDINGS]),
+        findings=tuple(findings[:MAX_FINDINGS]),
     )

@@ -137,12 +137,12 @@ def _not_following(store: Store, standby: Standby, *, is_used: bool) -> list[Che
         summary = f"The replica {name} is {format_duration(standby.lag_ms)} behind its primary."
     else:
         return []
-    is_felt = is_stale and is_used
+    affects_users = is_stale and is_used
     return [
         store.finding(
             REPLICATION,
-            FindingSeverity.CRITICAL if is_felt else FindingSeverity.WARNING,
-            f"{summary} {_last_replay(standby)}" + " Its clients read old data." * is_felt,
+            FindingSeverity.CRITICAL if affects_users else FindingSeverity.WARNING,
+            f"{summary} {_last_replay(standby)}" + " Its clients read old data." * affects_users,
             about=CheckedObject("replica", name),
             address=standby.upstream.rpartition(":")[0],
             command=store.sql(command),

@@ -54,7 +54,7 @@ _CONTAINER_GROUP = re.compile(r"docker[-/]|libpod-|kubepods|/lxc[./]")
 
 
 def questions(
-    _where: DiscoveryOptions, _tell: Callable[[DiscoveryResult], None]
+    _where: DiscoveryOptions, _on_result: Callable[[DiscoveryResult], None]
 ) -> list[Awaitable[DiscoveryResult]]:
     """Return the query that inspects all processes that this user can see."""
     pids = filter(_is_unmanaged, all_pids(MAX_PROCESSES))
@@ -197,7 +197,7 @@ def _service(binding: UnmanagedProcess, processes: Sequence[Process]) -> Discove
     fields: dict[str, str | int] = msgspec.to_builtins(binding)
     return DiscoveredService(
         name=one_line(f"{name}-{binding.port}" if binding.port else name),
-        place="process",
+        location="process",
         resource={key: it for key, it in fields.items() if it},
         pid=processes[0].pid,
         more_pids=tuple(it.pid for it in processes[1:]),

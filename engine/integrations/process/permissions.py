@@ -6,7 +6,7 @@ from engine.integrations.process.binding import UnmanagedProcess
 from engine.observe.platforms.permission import RequiredPermission
 
 
-def rights(bindings: Iterable[UnmanagedProcess], user: str) -> Iterator[RequiredPermission]:
+def permissions(bindings: Iterable[UnmanagedProcess], user: str) -> Iterator[RequiredPermission]:
     """Yield advice if a process belongs to another user."""
     if user != "root" and any(it.user not in ("", user) for it in bindings):
         advice = "Install Incident Commander as root."

@@ -33,7 +33,7 @@ class ProcessReader:
         self._known: dict[str, list[ProcessStat]] = {}
         self._search_due_s = 0.0
 
-    async def look(
+    async def poll(
         self, bindings: Mapping[str, UnmanagedProcess]
     ) -> dict[str, ObservedState | StateUnavailableError]:
         """Return the current state of each service in ``bindings``."""

@@ -89,7 +89,7 @@ async def restart(binding: Supervisord, runs: Sequence[PastInstance] = ()) -> st
     left_over = await end_leftovers(runs)
     try:
         await call_supervisord(
-            binding, "startProcess", binding.program, within_s=to_start_s + SPARE_S
+            binding, "startProcess", binding.program, timeout_s=to_start_s + SPARE_S
         )
     except Fault as error:
         if error.faultCode != ALREADY_STARTED:
@@ -112,7 +112,9 @@ async def update(binding: Supervisord, runs: Sequence[PastInstance] = ()) -> str
         if group not in (*added, *changed):
             return await restart(binding, runs)
         if group in changed:
-            await call_supervisord(binding, "stopProcessGroup", group, within_s=to_stop_s + SPARE_S)
+            await call_supervisord(
+                binding, "stopProcessGroup", group, timeout_s=to_stop_s + SPARE_S
+            )
             await call_supervisord(binding, "removeProcessGroup", group)
         left_over = await end_leftovers(runs)
         await call_supervisord(binding, "addProcessGroup", group)

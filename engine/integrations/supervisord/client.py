@@ -28,7 +28,7 @@ MAX_ANSWER_BYTES = 2 << 20
     classes=(Fault, StateUnavailableError),
 )
 async def call_supervisord(
-    binding: Supervisord, method: str, *of: str | bool | int, within_s: float = REQUEST_TIMEOUT_S
+    binding: Supervisord, method: str, *of: str | bool | int, timeout_s: float = REQUEST_TIMEOUT_S
 ) -> Any:  # noqa: ANN401 -- as XML-RPC has it
     """Call a supervisord method and return its result.
 
@@ -43,7 +43,7 @@ async def call_supervisord(
         headers["Authorization"] = aiohttp.encode_basic_auth(binding.username, password)
     try:
         async with (
-            asyncio.timeout(within_s),
+            asyncio.timeout(timeout_s),
             aiohttp.ClientSession(connector=aiohttp.UnixConnector(binding.socket)) as session,
             session.post("http://supervisor/RPC2", data=body, headers=headers) as response,
         ):
@@ -52,7 +52,7 @@ async def call_supervisord(
             answer = await read_up_to(MAX_ANSWER_BYTES + 1, response.content)
         return parse_rpc_response(answer)
     except TimeoutError:
-        raise StateUnavailableError(f"supervisord did not respond within {within_s:g} s") from None
+        raise StateUnavailableError(f"supervisord did not respond within {timeout_s:g} s") from None
     except (aiohttp.ClientError, OSError) as error:
         raise _unreachable(binding, error) from None
     except (ExpatError, IndexError, ValueError) as error:

@@ -24,13 +24,13 @@ _PROGRAMS = ("supervisord", "supervisor.supervisord")
 
 
 def questions(
-    where: DiscoveryOptions, tell: Callable[[DiscoveryResult], None]
+    where: DiscoveryOptions, on_result: Callable[[DiscoveryResult], None]
 ) -> list[Awaitable[DiscoveryResult]]:
     """Return the discovery queries: one for each supervisord."""
-    asked = where.supervisord or sockets()
-    if not asked:
-        tell(DiscoveryResult(NAME, False, "not running on this machine", is_absent=True))
-    return [look(it) for it in asked]
+    addresses = where.supervisord or sockets()
+    if not addresses:
+        on_result(DiscoveryResult(NAME, False, "not running on this machine", is_absent=True))
+    return [discover(it) for it in addresses]
 
 
 def sockets() -> tuple[str, ...]:
@@ -62,7 +62,7 @@ def _listening_paths(pid: int) -> Iterator[str]:
             yield path[0] if path[2].isdigit() else fields[7]
 
 
-async def look(socket: str) -> DiscoveryResult:
+async def discover(socket: str) -> DiscoveryResult:
     """Discover the programs of the supervisord at ``socket``."""
     # aiohttp takes a third of a second to import, so import it only when needed.
     from engine.integrations.supervisord.client import call_supervisord
@@ -70,7 +70,7 @@ async def look(socket: str) -> DiscoveryResult:
     try:
         programs = await call_supervisord(Supervisord(socket, "all"), "getAllProcessInfo")
     except StateUnavailableError as error:
-        return DiscoveryResult(NAME, False, str(error), error.mend, is_denied=error.is_denied)
+        return DiscoveryResult(NAME, False, str(error), error.fix, is_denied=error.is_denied)
     except Fault as error:
         return DiscoveryResult(
             NAME, False, f"{socket}: the request failed with code {error.faultCode}"

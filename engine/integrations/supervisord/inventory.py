@@ -57,7 +57,7 @@ def _service(socket: str, info: Mapping[str, object]) -> DiscoveredService:
     log, errors = _stable_log_path(written), _stable_log_path(str(info.get("stderr_logfile") or ""))
     return DiscoveredService(
         name=name if name.startswith(group) else program,
-        place="supervisord",
+        location="supervisord",
         resource={"type": "supervisord", "socket": socket, "program": program},
         state=_STATES.get(state, f"down ({state.lower()})"),
         pid=pid if isinstance(pid, int) else 0,

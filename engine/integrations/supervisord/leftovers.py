@@ -37,31 +37,33 @@ def find_leftovers(
     """Return the PIDs of the children that outlived a program's given processes, by process group."""
     alive = {it.pid for it in processes}
     found = {}
-    for run in runs:
-        members = [it for it in processes if it.group == run.pid]
-        if run.pid not in alive and any(it.started_ms <= run.seen_ms for it in members):
-            found[run.pid] = sorted(it.pid for it in members)
+    for instance in runs:
+        members = [it for it in processes if it.group == instance.pid]
+        if instance.pid not in alive and any(it.started_ms <= instance.seen_ms for it in members):
+            found[instance.pid] = sorted(it.pid for it in members)
     return found
 
 
-def prune_instances(runs: Sequence[PastInstance], most: int) -> list[PastInstance]:
+def prune_instances(runs: Sequence[PastInstance], limit: int) -> list[PastInstance]:
     """Trim the history of a program's processes to the given maximum number of entries.
 
     Keep the newest entries, and older ones whose child processes are still running.
     """
-    return _prune_instances(runs, most, find_leftovers(runs, _processes({run.pid for run in runs})))
+    return _prune_instances(
+        runs, limit, find_leftovers(runs, _processes({instance.pid for instance in runs}))
+    )
 
 
 def _prune_instances(
-    runs: Sequence[PastInstance], most: int, left: Container[int]
+    runs: Sequence[PastInstance], limit: int, left: Container[int]
 ) -> list[PastInstance]:
-    newest = runs[-most // 2 :]
-    return [it for it in runs if it in newest or it.pid in left][-most:]
+    newest = runs[-limit // 2 :]
+    return [it for it in runs if it in newest or it.pid in left][-limit:]
 
 
 def has_leftovers(runs: Sequence[PastInstance]) -> bool:
     """Check whether any of a program's exited processes left child processes running."""
-    return bool(find_leftovers(runs, _processes({run.pid for run in runs})))
+    return bool(find_leftovers(runs, _processes({instance.pid for instance in runs})))
 
 
 async def end_leftovers(runs: Sequence[PastInstance]) -> str:
@@ -70,7 +72,9 @@ async def end_leftovers(runs: Sequence[PastInstance]) -> str:
     If that is not permitted, return a message with the command that kills them. Otherwise return an
     empty string.
     """
-    for group, members in find_leftovers(runs, _processes({run.pid for run in runs})).items():
+    for group, members in find_leftovers(
+        runs, _processes({instance.pid for instance in runs})
+    ).items():
         for number in (signal.SIGTERM, signal.SIGKILL):
             try:
                 os.killpg(group, number)

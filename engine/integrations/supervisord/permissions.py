@@ -6,7 +6,7 @@ from engine.integrations.supervisord.binding import Supervisord
 from engine.observe.platforms.permission import RequiredPermission
 
 
-def rights(bindings: Iterable[Supervisord], user: str) -> Iterator[RequiredPermission]:
+def permissions(bindings: Iterable[Supervisord], user: str) -> Iterator[RequiredPermission]:
     """Yield the setting that gives ``user`` access to supervisord's socket. There are no finer permissions."""
     what = "restart supervisord programs (access to the socket gives full control of supervisord)"
     for socket in sorted({it.socket for it in bindings}) if user != "root" else ():

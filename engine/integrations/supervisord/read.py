@@ -38,7 +38,7 @@ class ProgramReader:
     def __init__(self) -> None:
         self._kills = OomKillMatcher()
 
-    async def look(
+    async def poll(
         self, bindings: Mapping[str, Supervisord]
     ) -> dict[str, ObservedState | StateUnavailableError]:
         """Return the current state of each service in ``bindings``, which share one supervisord.
@@ -71,13 +71,13 @@ class ProgramReader:
         }
 
 
-async def look(binding: Supervisord) -> ObservedState:
+async def read_state(binding: Supervisord) -> ObservedState:
     """Return the current state of a program.
 
     Raises:
         StateUnavailableError: supervisord does not respond or has no such program. The error gives the fix.
     """
-    seen = (await ProgramReader().look({"": binding}))[""]
+    seen = (await ProgramReader().poll({"": binding}))[""]
     if isinstance(seen, StateUnavailableError):
         raise seen
     return seen

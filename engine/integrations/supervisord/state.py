@@ -58,8 +58,8 @@ def previous_exit(pid: int, program: str, log: str) -> tuple[Who | None, str]:
     by: Who | None = None
     how = ""
     for line in log.splitlines():
-        if said := _EXIT_LOG_LINE.search(line):
-            word, name, ended = said.groups()
+        if exit_match := _EXIT_LOG_LINE.search(line):
+            word, name, ended = exit_match.groups()
             if name == program:
                 by = Who.ORCHESTRATOR if word == "exited" else Who.PERSON
                 how = _normalize_exit(ended) if ended else how

@@ -139,6 +139,6 @@ class Systemd(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag=
             return restart
         if reason := self.why_unsupported(action):
             return no_line(reason)
-        place = shlex.quote(self.release_link)
-        target = f'"$(dirname "$(readlink {place})")"/{shlex.quote(action.to_release)}'
-        return f"ln -sfn {target} {place}; {restart}"
+        link = shlex.quote(self.release_link)
+        target = f'"$(dirname "$(readlink {link})")"/{shlex.quote(action.to_release)}'
+        return f"ln -sfn {target} {link}; {restart}"

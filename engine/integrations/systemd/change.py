@@ -28,13 +28,13 @@ async def change(binding: Systemd, action: Action, effect: ActionContext) -> str
     link = Path(binding.release_link)
     back = None if isinstance(action, RestartService) else release_target(link, action.to_release)
     # Beyond StartLimitBurst, a restart stops the unit without starting it, so reset the counter.
-    said = await _systemctl(binding, "reset-failed")
-    if said.code and "not loaded" not in said.errors:
+    completed = await _systemctl(binding, "reset-failed")
+    if completed.code and "not loaded" not in completed.errors:
         right = (
             "the actuator's user needs permission for that unit, see "
             "docs/reference/orchestrators.md"
         )
-        raise ActionRefusedError(f"systemd rejected the request: {said.why}; {right}")
+        raise ActionRefusedError(f"systemd rejected the request: {completed.why}; {right}")
     effect.begin()
     if back is None:
         return (await _systemctl(binding, "restart", effect.begun)).why
@@ -87,8 +87,8 @@ async def reload_unit_files(binding: Systemd) -> str:
 
 
 async def _invocation_id(binding: Systemd) -> str:
-    asked = (*binding.systemctl, "show", "--property=InvocationID", binding.unit)
-    return await tools.tool_stdout(asked)
+    argv = (*binding.systemctl, "show", "--property=InvocationID", binding.unit)
+    return await tools.tool_stdout(argv)
 
 
 async def _systemctl(
@@ -96,9 +96,15 @@ async def _systemctl(
 ) -> CompletedTool:
     """Run a ``systemctl`` verb on the unit. If permission is denied, retry with ``sudo``."""
     argv = (*binding.systemctl, "--no-ask-password", verb, binding.unit)
-    said = await tools.run(argv, RESTART_TIMEOUT_S, begun)
-    denied = any(word in said.errors.lower() for word in _DENIED)
-    if said.code and denied and not binding.user and identity.own_uid() and files.which("sudo"):
+    completed = await tools.run(argv, RESTART_TIMEOUT_S, begun)
+    denied = any(word in completed.errors.lower() for word in _DENIED)
+    if (
+        completed.code
+        and denied
+        and not binding.user
+        and identity.own_uid()
+        and files.which("sudo")
+    ):
         sudo = ("sudo", "--non-interactive", "systemctl", verb, binding.unit)
         return await tools.run(sudo, RESTART_TIMEOUT_S, begun)
-    return said
+    return completed

@@ -73,7 +73,9 @@ class UnitEvents(EventStream):
         """Whether no unit can have changed since ``reading`` was last entered."""
         if asyncio.get_running_loop().time() >= self._current_until_s:
             return False
-        return self._hears() or (bool(self._switches) and self._switches == self._count_switches())
+        return self._is_streaming() or (
+            bool(self._switches) and self._switches == self._count_switches()
+        )
 
     @asynccontextmanager
     async def reading(self) -> AsyncGenerator[None]:
@@ -82,7 +84,7 @@ class UnitEvents(EventStream):
         if self._is_running:
             self._current_until_s = asyncio.get_running_loop().time() + MAX_UNCHANGED_S
         yield
-        if self._is_running and not self._hears():
+        if self._is_running and not self._is_streaming():
             for _ in range(SETTLE_TRIES):
                 if all(it and it.state == "S" for it in map(read_process_stat, self._manager())):
                     self._switches = self._count_switches()
@@ -97,7 +99,7 @@ class UnitEvents(EventStream):
         """Make the next poll ask systemd."""
         self._current_until_s = 0.0
 
-    async def _hear(self) -> None:
+    async def _listen(self) -> None:
         reader, writer = await asyncio.open_unix_connection(self._socket)
         self._rest, self._signals = b"", {}
         try:
@@ -117,8 +119,8 @@ class UnitEvents(EventStream):
     def _is_change(self, chunk: bytes) -> bool:
         data, at, is_change = self._rest + chunk, 0, False
         while len(data) - at >= 16:
-            order = "<" if data[at : at + 1] == b"l" else ">"
-            body, _, fields = struct.unpack_from(f"{order}III", data, at + 4)
+            byte_order = "<" if data[at : at + 1] == b"l" else ">"
+            body, _, fields = struct.unpack_from(f"{byte_order}III", data, at + 4)
             if body + fields > MAX_SIGNAL_BYTES:
                 raise EOFError
             body_at = at + 16 + fields + -fields % 8
@@ -127,7 +129,9 @@ class UnitEvents(EventStream):
             if path := _CHANGED.search(data, at, body_at):
                 name = _ESCAPED.sub(lambda it: bytes([int(it[1], 16)]), path[1])
                 if (unit := name.decode(errors="replace")) in self._units():
-                    is_change |= self._changes(unit, _parse(data[body_at : body_at + body], order))
+                    is_change |= self._changes(
+                        unit, _parse(data[body_at : body_at + body], byte_order)
+                    )
             at = body_at + body
         self._rest = data[at:]
         return is_change
@@ -166,7 +170,7 @@ class _Signal(NamedTuple):
     """All other properties, still encoded."""
 
 
-def _parse(body: bytes, order: str) -> _Signal:
+def _parse(body: bytes, byte_order: str) -> _Signal:
     """Split a signal's body. Each property starts at a multiple of eight bytes."""
     interface = body[4:].partition(b"\0")[0]
     first = 4 + len(interface) + 1
@@ -174,7 +178,7 @@ def _parse(body: bytes, order: str) -> _Signal:
     start = body.find(_STATUS_TEXT) - 4
     if start < first or start + 24 > len(body):
         return _Signal(interface, None, body)
-    end = start + 24 + struct.unpack_from(f"{order}I", body, start + 20)[0] + 1
+    end = start + 24 + struct.unpack_from(f"{byte_order}I", body, start + 20)[0] + 1
     return _Signal(interface, body[start + 24 : end], body[first:start] + body[end + -end % 8 :])
 
 

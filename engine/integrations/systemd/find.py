@@ -29,7 +29,7 @@ _SHOW = ("show", "--all", f"--property={','.join(inventory.PROPERTIES)}", "*.ser
 
 
 def questions(
-    _where: DiscoveryOptions, _tell: Callable[[DiscoveryResult], None]
+    _where: DiscoveryOptions, _on_result: Callable[[DiscoveryResult], None]
 ) -> list[Awaitable[DiscoveryResult]]:
     """Return the discovery queries: for the system's systemd, this user's and, for root, all users'."""
     facts_of = partial(_facts, HostSockets(), _where)

@@ -64,7 +64,7 @@ def _service(unit: Unit, facts: UnitFacts, owner: str) -> DiscoveredService:
         resource |= {"user": True, "owner": owner} if owner else {"user": True}
     return DiscoveredService(
         name=name.removesuffix(".service").removesuffix("@-"),
-        place=f"systemd {owner or '--user'}" if facts.is_user_unit else "systemd",
+        location=f"systemd {owner or '--user'}" if facts.is_user_unit else "systemd",
         resource=resource,
         state=_state(unit, is_job=is_job),
         job=is_job,

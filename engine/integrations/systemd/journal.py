@@ -49,9 +49,9 @@ class JournalUnit:
         self._unit = unit
 
     @property
-    def trouble(self) -> str:
+    def problem(self) -> str:
         """Why ``journalctl`` is not running, or an empty string."""
-        return self._journal.command.trouble
+        return self._journal.command.problem
 
     @property
     def lost(self) -> int:

@@ -26,11 +26,11 @@ def journalctl(
     """
     whose = ("--user", *(f"--user-unit={unit}" for unit in units)) if user else ()
     own = whose or tuple(f"--unit={unit}" for unit in units)
-    asked = own if uid is None else user_unit_matches(units, uid)
+    matches = own if uid is None else user_unit_matches(units, uid)
 
     def argv(since_s: int) -> Sequence[str]:
         begin = f"--since=@{since_s}" if since_s else "--lines=0"
         # Without --all, a field of more than 4,096 bytes is printed as null.
-        return ("journalctl", "--output=json", "--all", "--follow", "--quiet", begin, *asked)
+        return ("journalctl", "--output=json", "--all", "--follow", "--quiet", begin, *matches)
 
     return argv

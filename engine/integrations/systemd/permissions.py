@@ -19,12 +19,12 @@ _POLKIT = """polkit.addRule(function (action, subject) {{
 """
 
 
-def rights(bindings: Iterable[Systemd], user: str) -> Iterator[RequiredPermission]:
+def permissions(bindings: Iterable[Systemd], user: str) -> Iterator[RequiredPermission]:
     """Yield the permissions that ``user`` needs for system units. User units need none."""
     units = [it.unit for it in bindings if not it.user]
     if units and user != "root":
-        place = f"/etc/polkit-1/rules.d/50-{ACCOUNT}.rules"
-        yield RequiredPermission("restart systemd units", place, polkit_rule(units, user))
+        rules_path = f"/etc/polkit-1/rules.d/50-{ACCOUNT}.rules"
+        yield RequiredPermission("restart systemd units", rules_path, polkit_rule(units, user))
         what = "restart systemd units if polkit is older than 0.106 and does not support rules"
         yield RequiredPermission(what, f"/etc/sudoers.d/{ACCOUNT}", sudoers_line(units, user))
 

@@ -100,7 +100,7 @@ class UnitReader:
         """For each inactive unit, its properties and the result of ``_read_purpose``."""
         self._longest_ms: dict[str, int] = {}
 
-    async def look(
+    async def poll(
         self, bindings: Mapping[str, Systemd]
     ) -> dict[str, ObservedState | StateUnavailableError]:
         """Return the current state of each service in ``bindings``, which share one systemd.
@@ -135,10 +135,10 @@ class UnitReader:
         if before and before.units == units and self._is_settled and self.events.is_unchanged:
             return before
         self._is_settled = False
-        asked = (*systemctl, "show", f"--property={','.join(PROPERTIES)}", *units)
+        argv = (*systemctl, "show", f"--property={','.join(PROPERTIES)}", *units)
         by_hand = " ".join((*systemctl, "status", *units[:1]))
         async with self.events.reading():
-            shown = units_in(await tools.tool_stdout(asked, mend=by_hand))
+            shown = units_in(await tools.tool_stdout(argv, fix=by_hand))
             if len(shown) != len(units):
                 raise StateUnavailableError(
                     "systemctl returned different units than were requested"
@@ -218,8 +218,8 @@ class UnitReader:
         run, by_itself = self._announced.get(binding.unit, ("", False))
         if run != seen.run:
             ids = (EXITED_MESSAGE_ID, DEACTIVATED_MESSAGE_ID, STOPPING_MESSAGE_ID)
-            said = await _journal(binding, 4, *ids, f"INVOCATION_ID={seen.run}")
-            by_itself = ended_by_itself(said)
+            journal = await _journal(binding, 4, *ids, f"INVOCATION_ID={seen.run}")
+            by_itself = ended_by_itself(journal)
             self._announced[binding.unit] = (seen.run, by_itself)
         return by_itself
 
@@ -227,8 +227,8 @@ class UnitReader:
 @reading("systemd.purpose", key=lambda it: [*it.systemctl, it.unit], is_optional=True)
 async def _read_purpose(binding: Systemd, /) -> tuple[dict[str, str], bool]:
     """Return the properties in ``PURPOSE``, and whether a package has installed the unit."""
-    asked = (*binding.systemctl, "show", f"--property={','.join(PURPOSE)}", binding.unit)
-    unit = {"Id": binding.unit, **units_in(await tools.tool_stdout(asked))[0]}
+    argv = (*binding.systemctl, "show", f"--property={','.join(PURPOSE)}", binding.unit)
+    unit = {"Id": binding.unit, **units_in(await tools.tool_stdout(argv))[0]}
     package = await asyncio.to_thread(package_of, definition_of(unit))
     return unit, came_with_package(unit, UnitFacts(package=package))
 

@@ -111,7 +111,7 @@ def state_from_systemd(
         return ObservedState(
             False, shown.get("InvocationID", ""), exit="starting", phase=OrchestratorPhase.STARTING
         )
-    look = ObservedState(
+    observed = ObservedState(
         alive,
         shown.get("InvocationID", ""),
         pid,
@@ -124,14 +124,14 @@ def state_from_systemd(
     )
     if has_ended_cleanly(shown) and _starts_on_demand(shown, triggers_down):
         return msgspec.structs.replace(
-            look, exit=ON_DEMAND, on_purpose=False, phase=OrchestratorPhase.ENDED
+            observed, exit=ON_DEMAND, on_purpose=False, phase=OrchestratorPhase.ENDED
         )
-    if has_ended_cleanly(shown) and _is_timed(shown) and not (look.run or started_us):
-        return msgspec.structs.replace(look, exit=NOT_RUN_YET, on_purpose=False)
+    if has_ended_cleanly(shown) and _is_timed(shown) and not (observed.run or started_us):
+        return msgspec.structs.replace(observed, exit=NOT_RUN_YET, on_purpose=False)
     if has_ended_cleanly(shown) and shown.get("Result") != "success":
-        is_job = look.phase is OrchestratorPhase.ENDED
-        return msgspec.structs.replace(look, exit=SKIPPED, on_purpose=not is_job)
-    return look
+        is_job = observed.phase is OrchestratorPhase.ENDED
+        return msgspec.structs.replace(observed, exit=SKIPPED, on_purpose=not is_job)
+    return observed
 
 
 def _is_timed(shown: Mapping[str, str]) -> bool:
@@ -178,11 +178,11 @@ def _phase(shown: Mapping[str, str], *, alive: bool) -> OrchestratorPhase:
 
 def last_exit_in(journal: str) -> str:
     """Return the latest exit in the journal (``-o json``), or an empty string if there is none."""
-    for said in reversed(_entries(journal)):
-        how = _ENDED.get(str(said.get("EXIT_CODE")))
+    for entry in reversed(_entries(journal)):
+        how = _ENDED.get(str(entry.get("EXIT_CODE")))
         if how:
-            return f"{how} {said.get('EXIT_STATUS')}"
-        if said.get("MESSAGE_ID") == DEACTIVATED_MESSAGE_ID:
+            return f"{how} {entry.get('EXIT_STATUS')}"
+        if entry.get("MESSAGE_ID") == DEACTIVATED_MESSAGE_ID:
             return CLEAN_EXIT
     return ""
 
@@ -195,9 +195,10 @@ def entry_times_ms(journal: str) -> tuple[int, ...]:
 
 def ended_by_itself(journal: str) -> bool:
     """Check whether the journal shows an exit but no stop request."""
-    said = {str(it.get("MESSAGE_ID")) for it in _entries(journal)}
+    message_ids = {str(it.get("MESSAGE_ID")) for it in _entries(journal)}
     return (
-        bool(said & {EXITED_MESSAGE_ID, DEACTIVATED_MESSAGE_ID}) and STOPPING_MESSAGE_ID not in said
+        bool(message_ids & {EXITED_MESSAGE_ID, DEACTIVATED_MESSAGE_ID})
+        and STOPPING_MESSAGE_ID not in message_ids
     )
 
 

@@ -49,12 +49,12 @@ class McpClient:
             "clientInfo": _NAME,
         }
         try:
-            said = await self.ask("initialize", greeting)
+            server_info = await self.ask("initialize", greeting)
         except McpErrorResponse as refusal:
             await self._without_greeting(refusal)
             return
-        if said.get("protocolVersion") not in messages.VERSIONS:
-            raise Malformed(f"the server supports only MCP {said.get('protocolVersion')}")
+        if server_info.get("protocolVersion") not in messages.VERSIONS:
+            raise Malformed(f"the server supports only MCP {server_info.get('protocolVersion')}")
         await self._wire.send(messages.notification("notifications/initialized"))
 
     async def _without_greeting(self, refusal: McpErrorResponse) -> None:
@@ -99,9 +99,9 @@ class McpClient:
             Malformed: The server returned an error, disconnected or sent an invalid message.
         """
         self._number += 1
-        asked = messages.request(self._number, method, {**params, **self._about})
+        request = messages.request(self._number, method, {**params, **self._about})
         form = self._forms.get(str(params.get("name")), {})
-        await self._wire.send(asked, stateless.headers_of(asked, form))
+        await self._wire.send(request, stateless.headers_of(request, form))
         while True:
             message = await self._wire.receive()
             if message.method:
@@ -116,13 +116,13 @@ class McpClient:
                     )
                 return result
 
-    async def _decline(self, asked: messages.JsonRpcMessage) -> None:
+    async def _decline(self, request: messages.JsonRpcMessage) -> None:
         """Answer a ping from the server, and reject its other requests, such as for a model or files."""
-        if asked.method == "ping":
-            await self._wire.send(messages.success_response(asked.id, {}))
-        elif asked.id is not msgspec.UNSET:
+        if request.method == "ping":
+            await self._wire.send(messages.success_response(request.id, {}))
+        elif request.id is not msgspec.UNSET:
             await self._wire.send(
                 messages.error_response(
-                    asked.id, messages.NO_SUCH_METHOD, "this client supports no server requests"
+                    request.id, messages.NO_SUCH_METHOD, "this client supports no server requests"
                 )
             )

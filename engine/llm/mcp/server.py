@@ -96,33 +96,33 @@ class McpServer:
                 messages.error_response(None, messages.PARSE_ERROR, str(error))
             )
         # Ignore notifications, and also responses, since this server sends no requests.
-        asked = [it for it in found if it.method and it.id is not msgspec.UNSET]
-        answers = [self._answer(it) for it in asked]
+        requests = [it for it in found if it.method and it.id is not msgspec.UNSET]
+        answers = [self._answer(it) for it in requests]
         if not answers:
             return b""
         if line.lstrip().startswith(b"["):
             return msgspec.json.encode(answers) + b"\n"
         return messages.encode_line(answers[0])
 
-    def _answer(self, asked: JsonRpcMessage) -> JsonRpcMessage:
-        about = asked.params.get("_meta")
+    def _answer(self, request: JsonRpcMessage) -> JsonRpcMessage:
+        about = request.params.get("_meta")
         about = about if isinstance(about, dict) else {}
-        is_greeted = stateless.VERSION not in about and asked.method != "server/discover"
-        if not is_greeted and (objection := _validate_stateless_request(asked, about)):
+        is_greeted = stateless.VERSION not in about and request.method != "server/discover"
+        if not is_greeted and (objection := _validate_stateless_request(request, about)):
             return objection
         try:
-            result = self._result(asked.method, asked.params)
+            result = self._result(request.method, request.params)
         except Malformed as error:
             code = messages.INVALID_PARAMS
-            if asked.method == "resources/read" and is_greeted:
+            if request.method == "resources/read" and is_greeted:
                 code = messages.RESOURCE_NOT_FOUND
-            return messages.error_response(asked.id, code, str(error))
+            return messages.error_response(request.id, code, str(error))
         if result is None:
             return messages.error_response(
-                asked.id, messages.NO_SUCH_METHOD, f"unknown method {asked.method}"
+                request.id, messages.NO_SUCH_METHOD, f"unknown method {request.method}"
             )
         return messages.success_response(
-            asked.id, result if is_greeted else self._by_itself(asked, result)
+            request.id, result if is_greeted else self._by_itself(request, result)
         )
 
     def _result(self, method: str, params: dict[str, Any]) -> dict[str, Any] | None:
@@ -168,28 +168,28 @@ class McpServer:
         values = {} if found.data is None else {"structuredContent": found.data}
         return {**_text(found.text), **values, "isError": found.is_error}
 
-    def _by_itself(self, asked: JsonRpcMessage, result: dict[str, Any]) -> dict[str, Any]:
+    def _by_itself(self, request: JsonRpcMessage, result: dict[str, Any]) -> dict[str, Any]:
         """Return ``result`` with the extra fields that MCP's stateless protocol revision requires."""
         # Results must not be cached or shared: incidents change constantly and are private.
-        kept = {} if asked.method == "tools/call" else {"ttlMs": 0, "cacheScope": "private"}
+        kept = {} if request.method == "tools/call" else {"ttlMs": 0, "cacheScope": "private"}
         about = {f"{stateless.PREFIX}serverInfo": self._name}
         return {**result, **kept, "resultType": stateless.COMPLETE, "_meta": about}
 
 
 def _validate_stateless_request(
-    asked: JsonRpcMessage, about: Mapping[str, Any]
+    request: JsonRpcMessage, about: Mapping[str, Any]
 ) -> JsonRpcMessage | None:
     """Return an error response if a stateless request has missing or unsupported metadata."""
     missing = [it for it in (stateless.VERSION, stateless.CAPABILITIES) if it not in about]
     if missing:
         why = f"_meta lacks {' and '.join(missing)}"
-        return messages.error_response(asked.id, messages.INVALID_PARAMS, why)
+        return messages.error_response(request.id, messages.INVALID_PARAMS, why)
     wanted = about[stateless.VERSION]
     if wanted == stateless.REVISION:
         return None
     spoken = {"supported": [stateless.REVISION, *messages.VERSIONS], "requested": wanted}
     why = f"MCP {wanted} is not supported"
-    return messages.error_response(asked.id, stateless.UNSUPPORTED, why, spoken)
+    return messages.error_response(request.id, stateless.UNSUPPORTED, why, spoken)
 
 
 def _text(text: str) -> dict[str, Any]:

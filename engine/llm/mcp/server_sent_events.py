@@ -15,7 +15,7 @@ class SseParser:
         """Start with no events received."""
         self.last = ""
         """The id of the last event, used to resume the stream. Empty if the server sends no ids."""
-        self.pause_s = 1.0
+        self.reconnect_delay_s = 1.0
         """Seconds to wait before reconnecting."""
         self._data: list[bytes] = []
         self._size = 0
@@ -39,7 +39,7 @@ class SseParser:
             case b"id":
                 self.last = _parse_event_id(value)
             case b"retry" if value.isdigit() and len(value) < 9:
-                self.pause_s = min(int(value) / 1_000, MAX_RETRY_DELAY_S)
+                self.reconnect_delay_s = min(int(value) / 1_000, MAX_RETRY_DELAY_S)
             case _:
                 pass  # Ignore comments and the event type.
         return b""

@@ -28,20 +28,20 @@ def request_metadata(client: Mapping[str, str]) -> dict[str, Any]:
     return {VERSION: REVISION, f"{PREFIX}clientInfo": dict(client), CAPABILITIES: {}}
 
 
-def headers_of(asked: JsonRpcMessage, schema: Mapping[str, Any]) -> dict[str, str]:
+def headers_of(request: JsonRpcMessage, schema: Mapping[str, Any]) -> dict[str, str]:
     """Return the HTTP headers that stateless MCP requires for the given request.
 
     They repeat fields of the request, such as its method and tool name. ``schema`` is the input
     schema of the tool being called.
     """
-    about = asked.params.get("_meta", {})
+    about = request.params.get("_meta", {})
     if VERSION not in about:
         return {}
-    headers = {"MCP-Protocol-Version": about[VERSION], "Mcp-Method": asked.method}
-    if name := asked.params.get("name", asked.params.get("uri")):
+    headers = {"MCP-Protocol-Version": about[VERSION], "Mcp-Method": request.method}
+    if name := request.params.get("name", request.params.get("uri")):
         headers["Mcp-Name"] = _value(name)
     for header, path in header_parameters(schema).items():
-        found: Any = asked.params.get("arguments")
+        found: Any = request.params.get("arguments")
         for step in path:
             found = found.get(step) if isinstance(found, dict) else None
         if found is not None:

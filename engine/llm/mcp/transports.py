@@ -116,31 +116,31 @@ async def open_stdio_transport(
         for name in (*_INHERITED_VARIABLES, *environment)
         if name in os.environ
     }
-    with TemporaryFile() as complaints:
-        async with _child(command, seen, complaints) as wire:
+    with TemporaryFile() as stderr:
+        async with _child(command, seen, stderr) as wire:
             try:
                 yield wire
             except Malformed as error:
-                raise Malformed(f"{error}{_last_stderr_line(complaints)}") from None
+                raise Malformed(f"{error}{_last_stderr_line(stderr)}") from None
 
 
-def _last_stderr_line(complaints: IO[bytes]) -> str:
+def _last_stderr_line(stderr: IO[bytes]) -> str:
     """Format the last line of a server's stderr, which usually explains why it exited."""
-    complaints.seek(max(0, complaints.seek(0, os.SEEK_END) - _MAX_ERROR_BYTES))
-    lines = complaints.read().decode(errors="replace").strip().splitlines()
+    stderr.seek(max(0, stderr.seek(0, os.SEEK_END) - _MAX_ERROR_BYTES))
+    lines = stderr.read().decode(errors="replace").strip().splitlines()
     return f"; its last error line: {redact_example(lines[-1])}" if lines else ""
 
 
 @asynccontextmanager
 async def _child(
-    command: Sequence[str], seen: Mapping[str, str], complaints: IO[bytes]
+    command: Sequence[str], seen: Mapping[str, str], stderr: IO[bytes]
 ) -> AsyncGenerator[McpTransport]:
     try:
         child = await asyncio.create_subprocess_exec(
             *command,
             stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
-            stderr=complaints,
+            stderr=stderr,
             env=seen,
             limit=messages.MAX_BYTES,
             start_new_session=True,
@@ -176,19 +176,21 @@ class StreamableHttpTransport:
 
     async def send(self, message: JsonRpcMessage, headers: Mapping[str, str] = NO_HEADERS) -> None:
         """POST ``message`` to the server. Use ``receive`` to read the response."""
-        response = await self._asked(
+        response = await self._request(
             "POST", {**self._headers, **headers}, messages.encode_line(message)
         )
         if response.status >= 300:
-            said = b""
+            error_body = b""
             with suppress(aiohttp.ClientError):
-                said = await read_up_to(_MAX_ERROR_BYTES, response.content)
+                error_body = await read_up_to(_MAX_ERROR_BYTES, response.content)
             response.release()
-            if refusal := _json_rpc_error(said, message):
+            if refusal := _json_rpc_error(error_body, message):
                 self._waiting = [refusal]
                 return
-            told = f"{response.status} {response.reason}: {said.decode(errors='replace')}"
-            raise Malformed(f"{self._url} returned {told}")
+            error_text = (
+                f"{response.status} {response.reason}: {error_body.decode(errors='replace')}"
+            )
+            raise Malformed(f"{self._url} returned {error_text}")
         if _SESSION in response.headers:
             self._headers[_SESSION] = response.headers[_SESSION]
         if message.method and message.id is not msgspec.UNSET:
@@ -197,7 +199,7 @@ class StreamableHttpTransport:
         else:
             response.release()
 
-    async def _asked(
+    async def _request(
         self, method: str, headers: Mapping[str, str], body: bytes | None = None
     ) -> aiohttp.ClientResponse:
         try:
@@ -212,7 +214,7 @@ class StreamableHttpTransport:
         """Return the next message of the current response."""
         while not self._waiting:
             self._waiting = messages.read_server_messages(await self._more())
-        return self._heard(self._waiting.pop(0))
+        return self._process_message(self._waiting.pop(0))
 
     async def _more(self) -> bytes:
         if self._response is None:
@@ -248,18 +250,18 @@ class StreamableHttpTransport:
             self._events.cut_off()
             if not self._events.last:
                 raise Malformed(why)
-            await asyncio.sleep(max(self._events.pause_s, _MIN_RECONNECT_DELAY_S))
+            await asyncio.sleep(max(self._events.reconnect_delay_s, _MIN_RECONNECT_DELAY_S))
             headers = {
                 **self._headers,
                 "Accept": "text/event-stream",
                 "Last-Event-ID": self._events.last,
             }
-            self._response = await self._asked("GET", headers)
+            self._response = await self._request("GET", headers)
             if self._response.content_type != "text/event-stream" or self._response.status != 200:
                 raise Malformed(f"{why}, and resuming failed with status {self._response.status}")
         raise Malformed("the server sent no response")
 
-    def _heard(self, message: JsonRpcMessage) -> JsonRpcMessage:
+    def _process_message(self, message: JsonRpcMessage) -> JsonRpcMessage:
         version = (message.result or {}).get("protocolVersion")
         if isinstance(version, str):
             self._headers[_VERSION] = version  # All later requests must send this header.
@@ -296,10 +298,10 @@ async def open_http_transport(url: str, token_variable: str) -> AsyncGenerator[M
             wire.close()
 
 
-def _json_rpc_error(said: bytes, asked: JsonRpcMessage) -> JsonRpcMessage | None:
+def _json_rpc_error(body: bytes, request: JsonRpcMessage) -> JsonRpcMessage | None:
     """Return the JSON-RPC error in the body of an HTTP error response, or None."""
     try:
-        found = messages.read(said)
+        found = messages.read(body)
     except Malformed:
         return None
-    return msgspec.structs.replace(found, id=asked.id) if found.error is not None else None
+    return msgspec.structs.replace(found, id=request.id) if found.error is not None else None

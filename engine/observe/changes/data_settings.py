@@ -49,7 +49,7 @@ _ABOUT_DATA = re.compile(
     r"data|stor(?:e|age)|sql|postgres|mongo|redis|maria|elastic|kafka|bucket|dir(?![a-z])|path|(?<![a-z])(?:db|pg)"
     r"|(?<![a-z])(?<!^http.)(?<!^server.)(?<!^app.)(?<!^web.)(?<!^host.)(?<=[a-z][_.-])port"
 )
-_NAMES_PLACE = _words(
+_NAMES_LOCATION = _words(
     r"\w*db|dsn|ur[il]|host|hostname|addr|address|endpoint|node|cluster|shard|primary|master|replica"
     r"|directory|folder|file|filename|root|home|location|disk|volume|mount|upload|media|s3|blob|repo"
     r"|schema|table|collection|index|keyspace|namespace|prefix|suffix|queue|topic|stream|broker|vhost"
@@ -251,4 +251,4 @@ def _is_tuning(name: str) -> bool:
 
 
 def _suggests_store(name: str) -> bool:
-    return bool(_ABOUT_DATA.search(name) or _NAMES_PLACE.search(name))
+    return bool(_ABOUT_DATA.search(name) or _NAMES_LOCATION.search(name))

@@ -109,8 +109,8 @@ def summary_of(old: Part | None, new: Part | None, diff: str, redact: Redactor) 
     if part.format is ContentFormat.VARIABLES and names:
         listed, more = ", ".join(names[:MAX_NAMED_VARIABLES]), names[MAX_NAMED_VARIABLES:]
         listed += f" and {len(more)} more" if more else ""
-        place = f" in {name}" if "/" in name else ""
-        return f"The {'variables' if names[1:] else 'variable'} {listed} changed{place}"
+        location = f" in {name}" if "/" in name else ""
+        return f"The {'variables' if names[1:] else 'variable'} {listed} changed{location}"
     return f"{subject} changed"
 
 

@@ -74,9 +74,9 @@ class ServiceHistory(msgspec.Struct, omit_defaults=True):
 
     def find_state(self, parts: Mapping[str, Digest]) -> Digest | None:
         """Return the saved state that has exactly these parts. The current and the healthy one come first."""
-        order = (self.current, self.healthy, *reversed(self.states))
+        candidates = (self.current, self.healthy, *reversed(self.states))
         return next(
-            (it for it in order if it in self.states and self.states[it].parts == parts), None
+            (it for it in candidates if it in self.states and self.states[it].parts == parts), None
         )
 
     def enter(self, state: Digest, parts: dict[str, Digest], at_ms: int) -> None:

@@ -164,7 +164,7 @@ class LineMasker:
         text = self._mask_values(line[len(indent) :])
         for secret in self._repeated:
             text = text.replace(secret, MASK)
-        return indent + self._mask_by_look(_printable(text))
+        return indent + self._mask_by_pattern(_printable(text))
 
     def _mask_values(self, text: str) -> str:
         if self._kind is ChangeKind.SCHEMA:
@@ -188,7 +188,7 @@ class LineMasker:
             return "".join((*pieces, _mask_named(text[end:])))
         return _INLINE_VARIABLE.sub(_mask_inline, _mask_named(text))
 
-    def _mask_by_look(self, text: str) -> str:
+    def _mask_by_pattern(self, text: str) -> str:
         text = _URL_PASSWORD.sub(rf"\1{MASK}@", text)
         if self._kind in _DIGEST_KINDS:
             return self._redact(_DIGEST.sub(r"\1", text))

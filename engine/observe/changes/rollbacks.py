@@ -25,7 +25,7 @@ def changes_of_rollback(
     action: RollBack, not_after_ms: int, changes: Iterable[Change]
 ) -> RollbackChanges | None:
     """Return the changes of the completed ``action``, whose certificate expires at ``not_after_ms``."""
-    started_ms = action.generation.started_ms
+    started_ms = action.process_instance.started_ms
     releases = (
         it
         for it in changes
@@ -40,7 +40,7 @@ def changes_of_rollback(
         versions = (it.old_version, it.new_version)
         # A service manager may name a release differently than the observer does.
         is_return = before is not None and versions == (before.new_version, before.old_version)
-        if versions == (action.generation.release, action.to_release) or (
+        if versions == (action.process_instance.release, action.to_release) or (
             is_return and at_ms > started_ms + LAG_MS
         ):
             return RollbackChanges(it, before)

@@ -145,8 +145,10 @@ class ChangeTracker:
                 self._forget_part(key)
             for part in reading.parts:
                 if not self._ignores(part.name):
-                    is_anew = part.key in reading.forgotten
-                    self._see(replace(part, changed_ms=0) if is_anew else part, observer, now_ms)
+                    is_forgotten = part.key in reading.forgotten
+                    self._see(
+                        replace(part, changed_ms=0) if is_forgotten else part, observer, now_ms
+                    )
             for key in reading.removed:
                 self._see_removal(key, observer, now_ms)
             self.read_ms[observer] = now_ms

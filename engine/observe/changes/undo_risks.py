@@ -31,7 +31,7 @@ REFUSED_REQUESTS = "refused-requests"
 """The agents add this risk, ``ALARM_ONLY`` and ``IN_PLACE`` by the effect of a change."""
 RESTORED_SECRET = "restored-secret"  # noqa: S105 - An id.
 """Marks a rollback. The undo of a saved state has a field for this."""
-RIGHTS = "rights"
+PERMISSIONS = "rights"
 """Marks an undo that changes what a service may do, or who can reach it."""
 SERVICE_DATA = "service-data"
 SUBMODULES = "submodules"
@@ -43,7 +43,7 @@ WEAKER_PROTECTION = "weaker-protection"
 MIN_NEW_RECORDS = 3
 """A writable settings file that gains this many entries at once may be where the service stores them."""
 _KINDS_WITH_RULES = (ChangeKind.CONFIG, ChangeKind.ENVIRONMENT, ChangeKind.UNIT)
-_UNIT_RIGHTS = re.compile(
+_UNIT_PERMISSIONS = re.compile(
     r"(?:user|group|supplementary_groups|ambient_capabilities|add_capability|add_device|device_allow"
     r"|publish_port|network|podman_args) "
 )
@@ -127,7 +127,7 @@ _WORDING = {
         "the rollback restores an earlier secret",
         "Check that it was not replaced because it had leaked.",
     ),
-    RIGHTS: _Wording(
+    PERMISSIONS: _Wording(
         "the undo changes the rights of the service, or who can reach it",
         "If the change restricted its user, mounts, ports or networks, the undo lifts that restriction.",
     ),
@@ -178,8 +178,8 @@ def undo_risks(current: Part | None, saved: Part | None) -> tuple[str, ...]:
             found.add(WEAKER_PROTECTION)
         elif _differs_only_in_access(current, saved):
             found.add(FILE_PERMISSIONS)
-    if _rights_in(current) != _rights_in(saved):
-        found.add(RIGHTS)
+    if _permissions_in(current) != _permissions_in(saved):
+        found.add(PERMISSIONS)
     if may_move_data(current, saved):
         found.add(DATA_LOCATION)
     if removes_credential(current, saved):
@@ -213,7 +213,7 @@ def granting_options(command: Iterable[str]) -> list[str]:
     return _LONG_OPTION.findall(" ".join(command))
 
 
-def _rights_in(part: Part | None) -> set[str]:
+def _permissions_in(part: Part | None) -> set[str]:
     """Return what a part says about the user of its service, and the options of a container that it runs."""
     if part is None or part.kind not in (*_KINDS_WITH_RULES, ChangeKind.KUBERNETES):
         return set()
@@ -223,7 +223,9 @@ def _rights_in(part: Part | None) -> set[str]:
         if part.kind is not ChangeKind.UNIT:
             continue
         is_quadlet = parents[:1] in (("container",), ("pod",))
-        if _UNIT_RIGHTS.match(text) or (is_quadlet and not _QUADLET_GRANTS_NOTHING.match(text)):
+        if _UNIT_PERMISSIONS.match(text) or (
+            is_quadlet and not _QUADLET_GRANTS_NOTHING.match(text)
+        ):
             found.add(text)
         elif _RUNS_CONTAINER.search(text):
             found.update(_CONTAINER_OPTION.findall(text))

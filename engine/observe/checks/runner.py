@@ -151,8 +151,8 @@ class CheckScheduler:
         """Run all collectors once, at the same time and in full detail, and return their results."""
         try:
             collectors = await self._add_collectors(self._current_services())
-            for turn in (-1, 0, 1):
-                group = (it for it in collectors if it.runs_last - it.runs_first == turn)
+            for phase in (-1, 0, 1):
+                group = (it for it in collectors if it.runs_last - it.runs_first == phase)
                 await asyncio.gather(*map(self._collect_once, group))
         finally:
             self._close()

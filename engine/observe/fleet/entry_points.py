@@ -19,8 +19,8 @@ def entry_services(services: Iterable[str], calls: Iterable[tuple[str, str]]) ->
         if caller in callees and callee in callees:
             callees[caller].add(callee)
     reached = {it: _reachable_from(it, callees) for it in callees}
-    asked = {it for caller, found in reached.items() for it in found if caller not in reached[it]}
-    return tuple(sorted(callees.keys() - asked, key=lambda it: (-len(reached[it]), it)))
+    called = {it for caller, found in reached.items() for it in found if caller not in reached[it]}
+    return tuple(sorted(callees.keys() - called, key=lambda it: (-len(reached[it]), it)))
 
 
 def _reachable_from(first: str, callees: Mapping[str, set[str]]) -> set[str]:
@@ -45,8 +45,8 @@ def user_facing_service(manifest: Manifest, url: str, health: Mapping[str, str])
     there = [
         it for it, page in health.items() if url and _host_and_port(page) == _host_and_port(url)
     ]
-    outside = [it.callee for it in manifest.call if manifest.spec(it.caller) is None]
-    likely = there or outside or first
+    externally_called = [it.callee for it in manifest.call if manifest.spec(it.caller) is None]
+    likely = there or externally_called or first
     return next((it for it in first if it in likely), likely[0])
 
 

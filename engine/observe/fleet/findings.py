@@ -24,7 +24,7 @@ MISSING_REPLICAS_MS = 90_000
 class OrchestratorFindingKind(StrEnum):
     """The kinds of problem that a Kubernetes object or a Docker container can have.
 
-    ``HAS_PORT``, ``HAS_PLACE``, ``FULL``, ``HIDES``, ``FORGETS`` and ``CHANGED_BESIDE`` are no
+    ``HAS_PORT``, ``DISPLACED``, ``FULL``, ``HIDES``, ``FORGETS`` and ``CHANGED_BESIDE`` are no
     longer produced. They remain so that stored data can be read.
     """
 
@@ -36,7 +36,7 @@ class OrchestratorFindingKind(StrEnum):
     """The old pods hold a single-node volume and will not stop until the new pods are ready."""
     HAS_PORT = "has-port"
     """Another workload uses the host port on every node where the pods could run."""
-    HAS_PLACE = "has-place"
+    DISPLACED = "has-place"
     """Another workload keeps the pods off the eligible nodes, by priority or by anti-affinity."""
     NO_ROOM = "no-room"
     """The eligible nodes have no free capacity."""
@@ -137,14 +137,14 @@ class OrchestratorFindingKind(StrEnum):
 class FindingExplanation(msgspec.Struct, frozen=True):
     """The description, suggested fix and properties of one kind of Kubernetes or Docker problem."""
 
-    says: str
+    phrase: str
     """The phrase that follows the object's name. It is unique to this kind.
 
     Ledgers store it. If you change it, keep the old one in ``FORMER_FINDING_PHRASES``.
     """
     remedy: str
     """The suggested fix: one imperative sentence without a full stop."""
-    restart_may_mend: bool = False
+    restart_may_fix: bool = False
     release_may_bring: bool = True
     """Whether rolling back a recent release may fix the problem."""
     may_pass: bool = False
@@ -188,7 +188,7 @@ FINDING_EXPLANATIONS: Mapping[OrchestratorFindingKind, FindingExplanation] = {
         "uses the host port that the pods need",
         "change the host port of one of the two workloads, or remove it",
     ),
-    OrchestratorFindingKind.HAS_PLACE: FindingExplanation(
+    OrchestratorFindingKind.DISPLACED: FindingExplanation(
         "keeps the pods off their eligible nodes",
         "check whether both workloads are needed, and compare their scheduling constraints",
         release_may_bring=False,
@@ -277,12 +277,12 @@ FINDING_EXPLANATIONS: Mapping[OrchestratorFindingKind, FindingExplanation] = {
     OrchestratorFindingKind.OUT_OF_MEMORY: FindingExplanation(
         "exceeded its memory limit",
         "raise the memory limit, or look for a memory leak",
-        restart_may_mend=True,
+        restart_may_fix=True,
     ),
     OrchestratorFindingKind.OUT_OF_STORAGE: FindingExplanation(
         "exceeded its ephemeral storage limit",
         "raise the storage limit, or find what fills the storage",
-        restart_may_mend=True,
+        restart_may_fix=True,
     ),
     OrchestratorFindingKind.AILS_BESIDE: FindingExplanation(
         "is missing or reports a problem, although the pods are running",
@@ -370,21 +370,21 @@ FINDING_EXPLANATIONS: Mapping[OrchestratorFindingKind, FindingExplanation] = {
     OrchestratorFindingKind.ENDS: FindingExplanation(
         "exits unexpectedly",
         "read the log of the container that exited",
-        restart_may_mend=True,
+        restart_may_fix=True,
         is_symptom=True,
         command="kubectl logs {thing} --previous",
     ),
     OrchestratorFindingKind.FAILS_PROBE: FindingExplanation(
         "fails its probe",
         "check the probe's target and timeout",
-        restart_may_mend=True,
+        restart_may_fix=True,
         may_pass=True,
         is_symptom=True,
     ),
     OrchestratorFindingKind.NOT_STARTED: FindingExplanation(
         "has not started, and no reason is reported",
         "check the scheduler, the controllers and the network plugin",
-        restart_may_mend=True,
+        restart_may_fix=True,
         may_pass=True,
         is_symptom=True,
         command="kubectl get events --sort-by=.lastTimestamp",
@@ -405,7 +405,7 @@ FINDING_EXPLANATIONS: Mapping[OrchestratorFindingKind, FindingExplanation] = {
     OrchestratorFindingKind.UNHEALTHY: FindingExplanation(
         "fails its Docker health check",
         "read the output of the health check",
-        restart_may_mend=True,
+        restart_may_fix=True,
         is_symptom=True,
         command=_SHOW_HEALTH,
         incident_after_ms=0,
@@ -428,7 +428,7 @@ FINDING_EXPLANATIONS: Mapping[OrchestratorFindingKind, FindingExplanation] = {
     OrchestratorFindingKind.HALTED: FindingExplanation(
         "is stopped by a signal",
         "resume the container, or restart it",
-        restart_may_mend=True,
+        restart_may_fix=True,
         release_may_bring=False,
         command="docker restart {name}",
         incident_after_ms=10_000,
@@ -533,7 +533,7 @@ class OrchestratorFinding(msgspec.Struct, frozen=True, forbid_unknown_fields=Tru
 
     If no pod works, it tells whether a new release has just begun to use the object at fault.
     """
-    suffers: bool = False
+    may_be_symptom: bool = msgspec.field(name="suffers", default=False)
     """Whether another failure, which is reported separately, may be the cause."""
 
     @property
@@ -560,7 +560,7 @@ class OrchestratorFinding(msgspec.Struct, frozen=True, forbid_unknown_fields=Tru
 
         The detail is shortened so that the text fits into the ledger.
         """
-        words = f"{self.thing} {self.meaning.says}"
+        words = f"{self.thing} {self.meaning.phrase}"
         detail = self.detail[: max(0, MAX_TEXT - len(words) - len(" ()"))]
         return f"{words} ({detail})" if detail else words
 
@@ -569,7 +569,7 @@ def in_current_wording(words: str) -> str:
     """Return the text of a finding with an earlier release's phrase replaced by the current one."""
     for kind, former in FORMER_FINDING_PHRASES.items():
         if words.partition(" (")[0].endswith(f" {former}"):
-            current = FINDING_EXPLANATIONS[OrchestratorFindingKind(kind)].says
+            current = FINDING_EXPLANATIONS[OrchestratorFindingKind(kind)].phrase
             return words.replace(f" {former}", f" {current}", 1)
     return words
 
@@ -578,7 +578,7 @@ def finding_in_text(words: str) -> OrchestratorFinding | None:
     """Return the kind and the object of the finding that a text without a citation describes, or None."""
     words = in_current_wording(words)
     for kind, meaning in FINDING_EXPLANATIONS.items():
-        thing, phrase, _ = words.partition(f" {meaning.says}")
+        thing, phrase, _ = words.partition(f" {meaning.phrase}")
         if phrase:
             return OrchestratorFinding(kind, thing)
     return None

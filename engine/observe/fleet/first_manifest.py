@@ -19,7 +19,7 @@ class _Call(msgspec.Struct):
     protocol: str
 
 
-class _Objective(msgspec.Struct):
+class _Slo(msgspec.Struct):
     subject: str
     availability_permille: int
     latency_ms: int
@@ -28,7 +28,7 @@ class _Objective(msgspec.Struct):
 
 class _Manifest(msgspec.Struct):
     name: str
-    objective: _Objective
+    slo: _Slo = msgspec.field(name="objective")
     service: tuple[_Service, ...]
     call: tuple[_Call, ...]
     drillable: bool

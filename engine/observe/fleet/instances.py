@@ -60,7 +60,7 @@ def label_of(fleet: Manifest, entry: str) -> str:
     if len(namesakes) < 2:
         return entry
     own = next(it for it in namesakes if it.name == entry)
-    return instance_label(_plain_name(own), own.place or ENGINE_NODE)
+    return instance_label(_plain_name(own), own.node or ENGINE_NODE)
 
 
 def entry_named(fleet: Manifest, name: str) -> ServiceSpec | None:
@@ -69,13 +69,13 @@ def entry_named(fleet: Manifest, name: str) -> ServiceSpec | None:
         it
         for it in fleet.service
         for mark in "-@"
-        if name == f"{_plain_name(it)}{mark}{it.place or ENGINE_NODE}"
+        if name == f"{_plain_name(it)}{mark}{it.node or ENGINE_NODE}"
     )
     return fleet.spec(name) or next(found, None)
 
 
 def _plain_name(spec: ServiceSpec) -> str:
-    return spec.name.removesuffix(f"-{spec.place}") if spec.place else spec.name
+    return spec.name.removesuffix(f"-{spec.node}") if spec.node else spec.name
 
 
 def _index(fleet: Manifest) -> _Index:
@@ -89,7 +89,7 @@ def _index(fleet: Manifest) -> _Index:
 
 def _build_index(fleet: Manifest) -> _Index:
     by_name: dict[str, list[ServiceSpec]] = defaultdict(list)
-    for spec in sorted(fleet.service, key=lambda it: (it.place, it.name)):
+    for spec in sorted(fleet.service, key=lambda it: (it.node, it.name)):
         by_name[_plain_name(spec)].append(spec)
     calls = {(it.caller, it.callee) for it in fleet.call if it.known_by != "guess"}
     neighbours = _neighbours(fleet, calls)

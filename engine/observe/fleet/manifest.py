@@ -83,7 +83,7 @@ class ServiceSpec(ManifestSection, frozen=True):
     """Whether the service holds data that other services need. Restarting such a service counts as a riskier fix."""
     aliases: tuple[str, ...] = ()
     """Other names for the service, spelled as in telemetry or as users write them."""
-    may: dict[str, Policy] = {}
+    modes: dict[str, Policy] = msgspec.field(name="may", default={})
     """The most automatic mode that each type of fix may use on this service, even if the policy allows more."""
     bound: str = ""
     """A hash of the service's resource settings and commands, used to detect changes to them.
@@ -92,7 +92,7 @@ class ServiceSpec(ManifestSection, frozen=True):
     """
     job: bool = False
     """Whether the service is a job that runs to completion. Plans never restart a job."""
-    place: str = ""
+    node: str = msgspec.field(name="place", default="")
     """The node where the service runs. Empty for the engine's own node."""
     commands: Annotated[tuple[CommandTrigger, ...], msgspec.Meta(max_length=MAX_COMMANDS)] = ()
     """The triggers and hashes of the service's ``[[action]]`` settings. They are set automatically."""
@@ -106,15 +106,15 @@ class ServiceSpec(ManifestSection, frozen=True):
     @property
     def is_on_host(self) -> bool:
         """Whether ``[discovery]`` follows this service."""
-        return self.workload.startswith(f"{HOST_NAMESPACE}/") and not self.place
+        return self.workload.startswith(f"{HOST_NAMESPACE}/") and not self.node
 
     def __hash__(self) -> int:
-        """Return a hash that omits the unhashable dict field ``may``, so that manifests can be cache keys."""
+        """Return a hash that omits the unhashable dict field ``modes``, so that manifests can be cache keys."""
         return hash((self.name, self.kind, self.release))
 
     def word(self, repair: str) -> Policy | None:
         """Return the automation mode that operators set for the given action on this service, or None."""
-        return self.may.get(repair, self.may.get(EVERY_REPAIR))
+        return self.modes.get(repair, self.modes.get(EVERY_REPAIR))
 
     def mode(self, repair: str) -> Policy:
         """Return the most permissive automation mode that this service allows for the given action."""
@@ -136,7 +136,7 @@ class CallSpec(ManifestSection, frozen=True):
     """Whether the running instance found the call. It is set automatically."""
 
 
-class Objective(ManifestSection, frozen=True):
+class Slo(ManifestSection, frozen=True):
     """A service level objective (SLO), which the probe checks."""
 
     subject: Name
@@ -186,7 +186,7 @@ class Manifest(ManifestSection, frozen=True):
 
     name: Name
     """The name of the fleet."""
-    objective: Objective
+    slo: Slo = msgspec.field(name="objective")
     """The fleet's main SLO."""
     service: tuple[ServiceSpec, ...]
     """The services of the fleet."""
@@ -200,7 +200,7 @@ class Manifest(ManifestSection, frozen=True):
     If so, a service's ``may`` setting overrides the policy, and a fix that has never worked on that
     service needs approval.
     """
-    promise: tuple[Objective, ...] = ()
+    extra_slos: tuple[Slo, ...] = msgspec.field(name="promise", default=())
     """Additional SLOs besides the main one."""
     permit: tuple[Permit, ...] = ()
     """The actions that a node may run while it is partitioned from the swarm."""
@@ -232,9 +232,9 @@ class Manifest(ManifestSection, frozen=True):
         )
 
     @property
-    def promises(self) -> tuple[Objective, ...]:
-        """All SLOs of the fleet, starting with the one in the ``objective`` field."""
-        return (self.objective, *self.promise)
+    def slos(self) -> tuple[Slo, ...]:
+        """All SLOs of the fleet, starting with the one in the ``slo`` field."""
+        return (self.slo, *self.extra_slos)
 
     @property
     def format(self) -> int:
@@ -243,9 +243,9 @@ class Manifest(ManifestSection, frozen=True):
             return 5
         if self.has_workloads:
             return 4
-        if self.promise or self.permit or self.objective.service:
+        if self.extra_slos or self.permit or self.slo.service:
             return 3
-        if any(it.job or it.place for it in self.service):
+        if any(it.job or it.node for it in self.service):
             return 3
         return 1 if _fits_first_format(self) else 2
 
@@ -254,17 +254,19 @@ class Manifest(ManifestSection, frozen=True):
         """The manifest's hash, by which the genesis refers to it."""
         return digest_of("fleet", encode(self))
 
-    def digest_in(self, fold: int) -> Digest:
+    def digest_in(self, format_version: int) -> Digest:
         """Return the manifest's hash as computed in the given version of the ledger format.
 
         Version 1 omits the fields that were added later.
         """
-        return first_digest(self) if fold == 1 and _fits_first_format(self) else self.digest
+        return (
+            first_digest(self) if format_version == 1 and _fits_first_format(self) else self.digest
+        )
 
     @property
     def watched(self) -> Manifest:
         """This manifest without its autonomy settings, which do not affect monitoring."""
-        services = tuple(msgspec.structs.replace(spec, may={}) for spec in self.service)
+        services = tuple(msgspec.structs.replace(spec, modes={}) for spec in self.service)
         return msgspec.structs.replace(self, service=services, earns_trust=False)
 
     def with_host_watch(self, watch: WatchedNamespace) -> Manifest:
@@ -292,7 +294,7 @@ class Manifest(ManifestSection, frozen=True):
         spec = self.spec(name)
         if spec is None or spec.job:
             return False
-        serves_users = any(it.service == name for it in self.promises)
+        serves_users = any(it.service == name for it in self.slos)
         return serves_users or name in _index_of(self).called
 
     def callers_of(self, name: str) -> tuple[ServiceName, ...]:
@@ -331,7 +333,7 @@ class _ManifestIndex:
         self.specs = {str(it.name): it for it in reversed(manifest.service)}
         names: dict[str, list[str]] = {}
         for it in manifest.service:
-            names.setdefault(it.place, []).append(it.name)
+            names.setdefault(it.node, []).append(it.name)
         self.by_node = {node: frozenset(it) for node, it in names.items()}
         # Ignore guessed calls: a service that merely starts later may have been waiting for a job.
         self.called = {str(it.callee) for it in manifest.call if it.known_by != "guess"}
@@ -354,11 +356,11 @@ def _index_of(manifest: Manifest) -> _ManifestIndex:
 
 def _fits_first_format(manifest: Manifest) -> bool:
     """Check whether the manifest uses only the fields of the first release."""
-    if manifest.earns_trust or manifest.promise or manifest.permit or manifest.objective.service:
+    if manifest.earns_trust or manifest.extra_slos or manifest.permit or manifest.slo.service:
         return False
-    if manifest.has_workloads or any(it.job or it.place or it.commands for it in manifest.service):
+    if manifest.has_workloads or any(it.job or it.node or it.commands for it in manifest.service):
         return False
-    return not any(it.aliases or it.may or it.bound for it in manifest.service) and not any(
+    return not any(it.aliases or it.modes or it.bound for it in manifest.service) and not any(
         call.known_by for call in manifest.call
     )
 
@@ -495,15 +497,15 @@ def _manifest_error(manifest: Manifest) -> str:
 
 
 def _slo_or_permit_error(manifest: Manifest, names: Collection[str]) -> str:
-    if max(len(manifest.promise), len(manifest.permit)) > MAX_SLOS:
+    if max(len(manifest.extra_slos), len(manifest.permit)) > MAX_SLOS:
         return f"more than {MAX_SLOS} SLOs or permits are listed"
-    subjects = [it.subject for it in manifest.promises]
-    for promise in manifest.promises:
-        if subjects.count(promise.subject) > 1:
-            return f"SLO {promise.subject!r} is listed twice; remove one"
-        if promise.service and promise.service not in names:
+    subjects = [it.subject for it in manifest.slos]
+    for slo in manifest.slos:
+        if subjects.count(slo.subject) > 1:
+            return f"SLO {slo.subject!r} is listed twice; remove one"
+        if slo.service and slo.service not in names:
             return (
-                f"SLO {promise.subject!r} refers to {promise.service!r}, which is not a "
+                f"SLO {slo.subject!r} refers to {slo.service!r}, which is not a "
                 "service of the fleet"
             )
     permitted = [(it.service, it.repair) for it in manifest.permit]
@@ -544,7 +546,7 @@ class ServiceStatus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     name: ServiceName
     alive: bool
     """Whether the process exists. It may still be unhealthy."""
-    generation: InstanceId | None
+    process_instance: InstanceId | None = msgspec.field(name="generation")
     """The current process instance, or the last one if the service is down."""
     exit: str = ""
     """How the last process instance exited, such as ``signal 9`` or ``code 1``. Empty while it runs."""
@@ -557,12 +559,14 @@ class ServiceStatus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     last_exit: str = ""
     """How the previous process instance exited, if the orchestrator restarted the service."""
     process: int = 0
-    """PID of the main process, if it runs on this machine. Use ``generation`` to identify the instance."""
-    complaints: Annotated[
-        tuple[OrchestratorFinding, ...], msgspec.Meta(max_length=MAX_FINDINGS)
-    ] = ()
+    """PID of the main process, if it runs on this machine. Use ``process_instance`` to identify the instance."""
+    findings: Annotated[tuple[OrchestratorFinding, ...], msgspec.Meta(max_length=MAX_FINDINGS)] = (
+        msgspec.field(name="complaints", default=())
+    )
     """The problems that keep the service from working, most significant first."""
-    dials: Annotated[tuple[RuntimeParameter, ...], msgspec.Meta(max_length=MAX_PARAMETERS)] = ()
+    parameters: Annotated[tuple[RuntimeParameter, ...], msgspec.Meta(max_length=MAX_PARAMETERS)] = (
+        msgspec.field(name="dials", default=())
+    )
     """The parameters that can be changed while the service runs."""
     blockers: Annotated[tuple[BlockingSession, ...], msgspec.Meta(max_length=MAX_BLOCKERS)] = ()
     """For a database, the sessions that block others."""
@@ -581,9 +585,14 @@ class ServiceStatus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     stops_first: bool = False
     """Whether the orchestrator ends the running instance before a new one is ready."""
 
-    def dial(self, knob: RuntimeParameterKind, about: str = "") -> RuntimeParameter | None:
+    def find_parameter(
+        self, parameter_kind: RuntimeParameterKind, about: str = ""
+    ) -> RuntimeParameter | None:
         """Return the service's runtime parameter of the given kind, or None if the service has none."""
-        return next((it for it in self.dials if (it.knob, it.about) == (knob, about)), None)
+        return next(
+            (it for it in self.parameters if (it.parameter, it.about) == (parameter_kind, about)),
+            None,
+        )
 
 
 class FleetStatus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

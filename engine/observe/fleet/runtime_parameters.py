@@ -19,7 +19,7 @@ ShortText = Annotated[str, msgspec.Meta(min_length=1, max_length=64)]
 class RuntimeParameter(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """A setting of a running service, such as its replica count, that ``SetParameter`` can change."""
 
-    knob: RuntimeParameterKind
+    parameter: RuntimeParameterKind = msgspec.field(name="knob")
     now: ShortText
     """The current value."""
     may_be: Annotated[tuple[ShortText, ...], msgspec.Meta(max_length=MAX_VALUES)] = ()

@@ -302,12 +302,12 @@ def _from_start(user: User, path: Path) -> tuple[Path, str]:
 
 
 def _error_number(pid: int) -> int:
-    deadline, pause_s = time.monotonic() + CALL_TIMEOUT_S, 0.001
+    deadline, delay_s = time.monotonic() + CALL_TIMEOUT_S, 0.001
     while not (result := os.waitpid(pid, os.WNOHANG))[0]:
         if time.monotonic() > deadline:
             os.kill(pid, signal.SIGKILL)
-        time.sleep(pause_s)
-        pause_s = min(pause_s * 1.5, 0.05)
+        time.sleep(delay_s)
+        delay_s = min(delay_s * 1.5, 0.05)
     code = os.waitstatus_to_exitcode(result[1])
     return code if code >= 0 else errno.ETIMEDOUT
 

@@ -69,8 +69,8 @@ def _objection_to_input(kind: InputKind, word: str) -> UnsafeCommandError | None
     if path.is_file() and (kind is InputKind.CODE or os.access(path, os.X_OK)):
         return _objection_to_file(path, to_run=False)
     is_code_directory = kind is InputKind.CODE and path.is_dir()
-    places = _paths_to_check(path) if is_code_directory else iter(())
-    return next(filter(None, map(_objection_to_path, places)), None)
+    paths = _paths_to_check(path) if is_code_directory else iter(())
+    return next(filter(None, map(_objection_to_path, paths)), None)
 
 
 def _objection_to_file(path: Path, *, to_run: bool) -> UnsafeCommandError | None:
@@ -80,8 +80,8 @@ def _objection_to_file(path: Path, *, to_run: bool) -> UnsafeCommandError | None
             return UnsafeCommandError(f"{path} is not a regular file; use the path of the program")
         if to_run and not os.access(path, os.X_OK):
             return UnsafeCommandError(f"{path} is not executable by this user", f"chmod +x {path}")
-        for place in _paths_to_check(path):
-            objection = _objection_to_path(place)
+        for checked_path in _paths_to_check(path):
+            objection = _objection_to_path(checked_path)
             if objection:
                 return objection
     except OSError as error:
@@ -103,17 +103,17 @@ def _paths_to_check(path: Path) -> Iterator[Path]:
     yield from resolved.parents
 
 
-def _objection_to_path(place: Path) -> UnsafeCommandError | None:
-    found = place.stat()
+def _objection_to_path(path: Path) -> UnsafeCommandError | None:
+    found = path.stat()
     # Check the owner of a symlink too, who could point it elsewhere.
-    for owner in (place.lstat().st_uid, found.st_uid):
+    for owner in (path.lstat().st_uid, found.st_uid):
         if owner not in {0, os.geteuid()}:
-            whose = f"{place} is owned by {_name_of(owner)}, not by root or this user"
-            return UnsafeCommandError(whose, f"chown -h root {place}")
+            whose = f"{path} is owned by {_name_of(owner)}, not by root or this user"
+            return UnsafeCommandError(whose, f"chown -h root {path}")
     # In a sticky directory, other users can add files but cannot replace existing ones.
     sticky = stat.S_ISDIR(found.st_mode) and found.st_mode & stat.S_ISVTX
     if found.st_mode & 0o022 and not sticky:
-        return UnsafeCommandError(f"other users can write to {place}", f"chmod go-w {place}")
+        return UnsafeCommandError(f"other users can write to {path}", f"chmod go-w {path}")
     return None
 
 

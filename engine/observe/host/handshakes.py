@@ -32,8 +32,8 @@ def handshake_all(endpoints: Iterable[Endpoint], timeout_s: float) -> dict[Endpo
     with ExitStack() as stack:
         waiting = stack.enter_context(selectors.DefaultSelector())
 
-        def collect(within_s: float) -> None:
-            for key, _ in waiting.select(within_s):
+        def collect(wait_s: float) -> None:
+            for key, _ in waiting.select(wait_s):
                 connection = key.fileobj
                 assert isinstance(connection, socket.socket)
                 found[key.data] = connection.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)

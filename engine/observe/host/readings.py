@@ -246,7 +246,7 @@ def _dispatched[**P, T](declared: Reading, function: Callable[P, T]) -> Callable
         question = declared.question(args, kwargs)
         if (answer := host.recall(question)) is not None:
             return cast(T, answer.unwrap())
-        with _asking(host, question) as result:
+        with _record_reading(host, question) as result:
             result.append(value := function(*args, **kwargs))
         return value
 
@@ -262,7 +262,7 @@ def _dispatched_async[**P, T](
         question = declared.question(args, kwargs)
         if (answer := host.recall(question)) is not None:
             return cast(T, answer.unwrap())
-        with _asking(host, question) as result:
+        with _record_reading(host, question) as result:
             result.append(value := await function(*args, **kwargs))
         return value
 
@@ -270,7 +270,7 @@ def _dispatched_async[**P, T](
 
 
 @contextmanager
-def _asking(host: Host, question: Question) -> Generator[list[object]]:
+def _record_reading(host: Host, question: Question) -> Generator[list[object]]:
     """Pass the outcome of one reading to ``host``. The readings that it uses itself are left out."""
     result: list[object] = []
     token = _is_inside.set(True)

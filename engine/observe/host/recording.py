@@ -125,7 +125,7 @@ class ReplayingHost(_VirtualTime):
         """Index ``recording``."""
         super().__init__(recording.start)
         self._readings = {it.reading for it in recording.answers}
-        self._asked = Counter[tuple[str, str]]()
+        self._query_counts = Counter[tuple[str, str]]()
         self._answers: dict[str, dict[str, list[StoredAnswer]]] = {}
         for it in recording.answers:
             by_strand = self._answers.setdefault(_key(it.reading, it.subject), {})
@@ -145,10 +145,12 @@ class ReplayingHost(_VirtualTime):
             return Answer(error=missing_answer())
         answers = by_strand.get(strand) or next(iter(by_strand.values()))
         with self._lock:
-            stored = answers[min(self._asked[strand, key], len(answers) - 1)]
-            self._asked[strand, key] += 1
+            stored = answers[min(self._query_counts[strand, key], len(answers) - 1)]
+            self._query_counts[strand, key] += 1
         self._advance(stored.elapsed_ns if strand in by_strand else 0)
-        current_strand().elapsed_ns += _wait_ns(question, self._asked[strand, key] > len(answers))
+        current_strand().elapsed_ns += _wait_ns(
+            question, self._query_counts[strand, key] > len(answers)
+        )
         classes = classes_of(question.reading)
         try:
             if stored.error is not None:

@@ -231,7 +231,7 @@ def exit_with_parent() -> None:
     _call("prctl", _SET_DEATH_SIGNAL, signal.SIGKILL, 0, 0, 0)
 
 
-def _give_up_rights(request: dict[str, Any]) -> None:
+def _drop_privileges(request: dict[str, Any]) -> None:
     drop_privileges(request["user"], request["capabilities"])
     _filter_system_calls()
 
@@ -247,7 +247,7 @@ def _run(request: dict[str, Any]) -> tuple[int, str]:
         cwd=request["directory"],
         env=request["variables"],
         start_new_session=True,
-        preexec_fn=lambda: _give_up_rights(request),
+        preexec_fn=lambda: _drop_privileges(request),
     )
     os.close(writer)
     with os.fdopen(reader, "rb") as pipe:

@@ -20,9 +20,9 @@ class PastInstance(msgspec.Struct, frozen=True):
 class ActionContext(NamedTuple):
     """What an orchestrator needs to execute an action: its ID, a directory and progress callbacks."""
 
-    order: str
+    action_id: str
     """A permanent ID of the action, for orchestrators that can store one."""
-    folder: Path
+    directory: Path
     """A directory for files that must outlive the action."""
     begin: Callable[[], None]
     """Call this just before the first change, to record that the action has started."""

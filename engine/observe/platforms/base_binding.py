@@ -80,7 +80,7 @@ class OrchestratorBinding(ParameterizedBinding, frozen=True):
     """The fields that hold a command as a list of arguments."""
 
     @property
-    def folder(self) -> str:
+    def package_name(self) -> str:
         """The name of the orchestrator's package in ``engine/integrations``."""
         return type(self).__module__.split(".")[-2]
 
@@ -118,7 +118,7 @@ class OrchestratorBinding(ParameterizedBinding, frozen=True):
         return False
 
     @property
-    def most_runs(self) -> int:
+    def max_instances(self) -> int:
         """The maximum number of replicas under overload, or 0 if the service is never scaled."""
         return 0
 

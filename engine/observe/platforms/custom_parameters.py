@@ -41,19 +41,19 @@ def check_commands(commands: Mapping[str, Sequence[str]]) -> None:
 class CustomParameter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A user-defined runtime parameter. Each command is an argument list and runs without a shell."""
 
-    knob: RuntimeParameterKind
+    parameter: RuntimeParameterKind = msgspec.field(name="knob")
     """The kind of runtime parameter."""
     read: Argv
     """The command that prints the parameter's current value, followed by ``full`` if the service has reached that
     limit. For an ``instance`` parameter it prints ``in``, ``in failing`` or ``out``.
     """
-    turn: Argv
+    set_value: Argv = msgspec.field(name="turn")
     """The command that changes the parameter. ``{value}`` in the command is replaced by the new value."""
     values: tuple[str | int, ...] = ()
     """The allowed values, starting with the normal one. A fix moves one step along the list. A ``settings`` parameter has none, because it reverts to an earlier value."""
     caller: str = ""
     """For a ``route`` parameter, the caller whose route it controls."""
-    within_s: Seconds = 10.0
+    timeout_s: Seconds = msgspec.field(name="within_s", default=10.0)
     """How long a new value may take to become active."""
     replica: ShortText | msgspec.UnsetType = msgspec.UNSET
     """For an ``instance`` parameter, the name of the replica that it takes out of the load balancer's rotation."""
@@ -61,26 +61,26 @@ class CustomParameter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     def __post_init__(self) -> None:
         """Validate the parameter as far as possible without reading any file."""
         check_commands(self.commands)
-        if not any(VALUE_PLACEHOLDER in word for word in self.turn[1:]):
+        if not any(VALUE_PLACEHOLDER in word for word in self.set_value[1:]):
             raise ValueError(f'turn has no placeholder "{VALUE_PLACEHOLDER}" for the new value')
-        if self.knob not in CONFIGURABLE_PARAMETERS:
+        if self.parameter not in CONFIGURABLE_PARAMETERS:
             raise ValueError(
-                f"knob is {self.knob}, but must be one of {', '.join(CONFIGURABLE_PARAMETERS)}"
+                f"knob is {self.parameter}, but must be one of {', '.join(CONFIGURABLE_PARAMETERS)}"
             )
-        if (self.knob is RuntimeParameterKind.ROUTE) != bool(self.caller):
+        if (self.parameter is RuntimeParameterKind.ROUTE) != bool(self.caller):
             raise ValueError(
                 'caller is required for knob = "route", and is not allowed for other parameters'
             )
-        if (self.knob is RuntimeParameterKind.INSTANCE) != bool(self.replica):
+        if (self.parameter is RuntimeParameterKind.INSTANCE) != bool(self.replica):
             raise ValueError(
                 'replica is required for knob = "instance", and is not allowed for other parameters'
             )
         self._check_values()
 
     def _check_values(self) -> None:
-        if self.knob is RuntimeParameterKind.INSTANCE and self.values:
+        if self.parameter is RuntimeParameterKind.INSTANCE and self.values:
             raise ValueError("an instance parameter takes no values, because they are in and out")
-        if self.knob is RuntimeParameterKind.SETTINGS:
+        if self.parameter is RuntimeParameterKind.SETTINGS:
             if self.values:
                 raise ValueError(
                     "a settings parameter takes no values, because it reverts to its previous value"
@@ -98,8 +98,8 @@ class CustomParameter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     def title(self) -> str:
         """The display name, such as ``admitted`` or ``route of front``."""
         if self.replica:
-            return f"{self.knob} {self.replica}"
-        return f"{self.knob} of {self.caller}" if self.caller else str(self.knob)
+            return f"{self.parameter} {self.replica}"
+        return f"{self.parameter} of {self.caller}" if self.caller else str(self.parameter)
 
     @property
     def about(self) -> str:
@@ -109,19 +109,19 @@ class CustomParameter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def commands(self) -> dict[str, tuple[str, ...]]:
-        """The commands that read and set the parameter, under the keys ``read`` and ``turn``."""
-        return {"read": self.read, "turn": self.turn}
+        """The commands that read and set the parameter, under the keys ``read`` and ``set_value``."""
+        return {"read": self.read, "turn": self.set_value}
 
     @property
     def steps(self) -> tuple[str, ...]:
         """The allowed values as strings."""
-        if self.knob is RuntimeParameterKind.INSTANCE:
+        if self.parameter is RuntimeParameterKind.INSTANCE:
             return IN_ROTATION, OUT_OF_ROTATION
         return tuple(map(str, self.values))
 
     def argv_for(self, value: str) -> tuple[str, ...]:
         """Return the command that sets ``value``."""
-        return tuple(word.replace(VALUE_PLACEHOLDER, value) for word in self.turn)
+        return tuple(word.replace(VALUE_PLACEHOLDER, value) for word in self.set_value)
 
     def allows(self, value: str, stood: Sequence[ObservedValue]) -> bool:
         """Check whether the parameter may be set to ``value``.
@@ -135,16 +135,21 @@ class CustomParameter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class ParameterizedBinding(msgspec.Struct, frozen=True, kw_only=True):
     """Base class for bindings, which can all have user-defined runtime parameters."""
 
-    dial: tuple[CustomParameter, ...] = ()
+    parameters: tuple[CustomParameter, ...] = msgspec.field(name="dial", default=())
     """The service's runtime parameters that a fix may set."""
 
-    def own_dial(self, knob: RuntimeParameterKind, about: str) -> CustomParameter | None:
+    def custom_parameter(
+        self, parameter_kind: RuntimeParameterKind, about: str
+    ) -> CustomParameter | None:
         """Return the user-defined runtime parameter of the given kind, or None if there is none.
 
         A ``route`` parameter is also identified by its calling service (``about``), and an
         ``instance`` parameter by its replica.
         """
-        return next((it for it in self.dial if (it.knob, it.about) == (knob, about)), None)
+        return next(
+            (it for it in self.parameters if (it.parameter, it.about) == (parameter_kind, about)),
+            None,
+        )
 
 
 class ObservedValue(msgspec.Struct, frozen=True):
@@ -185,20 +190,20 @@ def parameter_state(
 ) -> RuntimeParameter:
     """Return a parameter's current value and the values to which a fix may set it."""
     now = stood[-1]
-    if own.knob is RuntimeParameterKind.INSTANCE:
+    if own.parameter is RuntimeParameterKind.INSTANCE:
         # Only a failing replica may be taken out of rotation.
         may_be = {
             IN_ROTATION: (OUT_OF_ROTATION,) if is_full else (),
             OUT_OF_ROTATION: (IN_ROTATION,),
         }
         return RuntimeParameter(
-            own.knob, now.value, may_be.get(now.value, ()), own.about, now.since_ms
+            own.parameter, now.value, may_be.get(now.value, ()), own.about, now.since_ms
         )
     return RuntimeParameter(
-        own.knob,
+        own.parameter,
         now.value,
         _earlier_values(stood)
-        if own.knob is RuntimeParameterKind.SETTINGS
+        if own.parameter is RuntimeParameterKind.SETTINGS
         else _next_value(own.steps, now.value),
         about=own.caller,
         since_ms=now.since_ms,
@@ -226,12 +231,12 @@ def _earlier_values(stood: Sequence[ObservedValue]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(reversed(values[: values.index(values[-1])])))
 
 
-def replicas_parameter(replicas: int, most: int) -> tuple[RuntimeParameter, ...]:
+def replicas_parameter(replicas: int, max_replicas: int) -> tuple[RuntimeParameter, ...]:
     """Return the replica count as a runtime parameter that a fix may raise by one, up to a given maximum.
 
     The result is empty if the maximum or the current count is 0.
     """
-    if not most or not replicas:
+    if not max_replicas or not replicas:
         return ()  # Scaling is disabled, or the service was scaled to zero on purpose.
-    more = (str(replicas + 1),) if replicas < most else ()
+    more = (str(replicas + 1),) if replicas < max_replicas else ()
     return (RuntimeParameter(RuntimeParameterKind.REPLICAS, str(replicas), more),)

@@ -91,8 +91,8 @@ class StartupSettings:
         self._named: dict[tuple[str, int], set[int]] = {}
         for text in (*texts, *settings):
             alone = _PORT.fullmatch(text)
-            told = f"localhost:{alone[1]}" if alone else text.lower()
-            for host, port in (*_HOST.findall(told), *_IPV6.findall(told)):
+            normalized = f"localhost:{alone[1]}" if alone else text.lower()
+            for host, port in (*_HOST.findall(normalized), *_IPV6.findall(normalized)):
                 labels = host.split(".")
                 if (
                     port
@@ -106,8 +106,8 @@ class StartupSettings:
                     1 if internal_host_label(host) else len(labels), len(labels) + 1
                 ):
                     name = ".".join(labels[:count])
-                    for place in ((name, 0), (name, int(port or 0))):
-                        self._named.setdefault(place, set()).add(hash(text))
+                    for endpoint in ((name, 0), (name, int(port or 0))):
+                        self._named.setdefault(endpoint, set()).add(hash(text))
 
     def __repr__(self) -> str:
         return "Told(…)"
@@ -125,7 +125,9 @@ class StartupSettings:
         """Return a copy of these startup settings without the variables that have the given hashes."""
         rest = StartupSettings()
         rest.variables = self.variables - variables
-        rest._named = {place: left for place, it in self._named.items() if (left := it - variables)}
+        rest._named = {
+            endpoint: left for endpoint, it in self._named.items() if (left := it - variables)
+        }
         return rest
 
     def marks(self, host: str, port: int) -> frozenset[int]:
@@ -142,7 +144,7 @@ class ExposureKind(IntEnum):
     """A port on all nodes of the cluster."""
     HERE = 4
     """The service listens on this machine."""
-    WITHIN = 5
+    CLUSTER_INTERNAL = 5
     """The service is reachable only inside its cluster."""
 
 
@@ -150,7 +152,7 @@ class ExposedAddress(msgspec.Struct, frozen=True):
     """An address at which users can reach a service in a cluster."""
 
     url: str
-    way: ExposureKind
+    exposure: ExposureKind = msgspec.field(name="way")
     host: str = ""
     """The Host header to send if ``url`` has no host name."""
 
@@ -186,7 +188,7 @@ class DiscoveredService(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     """The name that the user gave the service."""
-    place: str
+    location: str = msgspec.field(name="place")
     """Where the service runs, for display: ``supervisord``, ``compose shop``."""
     resource: Mapping[str, str | int]
     """The content of ``[resources.NAME]`` for the service. Empty if no action is possible."""
@@ -213,7 +215,7 @@ class DiscoveredService(msgspec.Struct, frozen=True, kw_only=True):
     log_format: str = "plain"
     after: tuple[str, ...] = ()
     """The names of the services that are started before this one."""
-    told: StartupSettings = StartupSettings()
+    startup_settings: StartupSettings = msgspec.field(name="told", default=StartupSettings())
     sites: tuple[str, ...] = ()
     """The public host names in the service's settings."""
     aliases: tuple[str, ...] = ()
@@ -276,7 +278,7 @@ class DiscoveredService(msgspec.Struct, frozen=True, kw_only=True):
         return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
     @property
-    def is_asked(self) -> bool:
+    def is_addressable(self) -> bool:
         """Whether the service has any port or address to which requests can be sent."""
         return bool(self.ports or self.addresses)
 
@@ -286,8 +288,8 @@ class DiscoveryResult(msgspec.Struct, frozen=True):
 
     tool: str
     answered: bool
-    said: str
-    mend: str = ""
+    summary: str = msgspec.field(name="said")
+    fix: str = msgspec.field(name="mend", default="")
     """A command that fixes what is missing."""
     services: tuple[DiscoveredService, ...] = ()
     omissions: tuple[Omission, ...] = ()
@@ -340,7 +342,7 @@ class DiscoveredEntryPoint(msgspec.Struct, frozen=True):
     """Whether the response is a web page rather than API data."""
     is_reached: bool = True
     """Whether the URL responds to requests from this machine."""
-    within: str = ""
+    internal_url: str = msgspec.field(name="within", default="")
     """The equivalent URL inside the cluster."""
     ca_file: str = ""
     """The private certificate authority that issued its certificate."""

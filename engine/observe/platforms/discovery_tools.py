@@ -20,7 +20,7 @@ class DiscoveryTool(NamedTuple):
     needed_by: Path
     """A file whose presence shows that this machine needs the tool."""
     package: str
-    for_rights: str
+    permission_fix: str
     """The command to suggest if permission is denied."""
     for_silence: str
     """The command to suggest if the server does not respond."""
@@ -43,12 +43,12 @@ async def query_or_explain(tool: DiscoveryTool, *words: str) -> ToolOutput | Dis
     # kubectl lists what it is permitted to and reports errors for the rest.
     if not answer.code or answer.text.startswith("{"):
         return answer
-    complaint = answer.complaint.lower()
-    if any(word in complaint for word in _DENIED):
+    stderr = answer.stderr.lower()
+    if any(word in stderr for word in _DENIED):
         return DiscoveryResult(
-            tool.asks, False, "permission denied for this user", tool.for_rights, is_denied=True
+            tool.asks, False, "permission denied for this user", tool.permission_fix, is_denied=True
         )
-    if any(word in complaint for word in UNREACHABLE):
+    if any(word in stderr for word in UNREACHABLE):
         return DiscoveryResult(tool.asks, False, "cannot connect", tool.for_silence)
     return DiscoveryResult(
         tool.asks, False, f"{tool.name} exited with code {answer.code}", tool.for_silence

@@ -53,10 +53,10 @@ class EventStream:
         """Keep the watch command running until cancelled."""
         while self._has_watch:
             with suppress(OSError):  # The tool is not installed. The poll reports that.
-                await self._hear()
+                await self._listen()
             await asyncio.sleep(RESTART_DELAY_S)
 
-    async def _hear(self) -> None:
+    async def _listen(self) -> None:
         process = await asyncio.create_subprocess_exec(
             *self._argv,
             stdin=asyncio.subprocess.DEVNULL,
@@ -86,7 +86,7 @@ class EventStream:
                 if self._is_change(chunk):
                     self.trigger()
         finally:
-            if self._hears():
+            if self._is_streaming():
                 self.trigger()
             self._open_since_s = None
 
@@ -102,26 +102,30 @@ class EventStream:
         """Make the next poll due."""
         self._spoken.set()
 
-    async def next_look(self, took_s: float = 0.0) -> None:
+    async def wait_for_next_poll(self, took_s: float = 0.0) -> None:
         """Wait until the next poll is due. ``took_s`` is the duration of the poll that just ended."""
         # A busy cluster changes constantly, and polling it must not saturate a CPU.
         now_s = asyncio.get_running_loop().time()
         rested_s = max(self._rested_s, now_s) + PAUSE_FACTOR * took_s
         self._rested_s = min(rested_s, now_s + BURST_ALLOWANCE_S + IDLE_POLL_INTERVAL_S)
-        pause_s = max(MIN_POLL_INTERVAL_S, self._rested_s - now_s - BURST_ALLOWANCE_S)
+        delay_s = max(MIN_POLL_INTERVAL_S, self._rested_s - now_s - BURST_ALLOWANCE_S)
         scheduler = current_scheduler()
-        if scheduler.is_idle and (self.sees_exits or self._hears()) and not self._spoken.is_set():
+        if (
+            scheduler.is_idle
+            and (self.sees_exits or self._is_streaming())
+            and not self._spoken.is_set()
+        ):
             await scheduler.wait(self._spoken, POLL_INTERVAL_S, IDLE_POLL_INTERVAL_S)
-            await asyncio.sleep(now_s + pause_s - asyncio.get_running_loop().time())
+            await asyncio.sleep(now_s + delay_s - asyncio.get_running_loop().time())
             return
-        await asyncio.sleep(pause_s)
-        patience_s = self._quiet_interval_s() if self._hears() else POLL_INTERVAL_S
+        await asyncio.sleep(delay_s)
+        timeout_s = self._quiet_interval_s() if self._is_streaming() else POLL_INTERVAL_S
         with suppress(TimeoutError):
-            async with asyncio.timeout(max(0.0, patience_s - pause_s)):
+            async with asyncio.timeout(max(0.0, timeout_s - delay_s)):
                 await self._spoken.wait()
         self._spoken.clear()
 
-    def _hears(self) -> bool:
+    def _is_streaming(self) -> bool:
         """Check whether the watch command is running and has had time to connect."""
         since_s = self._open_since_s
         return since_s is not None and asyncio.get_running_loop().time() - since_s > CONNECTED_S

@@ -13,9 +13,9 @@ from engine.observe.fleet.runtime_parameters import RuntimeParameter
 class StateUnavailableError(Exception):
     """A service's state cannot be read now. The error has the reason and a command that fixes it."""
 
-    def __init__(self, why: str, mend: str = "", *, is_denied: bool = False) -> None:
+    def __init__(self, why: str, fix: str = "", *, is_denied: bool = False) -> None:
         super().__init__(why)
-        self.mend = mend
+        self.fix = fix
         self.is_denied = is_denied
 
 
@@ -38,11 +38,11 @@ class ObservedState(msgspec.Struct, frozen=True):
     """How often the orchestrator has restarted the service automatically."""
     last_exit: str = ""
     """How the previous process exited, if it was restarted automatically."""
-    complaints: tuple[OrchestratorFinding, ...] = ()
+    findings: tuple[OrchestratorFinding, ...] = msgspec.field(name="complaints", default=())
     """The orchestrator's findings on why the service does not work."""
     past: tuple[ReleaseChange, ...] = ()
     """Earlier releases, oldest first, if the orchestrator keeps a history."""
-    dials: tuple[RuntimeParameter, ...] = ()
+    parameters: tuple[RuntimeParameter, ...] = msgspec.field(name="dials", default=())
     """The runtime parameters that the orchestrator itself can change."""
     phase: OrchestratorPhase = OrchestratorPhase.NONE
     """The lifecycle phase that the orchestrator reports."""

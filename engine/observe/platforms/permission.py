@@ -11,6 +11,6 @@ class RequiredPermission(msgspec.Struct, frozen=True):
 
     what: str
     """A human-readable description."""
-    place: str
+    destination: str
     """The file to write the text to, or the command to pipe it into. Empty if the text is only advice."""
     text: str

@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 PARTS = ("binding", "find", "read", "change", "permissions")
 """The required modules. A package that lacks one counts as unfinished and is ignored."""
 _FIRST = ("supervisord", "systemd", "docker", "kubernetes")
-_FOLDERS = set(integrations_with(*PARTS))
-ORCHESTRATORS = (*_FIRST, *sorted(_FOLDERS - set(_FIRST)))
+_DIRECTORIES = set(integrations_with(*PARTS))
+ORCHESTRATORS = (*_FIRST, *sorted(_DIRECTORIES - set(_FIRST)))
 """The orchestrators' package names, in the order in which ``connect`` lists them."""
 
 
@@ -34,7 +34,7 @@ class DiscoveryModule(Protocol):
     def questions(
         self,
         where: Any,  # noqa: ANN401 -- a ``Where``, which knows all of us
-        tell: Callable[[DiscoveryResult], None],
+        on_result: Callable[[DiscoveryResult], None],
     ) -> list[Awaitable[DiscoveryResult]]:
         """Return the awaitable queries that discover this orchestrator's services.
 
@@ -50,7 +50,7 @@ class DiscoveryModule(Protocol):
 class BatchStateReader(Protocol):
     """Reads the state of many services at once."""
 
-    async def look(
+    async def poll(
         self, bindings: Mapping[str, Any], /
     ) -> dict[str, ObservedState | StateUnavailableError]:
         """Return the current state of each service in ``bindings``.
@@ -71,7 +71,7 @@ class StateModule(Protocol):
         """
         ...
 
-    async def look(self, binding: Any) -> ObservedState:  # noqa: ANN401 -- of its own kind
+    async def poll(self, binding: Any) -> ObservedState:  # noqa: ANN401 -- of its own kind
         """Return the current state of one service, for orchestrators without batch queries.
 
         Raises:
@@ -185,7 +185,7 @@ class LogsModule(Protocol):
 class PermissionsModule(Protocol):
     """The interface of ``permissions.py``, which lists the minimal permissions."""
 
-    def rights(
+    def permissions(
         self, bindings: Sequence[Any], user: str, watched: Sequence[Any] = ...
     ) -> Iterable[RequiredPermission]:
         """Return the permissions that ``user``, who runs the actuator, needs for ``bindings``.
@@ -195,9 +195,9 @@ class PermissionsModule(Protocol):
         ...
 
 
-def binding_types(folder: str) -> list[type[OrchestratorBinding]]:
+def binding_types(directory: str) -> list[type[OrchestratorBinding]]:
     """Return an orchestrator's binding classes. Their tags are the ``type`` in ``[resources.NAME]``."""
-    module = _part(folder, "binding")
+    module = _part(directory, "binding")
     own = [it for it in vars(module).values() if getattr(it, "__module__", "") == module.__name__]
     return [it for it in own if hasattr(it, "line_for") and it.__struct_config__.tag]
 
@@ -210,50 +210,52 @@ def binding_type(resource: Mapping[str, object]) -> type[OrchestratorBinding] | 
 @cache
 def binding_types_by_tag() -> Mapping[str, type[OrchestratorBinding]]:
     """Return the binding classes of all orchestrators, and that of user-defined commands."""
-    folders = ("command", *ORCHESTRATORS)
-    return {str(it.__struct_config__.tag): it for one in folders for it in binding_types(one)}
+    directories = ("command", *ORCHESTRATORS)
+    return {str(it.__struct_config__.tag): it for one in directories for it in binding_types(one)}
 
 
-async def has_local_services(folder: str) -> bool:
+async def has_local_services(directory: str) -> bool:
     """Check whether an orchestrator manages processes of this machine.
 
     One that may be remote is asked through ``remote_host`` in its ``find.py``.
     """
-    kinds = binding_types(folder)
+    kinds = binding_types(directory)
     if all(it.is_in_cluster or it.is_monitored_only for it in kinds):
         return False
-    return not (any(it.may_be_far for it in kinds) and await discovery_module(folder).remote_host())
+    return not (
+        any(it.may_be_far for it in kinds) and await discovery_module(directory).remote_host()
+    )
 
 
-def discovery_module(folder: str) -> DiscoveryModule:
+def discovery_module(directory: str) -> DiscoveryModule:
     """Return the module that discovers an orchestrator's services."""
-    return cast(DiscoveryModule, _part(folder, "find"))
+    return cast(DiscoveryModule, _part(directory, "find"))
 
 
 def state_module(binding: OrchestratorBinding) -> StateModule:
     """Return the module that reads the state of ``binding``."""
-    return cast(StateModule, _part(binding.folder, "read"))
+    return cast(StateModule, _part(binding.package_name, "read"))
 
 
 def change_module(binding: OrchestratorBinding) -> ChangeModule:
     """Return the module that executes actions on ``binding``."""
-    return cast(ChangeModule, _part(binding.folder, "change"))
+    return cast(ChangeModule, _part(binding.package_name, "change"))
 
 
 def replica_module(binding: OrchestratorBinding) -> ReplicaModule:
     """Return the module that executes actions on single replicas of ``binding``."""
-    return cast(ReplicaModule, _part(binding.folder, "change"))
+    return cast(ReplicaModule, _part(binding.package_name, "change"))
 
 
 def logs_module(binding: OrchestratorBinding) -> LogsModule:
     """Return the module that follows the log of ``binding``."""
-    return cast(LogsModule, _part(binding.folder, "logs"))
+    return cast(LogsModule, _part(binding.package_name, "logs"))
 
 
-def permissions_module(folder: str) -> PermissionsModule:
+def permissions_module(directory: str) -> PermissionsModule:
     """Return the module that lists the permissions that an orchestrator's services need."""
-    return cast(PermissionsModule, _part(folder, "permissions"))
+    return cast(PermissionsModule, _part(directory, "permissions"))
 
 
-def _part(folder: str, part: str) -> Any:  # noqa: ANN401 -- each has its own form
-    return import_part(folder, part)
+def _part(directory: str, part: str) -> Any:  # noqa: ANN401 -- each has its own form
+    return import_part(directory, part)

@@ -28,30 +28,30 @@ class ReleaseHistory:
         if past and not self.changes(service):
             new = [
                 it
-                for place, it in enumerate(past)
-                if not place or past[place - 1].release != it.release
+                for index, it in enumerate(past)
+                if not index or past[index - 1].release != it.release
             ]
             self._changes[service] = tuple(new[-MAX_CHANGES:])
 
     def status(
-        self, service: str, run: AwsInstance | None, now_ms: int, ended: str = "stopped"
+        self, service: str, instance: AwsInstance | None, now_ms: int, ended: str = "stopped"
     ) -> ServiceStatus:
         """Record the release of a service's latest process instance, and return the service's status.
 
         If the process is not running, the caller passes a description of its exit.
         """
         changes = self.changes(service)
-        if run is None:
+        if instance is None:
             return ServiceStatus(ServiceName(service), False, None, changes=changes)
-        release = run.generation.release
+        release = instance.process_instance.release
         if release and (not changes or changes[-1].release != release):
-            since_ms = run.generation.started_ms or now_ms
+            since_ms = instance.process_instance.started_ms or now_ms
             changes = (*changes, ReleaseChange(release, since_ms))[-MAX_CHANGES:]
             self._changes[service] = changes
         return ServiceStatus(
             ServiceName(service),
-            run.alive,
-            run.generation,
-            exit="" if run.alive else run.exit or ended,
+            instance.alive,
+            instance.process_instance,
+            exit="" if instance.alive else instance.exit or ended,
             changes=changes,
         )

@@ -62,8 +62,8 @@ def state_from_command(
     # Nothing restarts the service automatically, so a new process was started on purpose by someone
     # unknown.
     if not pid:
-        said = f"says {output.strip()}"
-        return ObservedState(alive=True, run=said, release=release, replaced_by=Who.UNKNOWN)
+        instance = f"says {output.strip()}"
+        return ObservedState(alive=True, run=instance, release=release, replaced_by=Who.UNKNOWN)
     start, started_ms = started.get(pid, ("", 0))
     run = f"pid {pid} {start}".strip()
     return ObservedState(True, run, pid, started_ms, release, replaced_by=Who.UNKNOWN)

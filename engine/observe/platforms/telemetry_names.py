@@ -19,9 +19,9 @@ _ATTRIBUTES = re.compile(
 
 def find_telemetry_names(texts: Iterable[str]) -> tuple[str, ...]:
     """Return the service names in ``texts``. An explicit name overrides a resource attribute."""
-    told = tuple(texts)
+    candidates = tuple(texts)
     for form in (_NAME, _ATTRIBUTES):
-        found = [one_line(unquote(it[1])) for text in told if (it := form.match(text))]
+        found = [one_line(unquote(it[1])) for text in candidates if (it := form.match(text))]
         if found:
             # Skip names with $(…), which Kubernetes expands only when it starts a pod.
             return tuple(dict.fromkeys(it for it in found if it and "$(" not in it))

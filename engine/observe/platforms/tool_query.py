@@ -23,12 +23,12 @@ class ToolOutput(NamedTuple):
 
     code: int
     text: str
-    complaint: str
+    stderr: str
     """The standard error output. Search it with ``in``, but never show it."""
 
 
 @reading("tool.query", key=lambda *argv, **_: list(argv), classes=(ToolQueryError,))
-async def query_tool(*argv: str, within_s: float = TIMEOUT_S) -> ToolOutput:
+async def query_tool(*argv: str, timeout_s: float = TIMEOUT_S) -> ToolOutput:
     """Run ``argv`` without a shell or a password prompt, and return its output.
 
     Raises:
@@ -51,11 +51,11 @@ async def query_tool(*argv: str, within_s: float = TIMEOUT_S) -> ToolOutput:
     assert process.stdout is not None
     assert process.stderr is not None
     try:
-        async with asyncio.timeout(within_s):
-            printed, complaint = await asyncio.gather(_read(process.stdout), _read(process.stderr))
+        async with asyncio.timeout(timeout_s):
+            printed, stderr = await asyncio.gather(_read(process.stdout), _read(process.stderr))
             code = await process.wait()
     except TimeoutError:
-        raise ToolQueryError(f"{argv[0]} did not respond within {within_s:g} s") from None
+        raise ToolQueryError(f"{argv[0]} did not respond within {timeout_s:g} s") from None
     finally:
         if process.returncode is None:
             process.kill()
@@ -64,7 +64,7 @@ async def query_tool(*argv: str, within_s: float = TIMEOUT_S) -> ToolOutput:
     objection = output_size_error(text)
     if objection:
         raise ToolQueryError(objection)
-    return ToolOutput(code, text, complaint.decode(errors="replace"))
+    return ToolOutput(code, text, stderr.decode(errors="replace"))
 
 
 async def _read(stream: asyncio.StreamReader) -> bytes:

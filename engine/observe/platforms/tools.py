@@ -25,7 +25,7 @@ from engine.observe.host import identity
 from engine.observe.host.readings import reading
 from engine.observe.platforms.accounts import account_of
 from engine.observe.platforms.observed_state import StateUnavailableError
-from engine.observe.platforms.user_commands import end_group, ended_within
+from engine.observe.platforms.user_commands import end_group, wait_for_exit
 
 MAX_REASON_CHARS = 200
 PLAIN_OUTPUT_ENV = {
@@ -58,14 +58,14 @@ class CompletedTool(msgspec.Struct, frozen=True):
         lines.append(f"exit code {self.code}")
         # Some tools print progress messages before the error.
         line = next((it for it in lines if it.lower().startswith("error")), lines[0])
-        return "".join(letter if letter.isprintable() else " " for letter in line)[
+        return "".join(character if character.isprintable() else " " for character in line)[
             :MAX_REASON_CHARS
         ]
 
 
 @reading("tool.run", key=lambda argv, *_, **__: list(argv), classes=(StateUnavailableError,))
 async def run(
-    argv: Sequence[str], within_s: float, begun: Callable[[int], None] | None = None
+    argv: Sequence[str], timeout_s: float, begun: Callable[[int], None] | None = None
 ) -> CompletedTool:
     """Run a command to completion, with a timeout in seconds.
 
@@ -85,7 +85,7 @@ async def run(
             with suppress(ProcessLookupError, PermissionError):
                 resource.prlimit(process.pid, resource.RLIMIT_FSIZE, (MAX_BYTES, MAX_BYTES))
         try:
-            in_time = await ended_within(process.pid, within_s)
+            in_time = await wait_for_exit(process.pid, timeout_s)
         except asyncio.CancelledError:
             if begun is None:
                 os.killpg(process.pid, signal.SIGKILL)
@@ -95,22 +95,22 @@ async def run(
         if not in_time:
             await end_group(process.pid)
             process.wait()
-            why = f"{argv[0]} did not respond within {within_s:g} s"
+            why = f"{argv[0]} did not respond within {timeout_s:g} s"
             raise StateUnavailableError(why, f"time {' '.join(argv[:2])}")
         code = process.wait()
         return CompletedTool(code, _text_of(output, argv), _text_of(errors, argv))
 
 
-async def tool_stdout(argv: Sequence[str], within_s: float = 10.0, mend: str = "") -> str:
+async def tool_stdout(argv: Sequence[str], timeout_s: float = 10.0, fix: str = "") -> str:
     """Run a command and return its output. If it fails, the error suggests the given fix command.
 
     Raises:
         StateUnavailableError: The tool is not installed, failed or timed out.
     """
-    said = await run(argv, within_s)
-    if said.code:
-        raise StateUnavailableError(f"{argv[0]}: {said.why}", mend or " ".join(argv[:2]))
-    return said.output
+    completed = await run(argv, timeout_s)
+    if completed.code:
+        raise StateUnavailableError(f"{argv[0]}: {completed.why}", fix or " ".join(argv[:2]))
+    return completed.output
 
 
 def environment() -> dict[str, str]:

@@ -34,7 +34,7 @@ class CommandTimeoutError(TimeoutError):
     """A command timed out and was killed together with its process group."""
 
 
-async def change(argv: Sequence[str], within_s: float, begun: Callable[[int], None]) -> int:
+async def change(argv: Sequence[str], timeout_s: float, begun: Callable[[int], None]) -> int:
     """Run a user-defined command and return its exit code. The given callback receives its PID at once.
 
     Processes that the command starts keep running. So does the command if this call is cancelled.
@@ -47,7 +47,7 @@ async def change(argv: Sequence[str], within_s: float, begun: Callable[[int], No
     process = _start(argv, subprocess.DEVNULL)
     begun(process.pid)
     try:
-        in_time = await ended_within(process.pid, within_s)
+        in_time = await wait_for_exit(process.pid, timeout_s)
     except asyncio.CancelledError:
         # Reap the process in a thread, so that it does not become a zombie.
         threading.Thread(target=process.wait, name="command", daemon=True).start()
@@ -55,16 +55,16 @@ async def change(argv: Sequence[str], within_s: float, begun: Callable[[int], No
     if not in_time:
         await end_group(process.pid)
         process.wait()
-        raise CommandTimeoutError(f"{argv[0]} timed out after {within_s:g} s")
+        raise CommandTimeoutError(f"{argv[0]} timed out after {timeout_s:g} s")
     return process.wait()
 
 
 async def run_change_command(
-    service: str, argv: Sequence[str], within_s: float, begun: Callable[[int], None]
+    service: str, argv: Sequence[str], timeout_s: float, begun: Callable[[int], None]
 ) -> str:
     """Run ``argv`` to change ``service``. Return a short failure reason, or an empty string."""
     try:
-        code = await change(argv, within_s, begun)
+        code = await change(argv, timeout_s, begun)
     except OSError as error:
         log.warning("command_failed", service=service, why=str(error))
         took_long = isinstance(error, CommandTimeoutError)
@@ -74,15 +74,15 @@ async def run_change_command(
     return "the command failed" if code else ""
 
 
-async def wait_for_orphaned_command(service: str, pid: int, start: str, within_s: float) -> None:
+async def wait_for_orphaned_command(service: str, pid: int, start: str, timeout_s: float) -> None:
     """Wait for a command that outlived a previous actuator process, and kill the command after the timeout."""
     if pid and process_start_time(pid)[0] == start:
         log.warning("command_left_behind", service=service, pid=pid)
-        if not await ended_within(pid, within_s):
+        if not await wait_for_exit(pid, timeout_s):
             await end_group(pid)
 
 
-async def capture_output(argv: Sequence[str], within_s: float) -> tuple[int, str]:
+async def capture_output(argv: Sequence[str], timeout_s: float) -> tuple[int, str]:
     """Run ``argv`` and return its exit code and the beginning of its output.
 
     Raises:
@@ -91,7 +91,7 @@ async def capture_output(argv: Sequence[str], within_s: float) -> tuple[int, str
         OSError: The command cannot be started.
     """
     read, write = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
-    heard = bytearray()
+    output = bytearray()
     loop = asyncio.get_running_loop()
     try:
         os.set_blocking(write, True)
@@ -101,11 +101,11 @@ async def capture_output(argv: Sequence[str], within_s: float) -> tuple[int, str
         raise
     finally:
         os.close(write)
-    loop.add_reader(read, _read_output, read, heard)
+    loop.add_reader(read, _read_output, read, output)
     in_time = False
     try:
-        in_time = await ended_within(process.pid, within_s)
-        _read_output(read, heard)
+        in_time = await wait_for_exit(process.pid, timeout_s)
+        _read_output(read, output)
     finally:
         loop.remove_reader(read)
         os.close(read)
@@ -113,11 +113,11 @@ async def capture_output(argv: Sequence[str], within_s: float) -> tuple[int, str
         _signal_group(process.pid, signal.SIGKILL)
         process.wait()
     if not in_time:
-        raise CommandTimeoutError(f"{argv[0]} timed out after {within_s:g} s")
-    return process.returncode, heard.decode(errors="replace")
+        raise CommandTimeoutError(f"{argv[0]} timed out after {timeout_s:g} s")
+    return process.returncode, output.decode(errors="replace")
 
 
-def _read_output(read: int, heard: bytearray) -> None:
+def _read_output(read: int, output: bytearray) -> None:
     """Read the available output, keeping the beginning and discarding the rest."""
     try:
         data = os.read(read, MAX_OUTPUT_BYTES)
@@ -125,7 +125,7 @@ def _read_output(read: int, heard: bytearray) -> None:
         return
     if not data:
         asyncio.get_running_loop().remove_reader(read)
-    heard += data[: MAX_OUTPUT_BYTES - len(heard)]
+    output += data[: MAX_OUTPUT_BYTES - len(output)]
 
 
 def _start(argv: Sequence[str], stdout: int) -> subprocess.Popen[bytes]:
@@ -167,8 +167,8 @@ def _home() -> str:
 # --- Processes ------------------------------------------------------------------------------------
 
 
-async def ended_within(pid: int, within_s: float) -> bool:
-    """Wait up to ``within_s`` seconds for process ``pid`` to exit, and return whether it did.
+async def wait_for_exit(pid: int, timeout_s: float) -> bool:
+    """Wait up to ``timeout_s`` seconds for process ``pid`` to exit, and return whether it did.
 
     The process need not be a child of this one.
     """
@@ -180,7 +180,7 @@ async def ended_within(pid: int, within_s: float) -> bool:
     ended = asyncio.Event()
     loop.add_reader(descriptor, ended.set)
     try:
-        async with asyncio.timeout(within_s):
+        async with asyncio.timeout(timeout_s):
             await ended.wait()
     except TimeoutError:
         return False
@@ -193,7 +193,7 @@ async def ended_within(pid: int, within_s: float) -> bool:
 async def end_group(leader: int) -> None:
     """Stop a process group with SIGTERM, and then with SIGKILL."""
     _signal_group(leader, signal.SIGTERM)
-    await ended_within(leader, KILL_GRACE_S)
+    await wait_for_exit(leader, KILL_GRACE_S)
     _signal_group(leader, signal.SIGKILL)
 
 

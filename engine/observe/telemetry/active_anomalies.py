@@ -34,6 +34,6 @@ class AnomalySource(Protocol):
         """Replace the monitored services, and the (caller, callee) pairs of the calls between them."""
         ...
 
-    def standing(self, now_s: float) -> Sequence[ActiveAnomaly]:
+    def active_anomalies(self, now_s: float) -> Sequence[ActiveAnomaly]:
         """Return the active anomalies, most likely first."""
         ...

@@ -36,23 +36,23 @@ class AlertOrder:
     def __init__(self) -> None:
         self.late = 0
         """Number of stale notifications."""
-        self._heard: dict[tuple[str, str], _AlertTimes] = {}
+        self._alert_times: dict[tuple[str, str], _AlertTimes] = {}
         """State by service and fingerprint, least recently updated first."""
 
     def is_news(self, alert: AlertRecord, now_ms: int) -> bool:
         """Record ``alert`` and return whether it is current. Stale notifications are counted."""
         key = (alert.service, alert.fingerprint)
-        heard = self._heard.get(key, _NEVER)
-        if now_ms - heard.at_ms > REMEMBERED_MS:
-            heard = _NEVER
-        is_late = alert.t <= heard.ended_s if alert.firing else alert.t < heard.begun_s
+        times = self._alert_times.get(key, _NEVER)
+        if now_ms - times.at_ms > REMEMBERED_MS:
+            times = _NEVER
+        is_late = alert.t <= times.ended_s if alert.firing else alert.t < times.begun_s
         if is_late:
             self.late += 1
             return False
-        begun_s = max(heard.begun_s, alert.t) if alert.firing else heard.begun_s
-        ended_s = heard.ended_s if alert.firing else max(heard.ended_s, alert.t)
-        self._heard.pop(key, None)
-        self._heard[key] = _AlertTimes(begun_s, ended_s, now_ms)
-        if len(self._heard) > MAX_REMEMBERED:
-            del self._heard[next(iter(self._heard))]
+        begun_s = max(times.begun_s, alert.t) if alert.firing else times.begun_s
+        ended_s = times.ended_s if alert.firing else max(times.ended_s, alert.t)
+        self._alert_times.pop(key, None)
+        self._alert_times[key] = _AlertTimes(begun_s, ended_s, now_ms)
+        if len(self._alert_times) > MAX_REMEMBERED:
+            del self._alert_times[next(iter(self._alert_times))]
         return True

@@ -15,10 +15,10 @@ MAX_VALUES = 48
 class Bin:
     """The event count, error count and sample durations of one 15-second time bin."""
 
-    __slots__ = ("count", "errors", "place", "values")
+    __slots__ = ("count", "errors", "index", "values")
 
-    def __init__(self, place: int) -> None:
-        self.place = place
+    def __init__(self, index: int) -> None:
+        self.index = index
         """The bin's index. The bin starts at ``place * BIN_S``."""
         self.count = 0
         self.errors = 0
@@ -41,10 +41,10 @@ class Binned:
 
         An event that is older than the newest bin is counted in that bin.
         """
-        place = int(at_s // BIN_S)
+        index = int(at_s // BIN_S)
         newest = self.bins[-1] if self.bins else None
-        if newest is None or newest.place < place:
-            newest = Bin(place)
+        if newest is None or newest.index < index:
+            newest = Bin(index)
             self.bins.append(newest)
         newest.count += times
         newest.errors += times * error
@@ -53,7 +53,7 @@ class Binned:
 
     def between(self, from_s: float, to_s: float) -> list[Bin]:
         """Return the time bins that start at or after ``from_s`` and before ``to_s``, oldest first."""
-        return [each for each in self.bins if from_s <= each.place * BIN_S < to_s]
+        return [each for each in self.bins if from_s <= each.index * BIN_S < to_s]
 
 
 def tally(bins: Iterable[Bin]) -> tuple[int, int]:

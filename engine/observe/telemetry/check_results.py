@@ -143,7 +143,7 @@ class TrackedFinding(NamedTuple):
         A finding about a machine that affects no particular service matches all its services.
         """
         concerned = [it for it in (self.service, *self.affected) if it]
-        is_about = spec.name in concerned if concerned else spec.place == self.recorded.object.node
+        is_about = spec.name in concerned if concerned else spec.node == self.recorded.object.node
         return is_about and trigger.matches(self.recorded)
 
 
@@ -233,7 +233,7 @@ class CheckResults:
                     finding, CheckReport(at_ms=at_ms, node=node), at_ms, manifest, before
                 )
                 found[it.digest] = it
-        nodes = {it.place for it in manifest.service} if before else set[str]()
+        nodes = {it.node for it in manifest.service} if before else set[str]()
         for digest, it in before.items():
             node = it.recorded.object.node
             is_silent = node in nodes and self._reports.get(node, (0,))[0] <= it.seen_ms
@@ -401,7 +401,7 @@ class CheckResults:
         found = {}
         for node, (at_ms, report) in self._reports.items():
             for it in report.servers[:MAX_READINGS] if now_ms - at_ms <= REPORT_STALE_MS else ():
-                if (spec := manifest.spec(it.proxy)) is not None and spec.place == node:
+                if (spec := manifest.spec(it.proxy)) is not None and spec.node == node:
                     found[it] = self._service_at(it, node)
         return found
 

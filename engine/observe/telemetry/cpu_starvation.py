@@ -15,7 +15,7 @@ one CPU.
 """
 MIN_ROUNDS = 3
 MAX_ROUNDS = 32
-LOOK_BACK_MS = 12_500
+LOOKBACK_MS = 12_500
 """Averaging window, equal to the window of request counts that detection uses."""
 
 
@@ -32,5 +32,5 @@ class CpuStarvation:
 
     def is_short(self, now_ms: int) -> bool:
         """Check whether the recent average CPU wait indicates starvation."""
-        waits = [waited_ms for at_ms, waited_ms in self._waits if at_ms >= now_ms - LOOK_BACK_MS]
+        waits = [waited_ms for at_ms, waited_ms in self._waits if at_ms >= now_ms - LOOKBACK_MS]
         return len(waits) >= MIN_ROUNDS and sum(waits) >= STARVED_WAIT_MS * len(waits)

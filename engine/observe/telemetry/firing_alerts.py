@@ -33,7 +33,7 @@ class FiringAlerts:
         """The repeat interval. An alert that is not repeated within it expires."""
         self._firing: dict[str, dict[str, AlertObservation]] = {name: {} for name in services}
         """The firing alerts, by service and fingerprint."""
-        self._heard: dict[Key, int] = {}
+        self._last_seen_ms: dict[Key, int] = {}
         """When each alert was last reported as firing."""
         self._ended: dict[Key, tuple[int, int]] = {}
         """Start time and last report time of each ended alert, oldest first."""
@@ -45,7 +45,7 @@ class FiringAlerts:
         self._firing = {name: self._firing.get(name) or {} for name in services}
         self.expired_ms = {name: at for name, at in self.expired_ms.items() if name in self._firing}
 
-    def has_place_for(self, seen: AlertObservation) -> bool:
+    def has_room_for(self, seen: AlertObservation) -> bool:
         """Check whether an alert can be stored: its service is known and has not reached its limit of alerts."""
         firing = self._firing.get(seen.service)
         return firing is not None and not (seen.firing and len(firing) >= MAX_ALERTS)
@@ -59,14 +59,14 @@ class FiringAlerts:
         if not seen.firing:
             self._end(key)
             return True
-        since_ms, heard_ms = self._ended.pop(key, (0, 0))
+        since_ms, last_seen_ms = self._ended.pop(key, (0, 0))
         if known is not None:
-            since_ms, heard_ms = known.at_ms, self._heard[key]
-        self._heard[key] = seen.heard_ms or seen.at_ms
+            since_ms, last_seen_ms = known.at_ms, self._last_seen_ms[key]
+        self._last_seen_ms[key] = seen.received_ms or seen.at_ms
         if since_ms == seen.at_ms:
             # The same alert is still firing, so this gap is the sender's repeat interval.
             self.last_ms = max(
-                self.last_ms, min(self._heard[key] - heard_ms, MAX_REPEAT_INTERVAL_MS)
+                self.last_ms, min(self._last_seen_ms[key] - last_seen_ms, MAX_REPEAT_INTERVAL_MS)
             )
         firing[seen.fingerprint] = _as_known(known, seen)
         return True
@@ -74,14 +74,14 @@ class FiringAlerts:
     def _end(self, key: Key) -> None:
         service, fingerprint = key
         known = self._firing.get(service, {}).pop(fingerprint, None)
-        heard_ms = self._heard.pop(key, 0)
-        self._ended[key] = (known.at_ms if known is not None else 0, heard_ms)
+        last_seen_ms = self._last_seen_ms.pop(key, 0)
+        self._ended[key] = (known.at_ms if known is not None else 0, last_seen_ms)
         if len(self._ended) > MAX_ENDED:
             del self._ended[next(iter(self._ended))]
 
     def forget(self, now_ms: int) -> None:
         """Expire the alerts that were not repeated within the repeat interval."""
-        for key, at_ms in list(self._heard.items()):
+        for key, at_ms in list(self._last_seen_ms.items()):
             if now_ms - at_ms > self.last_ms + LATE_MS:
                 self._end(key)
                 self.expired_ms[key[0]] = now_ms

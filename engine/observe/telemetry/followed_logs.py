@@ -31,7 +31,7 @@ class LineSource(Protocol):
     """A source of log lines: a file, or a command that follows a log."""
 
     @property
-    def trouble(self) -> str:
+    def problem(self) -> str:
         """Why the log cannot currently be read, or an empty string."""
         ...
 
@@ -119,7 +119,7 @@ class _LogFollower:
             kept.append(lines[-1])
         return kept
 
-    def tell(self) -> None:
+    def report_unparsed_format(self) -> None:
         """Copy the worst unparsed line format of this log, and a settings hint, into the log's status."""
         self.source.unread, self.source.setting = self._forms.worst()
 
@@ -144,7 +144,7 @@ class FollowedLogs:
             try:
                 records, unread = followed.read(now_ms / 1_000)
                 if records or unread:
-                    followed.tell()
+                    followed.report_unparsed_format()
             except Exception as error:
                 followed.errors.record(error, lost=0)
                 source.fail(followed.errors.reason)
@@ -162,10 +162,10 @@ class FollowedLogs:
             lost, followed.lost = total - followed.lost, total
             if lost > 0:
                 source.drop(now_ms, lost, "lines are too long, or are written too fast to be read")
-            is_unwritten = log.is_optional and log.lines.trouble == read_problem(
+            is_unwritten = log.is_optional and log.lines.problem == read_problem(
                 FileNotFoundError()
             )
-            if log.lines.trouble and not is_unwritten:
-                source.fail(log.lines.trouble)
+            if log.lines.problem and not is_unwritten:
+                source.fail(log.lines.problem)
             else:
                 source.answers()

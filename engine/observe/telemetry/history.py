@@ -52,13 +52,13 @@ class MetricSeries:
         self.times_s = array("d")
         self.values = array("d")
 
-    def add(self, at_s: float, value: float, most: int = MAX_SAMPLES) -> None:
+    def add(self, at_s: float, value: float, max_samples: int = MAX_SAMPLES) -> None:
         """Append a sample. When the series reaches twice the given size limit, keep only that many of the newest."""
         self.times_s.append(at_s)
         self.values.append(value)
-        if len(self.values) >= 2 * most:
-            del self.times_s[:-most]
-            del self.values[:-most]
+        if len(self.values) >= 2 * max_samples:
+            del self.times_s[:-max_samples]
+            del self.values[:-max_samples]
 
 
 class LogKey(NamedTuple):
@@ -97,10 +97,10 @@ class History:
         services: Sequence[str],
         calls: Sequence[tuple[str, str]] = (),
         changes: Sequence[ChangeEvent] = (),
-        most_in_all: int | None = None,
+        max_total_samples: int | None = None,
     ) -> None:
         """Create an empty history, with an optional limit on the samples of all series together."""
-        self._most_in_all = most_in_all
+        self._max_total_samples = max_total_samples
         self.services = tuple(services)
         self.known_calls = tuple(calls)
         """The (caller, callee) pairs from the manifest, if any."""
@@ -124,10 +124,10 @@ class History:
         self.logs = {key: it for key, it in self.logs.items() if key.service != service}
         self.queues.pop(service, None)
 
-    def tell(self, reader: HistorySubscriber | None) -> None:
+    def set_subscriber(self, reader: HistorySubscriber | None) -> None:
         """Set the subscriber that receives all parsed telemetry, replacing any previous one."""
         self.reader = reader
-        self.traces.join.heard[1:] = [reader.spans] if reader is not None else []
+        self.traces.join.listeners[1:] = [reader.spans] if reader is not None else []
 
     @property
     def series_count(self) -> int:
@@ -172,13 +172,13 @@ class History:
             series = self.series[point.service, point.metric] = MetricSeries(is_counter=counts)
             if not counts and is_queue(point.metric):
                 self.queues.setdefault(point.service, {})[point.metric] = series
-        series.add(point.t, point.value, self._most_of_series)
+        series.add(point.t, point.value, self._max_samples_per_series)
 
     @property
-    def _most_of_series(self) -> int:
-        if self._most_in_all is None:
+    def _max_samples_per_series(self) -> int:
+        if self._max_total_samples is None:
             return MAX_SAMPLES
-        return max(MIN_SAMPLES, min(MAX_SAMPLES, self._most_in_all // len(self.series)))
+        return max(MIN_SAMPLES, min(MAX_SAMPLES, self._max_total_samples // len(self.series)))
 
     def _add_line(self, line: LogObservation | LogRecord, times: int) -> None:
         at_s, key = key_of(self.templates, line)

@@ -69,11 +69,15 @@ def _sole_http_callees(manifest: Manifest) -> dict[str, ServiceName]:
 
     Upstream errors in the caller's log can then be attributed to that callee.
     """
-    asked: dict[str, set[ServiceName]] = {}
+    callees_by_caller: dict[str, set[ServiceName]] = {}
     for call in manifest.call:
         if call.protocol == "http":
-            asked.setdefault(call.caller, set()).add(call.callee)
-    return {caller: next(iter(callees)) for caller, callees in asked.items() if len(callees) == 1}
+            callees_by_caller.setdefault(call.caller, set()).add(call.callee)
+    return {
+        caller: next(iter(callees))
+        for caller, callees in callees_by_caller.items()
+        if len(callees) == 1
+    }
 
 
 class Ingest:
@@ -102,14 +106,14 @@ class Ingest:
         self._alerts = AlertOrder()
         self.errors = InternalErrors()
         behind = _sole_http_callees(manifest) if manifest is not None else {}
-        self._handed_on, self._handed_on_relayed = (
+        self._upstream_lines, self._relayed_upstream_lines = (
             UpstreamLineTracker(behind),
             UpstreamLineTracker(behind),
         )
         callers = [call.caller for call in manifest.call] if manifest is not None else []
         self._speakers = ServiceNames(dict.fromkeys([*self._services, *callers]), known)
         """Matcher for the services and their external callers."""
-        self._strangers: set[str] = set()
+        self._unknown_services: set[str] = set()
         """Service names that appeared in telemetry but are not in the manifest."""
         limits = {
             (self.names.match(service) or service, metric): bound
@@ -134,15 +138,17 @@ class Ingest:
         """The (service, metric) pairs with a resource limit for which data has arrived."""
         return self._levels.met | self._levels_relayed.met
 
-    def hear(self, records: Sequence[Record], now_ms: int, relayed: Sequence[Record] = ()) -> None:
+    def ingest(
+        self, records: Sequence[Record], now_ms: int, relayed: Sequence[Record] = ()
+    ) -> None:
         """Process telemetry and pass the results to the configured callbacks.
 
         ``records`` arrived directly from their senders, and ``relayed`` were forwarded by the engine.
         """
         unknown: set[str] = set()
-        own = self._all_named(records, self._handed_on, unknown)
-        copied = self._all_named(relayed, self._handed_on_relayed, unknown)
-        self._tell_strangers(unknown)
+        own = self._all_named(records, self._upstream_lines, unknown)
+        copied = self._all_named(relayed, self._relayed_upstream_lines, unknown)
+        self._log_unknown_services(unknown)
         timely = [_clamp_to_now(now_ms / 1_000, record) for record in (*own, *copied)]
         for seen in [
             *self.observations(timely[: len(own)], now_ms),
@@ -158,8 +164,8 @@ class Ingest:
         if self._remember is not None:
             # Diagnosis joins spans in the order of their end times.
             spans.sort(key=lambda span: span.end_s)
-            told: list[MetricPoint | TraceSpan] = [*summed, *spans]
-            for each in told:
+            call_records: list[MetricPoint | TraceSpan] = [*summed, *spans]
+            for each in call_records:
                 if each.service not in unknown:
                     self._remember(each)
 
@@ -180,7 +186,7 @@ class Ingest:
                 self._calls.take(record)
         for reading in self._calls.readings(now_ms):
             self._see(reading)
-            if self._calls_relayed.tell_of(reading.caller, reading.callee, now_ms):
+            if self._calls_relayed.has_recent_telemetry(reading.caller, reading.callee, now_ms):
                 self._see(RelayMarker(now_ms, reading.caller, reading.callee))
 
     def _all_named(
@@ -194,24 +200,28 @@ class Ingest:
                 self.errors.record(error)
         return named
 
-    def _named(self, record: Record, handed_on: UpstreamLineTracker, unknown: set[str]) -> Record:
+    def _named(
+        self, record: Record, upstream_lines: UpstreamLineTracker, unknown: set[str]
+    ) -> Record:
         """Return ``record`` with the manifest's spelling of its service, or add the name to ``unknown``."""
         name = self.names.match(record.service)
         if name is None:
             unknown.add(record.service)
             return record
         if isinstance(record, LogRecord):
-            name = handed_on.speaker(name, record.body)
+            name = upstream_lines.speaker(name, record.body)
         return record if name == record.service else msgspec.structs.replace(record, service=name)
 
-    def _tell_strangers(self, unknown: set[str]) -> None:
+    def _log_unknown_services(self, unknown: set[str]) -> None:
         """Log each unknown service name once, because its telemetry is not shown anywhere else."""
         if not self._services:
             return
-        named = {name for name in unknown - self._strangers if self._speakers.match(name) is None}
-        new = sorted(named)[: MAX_UNKNOWN_SERVICES - len(self._strangers)]
+        named = {
+            name for name in unknown - self._unknown_services if self._speakers.match(name) is None
+        }
+        new = sorted(named)[: MAX_UNKNOWN_SERVICES - len(self._unknown_services)]
         if new:
-            self._strangers.update(new)
+            self._unknown_services.update(new)
             log.warning("telemetry_of_no_service", named=new, manifest=str(self.names))
 
     def observations(
@@ -229,7 +239,7 @@ class Ingest:
                     firing, fingerprint = record.firing, record.fingerprint
                     seen = AlertObservation(
                         *(at_ms, record.service, fingerprint, firing, relayed),
-                        heard_ms=now_ms,
+                        received_ms=now_ms,
                         name=record.name,
                         labels=record.labels,
                         delay_ms=record.delay_ms,

@@ -35,7 +35,7 @@ class KnownCause(msgspec.Struct, frozen=True):
     """Whether a release's settings can cause it, in which case a rollback fixes it."""
     may_pass: bool = False
     """Whether it is often transient, so that a single occurrence is ignored."""
-    restart_mends: bool = False
+    restart_fixes: bool = msgspec.field(name="restart_mends", default=False)
     """Whether a restart fixes it, at least temporarily, so that it need not be escalated."""
 
 
@@ -137,7 +137,7 @@ CAUSES: Mapping[str, KnownCause] = {
         "it is out of memory",
         "look for a memory leak, or raise the memory limit",
         may_pass=True,
-        restart_mends=True,
+        restart_fixes=True,
     ),
     "memory-limit": KnownCause(
         "a memory limit in its configuration is reached",
@@ -149,19 +149,19 @@ CAUSES: Mapping[str, KnownCause] = {
         "it cannot start more threads",
         "look for a thread leak, or raise the pids limit",
         may_pass=True,
-        restart_mends=True,
+        restart_fixes=True,
     ),
     "files-used-up": KnownCause(
         "it has too many open files or connections",
         "look for a file descriptor leak, or raise the open files limit",
         may_pass=True,
-        restart_mends=True,
+        restart_fixes=True,
     ),
     "connections-used-up": KnownCause(
         "its connection limit is reached",
         "find what holds the connections, or raise the limit",
         may_pass=True,
-        restart_mends=True,
+        restart_fixes=True,
     ),
     "dependency-fails": KnownCause(
         "a service that it calls returns errors", "contact the owner of the called service"
@@ -243,11 +243,11 @@ def match_cause(text: str) -> CauseMatch | None:
     candidates = [row for row in rows if row[0].words in lowered]
     if not candidates:
         return None
-    said = _QUOTED.sub(_keep_error_quote, " ".join(lowered.split()))
-    if _RESOLVED.search(said) is not None:
+    normalized = _QUOTED.sub(_keep_error_quote, " ".join(lowered.split()))
+    if _RESOLVED.search(normalized) is not None:
         return None
     for sign, pattern in candidates:
-        if sign.words in said and (pattern is None or pattern.search(said) is not None):
+        if sign.words in normalized and (pattern is None or pattern.search(normalized) is not None):
             cause = _refine_cause(sign.cause, lowered)
             return CauseMatch(cause, sign.words) if cause else None
     return None

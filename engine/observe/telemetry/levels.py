@@ -175,7 +175,7 @@ def severity_of_number(number: int) -> str:
     """Return the severity for a numeric level, or "" if different loggers' scales disagree on it."""
     for first, scale in _SCALES:
         if number >= first:
-            return next((severity for least, severity in scale if number >= least), "")
+            return next((severity for min_number, severity in scale if number >= min_number), "")
     return ""
 
 

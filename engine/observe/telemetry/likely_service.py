@@ -37,8 +37,8 @@ class ServiceGuess(NamedTuple):
 
 
 def likely_service(
-    stranger: UnknownService,
-    strangers: UnknownServices,
+    unknown_service: UnknownService,
+    unknown_services: UnknownServices,
     manifest: Manifest,
     pages: Mapping[str, str],
 ) -> ServiceGuess | None:
@@ -48,19 +48,23 @@ def likely_service(
     service is a clear match.
     """
     names = ServiceNames.of(manifest.service)
-    found = {_service_at(place, names, pages): place for place in sorted(stranger.reached)}
+    found = {
+        _service_at(address, names, pages): address for address in sorted(unknown_service.reached)
+    }
     found.pop("", None)
     if len(found) == 1:
-        ((service, place),) = found.items()
-        return ServiceGuess(service, f"it serves requests at {place}, as {service} does")
-    called = {it for text in stranger.calls for it in _called(text, names, manifest, pages)}
+        ((service, address),) = found.items()
+        return ServiceGuess(service, f"it serves requests at {address}, as {service} does")
+    called = {it for text in unknown_service.calls for it in _called(text, names, manifest, pages)}
     scores: list[tuple[float, str, bool]] = []
     for spec in manifest.service:
         callees = {call.callee for call in manifest.call if call.caller == spec.name}
         calls_the_same = bool(called) and called <= callees
-        score = max(_name_similarity(stranger.name, it) for it in (spec.name, *spec.aliases))
+        score = max(_name_similarity(unknown_service.name, it) for it in (spec.name, *spec.aliases))
         score += SAME_CALLEES_BONUS * calls_the_same
-        score -= ALREADY_REPORTING_PENALTY * strangers.is_heard(spec.name, stranger)
+        score -= ALREADY_REPORTING_PENALTY * unknown_services.is_already_reporting(
+            spec.name, unknown_service
+        )
         scores.append((score, spec.name, calls_the_same))
     scores.sort(reverse=True)
     (score, service, calls_the_same), *others = scores
@@ -70,12 +74,12 @@ def likely_service(
     return ServiceGuess(service, why)
 
 
-def _service_at(place: str, names: ServiceNames, pages: Mapping[str, str]) -> str:
+def _service_at(address: str, names: ServiceNames, pages: Mapping[str, str]) -> str:
     """Return the service at ``host:port``, or an empty string unless there is exactly one."""
-    named = names.match_place(place)
+    named = names.match_location(address)
     if named is not None:
         return named
-    port = _port_of(f"//{place}")
+    port = _port_of(f"//{address}")
     there = [it for it, url in pages.items() if _port_of(url) == port]
     return there[0] if len(there) == 1 and port not in SHARED_PORTS else ""
 
@@ -109,8 +113,8 @@ def _name_similarity(name: str, service: str) -> float:
     """
     ours, theirs = _words(service), _words(name)
     share = len(ours & theirs) / (len(ours | theirs) or 1)
-    plain, within = "".join(_parts(service)), "".join(_parts(name))
-    is_part = len(plain) >= MIN_SUBSTRING_LENGTH and plain in within
+    plain, plain_name = "".join(_parts(service)), "".join(_parts(name))
+    is_part = len(plain) >= MIN_SUBSTRING_LENGTH and plain in plain_name
     return max(share, 0.5 * is_part)
 
 

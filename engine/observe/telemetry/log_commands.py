@@ -38,8 +38,8 @@ MAX_STDERR_BYTES = 65_536
 class CommandOutput(Protocol):
     """The output stream of a command."""
 
-    async def read(self, most: int, /) -> bytes:
-        """Read up to ``most`` bytes. Return empty bytes when the command has ended."""
+    async def read(self, max_bytes: int, /) -> bytes:
+        """Read up to ``max_bytes`` bytes. Return empty bytes when the command has ended."""
         ...
 
 
@@ -105,8 +105,8 @@ class _LogOutput:
     def __init__(self, stream: asyncio.StreamReader) -> None:
         self._stream = stream
 
-    async def read(self, most: int) -> bytes:
-        return (await self._stream.read(most)).replace(TOOL_MESSAGE_PREFIX, b" ")
+    async def read(self, max_bytes: int) -> bytes:
+        return (await self._stream.read(max_bytes)).replace(TOOL_MESSAGE_PREFIX, b" ")
 
 
 def _exit_reason(last_line: bytes) -> str:
@@ -122,17 +122,17 @@ class _SeparateStderr:
     """Stream of a tool's stdout, followed at the end by its last stderr message."""
 
     def __init__(
-        self, said: CommandOutput, own: asyncio.StreamReader, harmless: tuple[bytes, ...]
+        self, output: CommandOutput, own: asyncio.StreamReader, harmless: tuple[bytes, ...]
     ) -> None:
         self._harmless = harmless
-        self._said = said
+        self._output = output
         self._own = own
         self._listening = asyncio.create_task(self._last_words())
         self._is_over = False
 
-    async def read(self, most: int) -> bytes:
+    async def read(self, max_bytes: int) -> bytes:
         """Read the next bytes. Return empty bytes at the end of the stream."""
-        chunk = await self._said.read(most)
+        chunk = await self._output.read(max_bytes)
         if chunk or self._is_over:
             return chunk
         self._is_over = True
@@ -148,10 +148,10 @@ class _SeparateStderr:
         kept = b""
         while chunk := await self._own.read(READ_BYTES):
             kept = (kept + chunk)[-MAX_STDERR_BYTES:]
-        said = (
+        error_lines = (
             it for it in reversed(kept.splitlines()) if it and not it.startswith(self._harmless)
         )
-        return next(said, b"")
+        return next(error_lines, b"")
 
 
 class CommandLog:
@@ -162,7 +162,7 @@ class CommandLog:
 
         If another process must run the command, ``opened`` is the function that opens its output.
         """
-        self.trouble = ""
+        self.problem = ""
         """Why the command is not running, or empty while it runs."""
         self.lost = 0
         self._argv = argv
@@ -184,7 +184,7 @@ class CommandLog:
             reason = await self._follow(since_s)
             ended_s = self._clock.unix_ms() // 1_000
             failures = 0 if ended_s - began_s >= STEADY_S else failures + 1
-            self.trouble = f"{self._argv(0)[0]} exited: {reason}"
+            self.problem = f"{self._argv(0)[0]} exited: {reason}"
             # Resume from the exit time, so that lines logged in the meantime are not lost.
             since_s = ended_s
             await asyncio.sleep(RESTART_DELAYS_S[min(failures, len(RESTART_DELAYS_S) - 1)])
@@ -194,7 +194,7 @@ class CommandLog:
         lines, last = LineAssembler(), b""
         try:
             async with self._opened(since_s) as printed:
-                self.trouble = ""
+                self.problem = ""
                 while chunk := await printed.read(READ_BYTES):
                     found = lines.feed(chunk)
                     last = found[-1] if found else last

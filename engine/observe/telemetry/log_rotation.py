@@ -100,7 +100,7 @@ class RotatingTail:
         self, path: str, excluded: Collection[str] = (), opener: FileOpener = open_log_file
     ) -> None:
         """Follow ``path`` and its variants, except the ``excluded`` paths."""
-        self.trouble = ""
+        self.problem = ""
         """Why the newest file cannot be read, or an empty string."""
         self._path = Path(path)
         self._opener = opener
@@ -143,11 +143,11 @@ class RotatingTail:
 
     def _search(self) -> set[tuple[int, int]]:
         """Open the newest files of this log, and return their (device, inode) pairs."""
-        self.trouble = ""
+        self.problem = ""
         try:
             files = [it for it in self._matches() if it.path not in self._excluded]
         except OSError as error:
-            files, self.trouble = [], read_problem(error)
+            files, self.problem = [], read_problem(error)
         before = self._sizes
         if files or before is None:
             self._sizes = {it.identity: it.size for it in files}
@@ -166,7 +166,7 @@ class RotatingTail:
                     file.path, from_end=False, offset=offset, opener=self._opener
                 )
             except OSError as error:
-                self.trouble = read_problem(error) if file is newest[0] else self.trouble
+                self.problem = read_problem(error) if file is newest[0] else self.problem
         if newest:
             self._directory, self._newest_ns = newest[0].path.parent, newest[0].changed_ns
         return {it.identity for it in newest}

@@ -92,10 +92,10 @@ def mask_around(text: str, words: str) -> str:
     if words in masked.lower():
         return masked
     whole = " ".join(mask_variables(text).split())
-    place = whole.lower().find(words)
-    if place < 0:
+    position = whole.lower().find(words)
+    if position < 0:
         return masked
-    start = whole.find(" ", max(0, place - BEFORE_CAUSE), place) + 1 or place
+    start = whole.find(" ", max(0, position - BEFORE_CAUSE), position) + 1 or position
     return f"… {whole[start:]}"[:MAX_TEMPLATE_CHARACTERS]
 
 
@@ -265,7 +265,7 @@ class OpenLog:
         status = os.fstat(self._descriptor)
         self._identity = (status.st_dev, status.st_ino)
         self._offset = status.st_size if from_end else offset
-        self._letters: Utf8Transcoder | None = None
+        self._transcoder: Utf8Transcoder | None = None
         """Converter for the file's encoding, or None until the file can have a byte-order mark."""
 
     def is_at(self, path: Path) -> bool:
@@ -282,33 +282,33 @@ class OpenLog:
         size = os.fstat(self._descriptor).st_size
         if size < self._offset:
             self._offset = 0
-            self._letters = None
+            self._transcoder = None
             self.lines.restart(mid_line=False)
-        letters = self._letters or self._known_letters()
-        if letters is None:
+        transcoder = self._transcoder or self._detect_transcoder()
+        if transcoder is None:
             return []
         behind = size - self._offset
         if behind <= MAX_POLL_BYTES:
-            return self._take(behind, letters)
-        first = self._take(MAX_POLL_BYTES // 2, letters)
-        skipped = (behind - MAX_POLL_BYTES) // letters.width * letters.width
+            return self._take(behind, transcoder)
+        first = self._take(MAX_POLL_BYTES // 2, transcoder)
+        skipped = (behind - MAX_POLL_BYTES) // transcoder.width * transcoder.width
         self.skipped_bytes += skipped
         self._offset += skipped
         self.lines.restart(mid_line=True)
-        letters.restart()
-        return first + self._take(MAX_POLL_BYTES // 2, letters)
+        transcoder.restart()
+        return first + self._take(MAX_POLL_BYTES // 2, transcoder)
 
-    def _known_letters(self) -> Utf8Transcoder | None:
+    def _detect_transcoder(self) -> Utf8Transcoder | None:
         head = os.pread(self._descriptor, HEAD_BYTES, 0)
         if len(head) == HEAD_BYTES:
-            self._letters = Utf8Transcoder(head)
-            self._offset -= self._offset % self._letters.width
-        return self._letters
+            self._transcoder = Utf8Transcoder(head)
+            self._offset -= self._offset % self._transcoder.width
+        return self._transcoder
 
-    def _take(self, size: int, letters: Utf8Transcoder) -> list[bytes]:
+    def _take(self, size: int, transcoder: Utf8Transcoder) -> list[bytes]:
         chunk = os.pread(self._descriptor, size, self._offset) if size else b""
         self._offset += len(chunk)
-        return self.lines.feed(letters.in_utf8(chunk)) if chunk else []
+        return self.lines.feed(transcoder.in_utf8(chunk)) if chunk else []
 
 
 _READ_ERROR_HINTS: dict[type[OSError], str] = {
@@ -335,7 +335,7 @@ class Tail:
         self._files: list[OpenLog] = []
         """The previous file, if it still exists, and the current file."""
         self._first = True
-        self.trouble = ""
+        self.problem = ""
         """Why the file cannot currently be read, or an empty string."""
         self._dropped = 0
         self._skipped_bytes = 0
@@ -361,10 +361,10 @@ class Tail:
             if not self._files or not self._files[-1].is_at(self._path):
                 # Skip lines written before the first poll.
                 self._files.append(OpenLog(self._path, from_end=self._first, opener=self._opener))
-            self.trouble = ""
+            self.problem = ""
         except OSError as error:
             # The next poll tries again.
-            self.trouble = read_problem(error)
+            self.problem = read_problem(error)
         self._first = False
         found: list[bytes] = []
         for file in tuple(self._files):

@@ -39,8 +39,8 @@ class NetworkResults:
             return True
         services: dict[str, list[str]] = {node: [] for node in reports}
         for it in manifest.service:
-            if it.place or it.is_on_host or not it.workload:
-                services.setdefault(it.place, []).append(it.name)
+            if it.node or it.is_on_host or not it.workload:
+                services.setdefault(it.node, []).append(it.name)
         machines = {}
         for node, names in services.items():
             at_ms, report = reports.get(node, (self._began_ms, None))

@@ -63,8 +63,8 @@ def records_of(seen: Observation) -> list[TelemetryRecord]:
                 MetricPoint(at_s, seen.service, "uptime_s", at_s - seen.started_ms / 1_000),
             ]
         case HealthObservation():
-            at_s, well = seen.at_ms / 1_000, float(seen.answer is HealthCheckResult.WELL)
-            answer: list[TelemetryRecord] = [MetricPoint(at_s, seen.service, "healthy", well)]
+            at_s, healthy = seen.at_ms / 1_000, float(seen.answer is HealthCheckResult.HEALTHY)
+            answer: list[TelemetryRecord] = [MetricPoint(at_s, seen.service, "healthy", healthy)]
             waited = MetricPoint(at_s, seen.service, HEALTH_LATENCY_METRIC, float(seen.took_ms))
             return [waited, *answer] if seen.took_ms else answer
         case StatusObservation():
@@ -113,8 +113,12 @@ def level_of(seen: UsageObservation) -> MetricPoint:
 
 def run_age_ms(at_ms: int, status: ServiceStatus) -> int | None:
     """Return the age of a service's process instance, or None if it is unknown."""
-    run = status.generation
-    return at_ms - run.started_ms if status.alive and run is not None and run.started_ms else None
+    process_instance = status.process_instance
+    return (
+        at_ms - process_instance.started_ms
+        if status.alive and process_instance is not None and process_instance.started_ms
+        else None
+    )
 
 
 def levels_of(at_ms: int, status: ServiceStatus) -> list[UsageObservation]:

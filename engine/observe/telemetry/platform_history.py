@@ -17,7 +17,7 @@ class ContainerEventHistory(NamedTuple):
     """The container starts and failures from an orchestrator, in the order reported."""
 
     starts: list[ChangeEvent]
-    troubles: list[LogRecord]
+    failures: list[LogRecord]
     """The failures, converted to log records of the service."""
     first_s: float | None
     """Time of the oldest retained event of any container."""
@@ -54,4 +54,4 @@ PAST_LOGS = ExtensionPoint[PastLogs]("past_logs")
 
 def match_service(texts: Iterable[str], names: ServiceNames) -> str:
     """Return the first service that one of ``texts`` names, or an empty string."""
-    return next(filter(None, (names.match_place(it) for it in texts if it)), None) or ""
+    return next(filter(None, (names.match_location(it) for it in texts if it)), None) or ""

@@ -124,7 +124,7 @@ class CheckFailures:
         """Record the result in ``seen``, if it is that of a probe or a health check."""
         if isinstance(seen, HealthObservation):
             key = HEALTH_CHECK, seen.service
-            reason = "" if seen.answer is HealthCheckResult.WELL else seen.reason
+            reason = "" if seen.answer is HealthCheckResult.HEALTHY else seen.reason
         elif isinstance(seen, LinkObservation) and seen.caller == USERS:
             key, reason = (PROBE, seen.callee), seen.reason
         else:

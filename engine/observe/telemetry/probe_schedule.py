@@ -35,7 +35,7 @@ import msgspec
 from engine.observe.telemetry.probe_failures import TIMEOUT
 from engine.observe.telemetry.samples import HealthCheckResult
 
-TURN_MS = 2_000
+SLOT_MS = 2_000
 HEALTHY_EVERY = 3
 """While all checks are healthy, one turn in this many is used."""
 SERVED_EVERY = 3
@@ -52,7 +52,7 @@ OBSERVER_PROBE_EVERY = 2
 """At the user-facing address, which the UI shows first, the observer gets one in this many rounds."""
 OBSERVER_HEALTHY_EVERY = 12
 """While all checks are healthy, the observer uses one turn in this many rounds."""
-OUT_OF_TURN_EVERY_MS = 30_000
+OUT_OF_ROTATION_EVERY_MS = 30_000
 """Without an incident, an agent checks an address out of turn at most this often. Queues come and go on a busy site."""
 MISSED_MS = 1_000
 """A process that is later than this for its turn skips it, to avoid overlapping the next one."""
@@ -113,7 +113,7 @@ class CheckCompletion(msgspec.Struct, frozen=True):
     """A finished health check to report, with the result of each of its requests, oldest first."""
 
     question: str
-    heard: tuple[RequestOutcome, ...]
+    outcomes: tuple[RequestOutcome, ...]
 
 
 Effect = SendCheckRequest | CancelCheckRequest | CheckCompletion
@@ -131,7 +131,7 @@ class _Visit(msgspec.Struct):
     began_ms: int
     may_ask_again: bool
     open: list[_Request]
-    heard: list[tuple[int, RequestOutcome]]
+    outcomes: list[tuple[int, RequestOutcome]]
     """The results so far, each with its arrival time."""
 
 
@@ -149,7 +149,7 @@ class CheckScheduler:
     """Decides when one process sends its probe and health check requests to one host and port."""
 
     def __init__(
-        self, address: str, questions: Sequence[str], place: RotationSlot, *, of_users: bool = False
+        self, address: str, questions: Sequence[str], slot: RotationSlot, *, of_users: bool = False
     ) -> None:
         """Create a health check schedule for the given URLs.
 
@@ -159,18 +159,18 @@ class CheckScheduler:
         """
         first, *others = questions
         self._order = [it for other in others for it in (first, other)] or [first]
-        self._place = place
-        self._only_looks = place.number >= place.agents
+        self._rotation_slot = slot
+        self._is_observer = slot.number >= slot.agents
         self._onlooker_every = OBSERVER_PROBE_EVERY if of_users else OBSERVER_EVERY
         # Stagger the addresses.
-        self._offset_ms = crc32(address.encode()) % (HEALTHY_EVERY * TURN_MS)
+        self._offset_ms = crc32(address.encode()) % (HEALTHY_EVERY * SLOT_MS)
         self._new = list(questions)
         """URLs without any result yet. They are checked first."""
         self._is_new = True
         """Whether no check has finished yet."""
-        self._well: set[str] = set()
+        self._ever_healthy: set[str] = set()
         """URLs that have been healthy at least once."""
-        self._ill: set[str] = set()
+        self._unhealthy: set[str] = set()
         """Previously healthy URLs whose latest check failed."""
         self._bad: dict[str, int] = {}
         """Number of consecutive failures of each URL."""
@@ -183,15 +183,15 @@ class CheckScheduler:
         self._turns = 0
         """Number of turns used; for an agent, counted since the current problem began."""
         self._numbers = 0
-        self._last_turn = -1
-        self._looked_ms: int | None = None
+        self._last_slot = -1
+        self._checked_ms: int | None = None
         self._suspicion: tuple[str, bool] | None = None
         """The suspected URL that has been checked, and whether it had an incident then."""
-        self._out_of_turn_from_ms = 0
+        self._out_of_rotation_from_ms = 0
         self.is_served = False
         """Whether real traffic shows that the address works, so that most turns are skipped."""
         # With a common divisor, the remaining turns would leave out some agents or URLs.
-        cycle = place.agents * len(self._order)
+        cycle = slot.agents * len(self._order)
         self._served_every = next(it for it in count(SERVED_EVERY) if gcd(it, cycle) == 1)
 
     @property
@@ -217,14 +217,14 @@ class CheckScheduler:
         effects = list(self._wait(now_ms, in_question=bool(in_question)))
         question = self._due(wall_ms, in_question) or self._first_round(now_ms)
         is_in_question = self._users_page in in_question
-        if self._only_looks and is_in_question and not self._was_in_question:
+        if self._is_observer and is_in_question and not self._was_in_question:
             question = self._users_page  # The first notification should have the probe's reason.
         self._was_in_question = is_in_question
-        early = self._out_of_turn(suspected, in_question, now_ms)
+        early = self._out_of_rotation(suspected, in_question, now_ms)
         if (question := early or question) is not None and self._visit is None:
-            asks_again = not (self._only_looks or in_question or self._is_close)
+            asks_again = not (self._is_observer or in_question or self._is_close)
             # Only the first agent needs two failures. The others confirm its claim with one.
-            asks_again &= not (early and self._place.number)
+            asks_again &= not (early and self._rotation_slot.number)
             self._visit = _Visit(question, now_ms, asks_again, [], [])
             effects.append(self._ask(self._visit, now_ms))
         return effects
@@ -241,15 +241,15 @@ class CheckScheduler:
         if visit is None or request is None:
             return []
         visit.open.remove(request)
-        heard = RequestOutcome(answer, now_ms - request.began_ms, reason=reason)
+        outcome = RequestOutcome(answer, now_ms - request.began_ms, reason=reason)
         if self._follow_up is not None:
-            return self._follow_up_result(self._follow_up, visit, number, heard, now_ms)
-        if answer is not HealthCheckResult.WELL:
-            visit.heard.append((now_ms, heard))
-            return self._end(visit, now_ms) if len(visit.heard) > 1 and not visit.open else []
+            return self._follow_up_result(self._follow_up, visit, number, outcome, now_ms)
+        if answer is not HealthCheckResult.HEALTHY:
+            visit.outcomes.append((now_ms, outcome))
+            return self._end(visit, now_ms) if len(visit.outcomes) > 1 and not visit.open else []
         # If an unanswered request was retried, measure the wait from the first request.
         began_ms = min([request.began_ms, *(it.began_ms for it in visit.open)])
-        visit.heard.append((now_ms, RequestOutcome(answer, now_ms - began_ms)))
+        visit.outcomes.append((now_ms, RequestOutcome(answer, now_ms - began_ms)))
         overtaken = [it for it in visit.open if it.number < number]
         follows_up = self._needs_follow_up(visit, is_overtaken=bool(overtaken))
         kept = overtaken if follows_up else []
@@ -258,7 +258,9 @@ class CheckScheduler:
             *self._end(visit, now_ms),
         ]
         if follows_up:
-            self._visit = _Visit(visit.question, now_ms, may_ask_again=False, open=kept, heard=[])
+            self._visit = _Visit(
+                visit.question, now_ms, may_ask_again=False, open=kept, outcomes=[]
+            )
             self._follow_up = _FollowUp(now_ms + FOLLOW_UP_EVERY_MS, kept[0].number if kept else 0)
         return effects
 
@@ -270,29 +272,32 @@ class CheckScheduler:
         That is so if the success comes after a short series of failures.
         """
         question = visit.question
-        if self._only_looks or question != self._users_page or question not in self._well:
+        if self._is_observer or question != self._users_page or question not in self._ever_healthy:
             return False
         failed_visits = self._bad.get(question, 0)
-        has_failed = is_overtaken or len(visit.heard) > 1 or failed_visits > 0
+        has_failed = is_overtaken or len(visit.outcomes) > 1 or failed_visits > 0
         return has_failed and failed_visits <= MAX_FAILURES_FOR_FOLLOW_UP
 
     def _follow_up_result(
-        self, follow_up: _FollowUp, visit: _Visit, number: int, heard: RequestOutcome, now_ms: int
+        self, follow_up: _FollowUp, visit: _Visit, number: int, outcome: RequestOutcome, now_ms: int
     ) -> list[Effect]:
         """Record the result of one follow-up request, sent after a successful probe to detect intermittent failures.
 
         End the health check if enough follow-up requests have failed or all have finished.
         """
-        is_good, is_overdue = heard.answer is HealthCheckResult.WELL, number == follow_up.overdue
+        is_good, is_overdue = (
+            outcome.answer is HealthCheckResult.HEALTHY,
+            number == follow_up.overdue,
+        )
         if not (is_good and is_overdue):  # The retry has already reported that wait.
-            visit.heard.append((now_ms, heard))
+            visit.outcomes.append((now_ms, outcome))
         follow_up.failures += not is_good and not is_overdue
         if follow_up.failures < ENOUGH_FAILURES and (follow_up.left or visit.open):
             return []
         self._follow_up = None
         effects = [*(CancelCheckRequest(it.number) for it in visit.open), *self._end(visit, now_ms)]
         if follow_up.failures:
-            self._ill.add(visit.question)
+            self._unhealthy.add(visit.question)
             self._bad[visit.question] = 1
         return effects
 
@@ -304,8 +309,8 @@ class CheckScheduler:
             if waited_ms >= REQUEST_TIMEOUT_MS and self._follow_up is not None:
                 visit.open.remove(request)
                 yield CancelCheckRequest(request.number)
-                heard = RequestOutcome(HealthCheckResult.SILENT, waited_ms, reason=TIMEOUT)
-                yield from self._follow_up_result(follow_up, visit, request.number, heard, now_ms)
+                outcome = RequestOutcome(HealthCheckResult.SILENT, waited_ms, reason=TIMEOUT)
+                yield from self._follow_up_result(follow_up, visit, request.number, outcome, now_ms)
         is_due = follow_up.left and now_ms >= follow_up.next_ms
         if self._follow_up is not None and is_due and len(visit.open) < MAX_OPEN_FOLLOW_UPS:
             follow_up.left -= 1
@@ -317,51 +322,51 @@ class CheckScheduler:
     @property
     def _is_close(self) -> bool:
         """Whether this process should check at the fast rate: at startup or after a failure."""
-        return self._is_new or bool(self._ill)
+        return self._is_new or bool(self._unhealthy)
 
     def _due(self, wall_ms: int, in_question: Collection[str]) -> str | None:
         """Return the URL to check if this process's two-second time slot has just begun, or else None."""
-        turn, into_ms = divmod(wall_ms + self._offset_ms, TURN_MS)
+        slot, into_ms = divmod(wall_ms + self._offset_ms, SLOT_MS)
         is_calm = not in_question and not self._is_close
-        if turn == self._last_turn or (into_ms > MISSED_MS and not is_calm):
+        if slot == self._last_slot or (into_ms > MISSED_MS and not is_calm):
             return None
-        if not self._is_mine(turn, is_calm=is_calm):
+        if not self._is_mine(slot, is_calm=is_calm):
             return None
-        if is_calm and self.is_served and turn // HEALTHY_EVERY % self._served_every:
-            self._last_turn = turn
+        if is_calm and self.is_served and slot // HEALTHY_EVERY % self._served_every:
+            self._last_slot = slot
             return None
-        self._last_turn = turn
+        self._last_slot = slot
         if self._new:
             return self._new[0]
-        urgent = list(in_question) or sorted(self._ill)
-        self._turns = self._turns + 1 if urgent or self._only_looks else 0
+        urgent = list(in_question) or sorted(self._unhealthy)
+        self._turns = self._turns + 1 if urgent or self._is_observer else 0
         rounds, is_odd = divmod(self._turns, 2)
-        if self._only_looks:
+        if self._is_observer:
             # The observer's turns are so far apart that choosing by time would skip some URLs.
             others = [*urgent, *self._order[1::2]] or self._order
             return others[rounds % len(others)] if is_odd else self._order[0]
         if is_odd:  # Start each agent on a different URL.
-            return urgent[(rounds + self._place.number) % len(urgent)]
-        return self._order[turn // HEALTHY_EVERY % len(self._order)]
+            return urgent[(rounds + self._rotation_slot.number) % len(urgent)]
+        return self._order[slot // HEALTHY_EVERY % len(self._order)]
 
-    def _out_of_turn(
+    def _out_of_rotation(
         self, suspected: Sequence[str], in_question: Collection[str], now_ms: int
     ) -> str | None:
         """Return a newly suspected URL that this agent should check at once, or None."""
-        question = next((it for it in suspected if it in self._well), None)
-        if question is None or self._place.number > (self._place.agents - 1) // 3:
+        question = next((it for it in suspected if it in self._ever_healthy), None)
+        if question is None or self._rotation_slot.number > (self._rotation_slot.agents - 1) // 3:
             self._suspicion = None
             return None
         suspicion = question, question in in_question
-        is_resting = question not in in_question and now_ms < self._out_of_turn_from_ms
+        is_resting = question not in in_question and now_ms < self._out_of_rotation_from_ms
         if suspicion == self._suspicion or is_resting:
             return None
         if self._visit is not None and self._visit.question != question:
             return None  # It stays due.
         self._suspicion = suspicion
-        if self._visit is not None or question in self._ill:
+        if self._visit is not None or question in self._unhealthy:
             return None
-        self._out_of_turn_from_ms = now_ms + OUT_OF_TURN_EVERY_MS
+        self._out_of_rotation_from_ms = now_ms + OUT_OF_ROTATION_EVERY_MS
         return question
 
     def _first_round(self, now_ms: int) -> str | None:
@@ -371,22 +376,22 @@ class CheckScheduler:
         an incident, so every process needs its first results early.
         """
         if self._first_round_ms is None:
-            self._first_round_ms = now_ms + self._place.number * FIRST_ROUND_APART_MS
+            self._first_round_ms = now_ms + self._rotation_slot.number * FIRST_ROUND_APART_MS
         return self._new[0] if self._new and now_ms >= self._first_round_ms else None
 
-    def _is_mine(self, turn: int, *, is_calm: bool) -> bool:
+    def _is_mine(self, slot: int, *, is_calm: bool) -> bool:
         """Check whether this process runs the health check in the given two-second time slot."""
-        number, between = divmod(turn, HEALTHY_EVERY)
+        number, between = divmod(slot, HEALTHY_EVERY)
         if between == 1 and number % self._onlooker_every == self._onlooker_every - 1:
             every = OBSERVER_HEALTHY_EVERY if is_calm else self._onlooker_every
-            return self._only_looks and number % every == every - 1
+            return self._is_observer and number % every == every - 1
         if is_calm and between:
             return False
-        agents, questions = self._place.agents, len(self._order)
+        agents, questions = self._rotation_slot.agents, len(self._order)
         # If the two counts share a divisor, some agents would otherwise never check some URLs.
         shift = number // lcm(agents, questions) % gcd(agents, questions)
         first = number + shift + between * ((agents + 1) // HEALTHY_EVERY)
-        return first % agents == self._place.number
+        return first % agents == self._rotation_slot.number
 
     # --- A single check ---------------------------------------------------------------------------
 
@@ -397,8 +402,8 @@ class CheckScheduler:
 
     def _sleep_through(self, now_ms: int) -> None:
         """Exclude time during which this process or its machine was stalled from the timeouts."""
-        slept_ms = now_ms - self._looked_ms if self._looked_ms is not None else 0
-        self._looked_ms = now_ms
+        slept_ms = now_ms - self._checked_ms if self._checked_ms is not None else 0
+        self._checked_ms = now_ms
         if slept_ms > STALL_MS and self._visit is not None:
             self._visit.began_ms += slept_ms
             for request in self._visit.open:
@@ -421,7 +426,7 @@ class CheckScheduler:
             is_second = request.began_ms > visit.began_ms
             if waited_ms >= (RETRY_AFTER_MS if is_second else REQUEST_TIMEOUT_MS):
                 visit.open.remove(request)
-                visit.heard.append(
+                visit.outcomes.append(
                     (now_ms, RequestOutcome(HealthCheckResult.SILENT, waited_ms, reason=TIMEOUT))
                 )
                 yield CancelCheckRequest(request.number)
@@ -435,22 +440,22 @@ class CheckScheduler:
         self._visit = None
         self._is_new = False
         self._new = [it for it in self._new if it != visit.question]
-        heard = tuple(
-            msgspec.structs.replace(it, ago_ms=now_ms - at_ms) for at_ms, it in visit.heard
+        outcomes = tuple(
+            msgspec.structs.replace(it, ago_ms=now_ms - at_ms) for at_ms, it in visit.outcomes
         )
-        if heard[-1].answer is HealthCheckResult.WELL:
-            self._well.add(visit.question)
-            self._ill.discard(visit.question)
+        if outcomes[-1].answer is HealthCheckResult.HEALTHY:
+            self._ever_healthy.add(visit.question)
+            self._unhealthy.discard(visit.question)
             self._bad.pop(visit.question, None)
-        elif visit.question in self._well:
+        elif visit.question in self._ever_healthy:
             self._bad[visit.question] = bad = self._bad.get(visit.question, 0) + 1
             if bad < MAX_URGENT_FAILURES:
-                self._ill.add(visit.question)
+                self._unhealthy.add(visit.question)
             else:
-                self._ill.discard(
+                self._unhealthy.discard(
                     visit.question
                 )  # Return to the normal rate. An open incident still gets it checked often.
-        return [CheckCompletion(visit.question, heard)]
+        return [CheckCompletion(visit.question, outcomes)]
 
 
 def all_checked_ms(agents: int) -> int:
@@ -458,7 +463,7 @@ def all_checked_ms(agents: int) -> int:
 
     It allows two full rotations, because an agent may lose one time slot to the engine but never two.
     """
-    return 2 * agents * TURN_MS + REQUEST_TIMEOUT_MS
+    return 2 * agents * SLOT_MS + REQUEST_TIMEOUT_MS
 
 
 def address_of(url: str) -> str:

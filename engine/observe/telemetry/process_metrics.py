@@ -45,15 +45,15 @@ class ProcessSampler:
     def __init__(self, proc: Path = PROC, groups: Path = Path("/sys/fs/cgroup")) -> None:
         self._proc = proc
         self._groups = groups
-        self._looked_ms = 0
+        self._sampled_ms = 0
 
-    def look(
+    def poll(
         self, processes: Mapping[str, int], now_ms: int, every_ms: int = EVERY_MS
     ) -> tuple[list[MetricPoint], list[UsageObservation]]:
         """Return the metrics and limit usage of the services' PIDs, or nothing if no sample is due."""
-        if now_ms - self._looked_ms < every_ms:
+        if now_ms - self._sampled_ms < every_ms:
             return [], []
-        self._looked_ms = now_ms
+        self._sampled_ms = now_ms
         groups = {service: self._group(pid) for service, pid in processes.items()}
         shared = Counter(groups.values())
         points: list[MetricPoint] = []
@@ -75,7 +75,7 @@ class ProcessSampler:
         return self._groups / found.lstrip("/")
 
     def _usage(self, pid: int, group: Path | None) -> ProcessUsage | None:
-        folder = self._proc / str(pid)
+        directory = self._proc / str(pid)
         stat = read_process_stat(pid, self._proc)
         if stat is None:
             return None  # The process has exited.
@@ -87,14 +87,14 @@ class ProcessSampler:
             # Use the cgroup's totals: a container's first process often only starts the others.
             memory_bytes = _working_set(group) or memory_bytes
             cpu_s = _cpu_time(group) or cpu_s
-        files = len(names(folder / "fd", MAX_FILES))
+        files = len(names(directory / "fd", MAX_FILES))
         return ProcessUsage(
             cpu_s=cpu_s,
             threads=stat.threads,
             memory_bytes=memory_bytes,
             memory_limit_bytes=limit_bytes,
             files=files,
-            files_limit=_open_files_limit(read_text(folder / "limits")),
+            files_limit=_open_files_limit(read_text(directory / "limits")),
         )
 
 

@@ -116,14 +116,14 @@ def _split(line: bytes) -> tuple[bytes, list[bytes]]:
 def _labels(text: str) -> dict[str, str]:
     """Parse the labels between the braces. Raise ValueError if they are malformed or too many."""
     labels: dict[str, str] = {}
-    place = 0
-    while place < len(text):
-        match = _LABEL.match(text, place)
+    position = 0
+    while position < len(text):
+        match = _LABEL.match(text, position)
         if match is None or match[1] in labels or len(labels) >= MAX_LABELS:
             raise ValueError("labels")
         value = match[2]
         labels[match[1]] = _ESCAPE.sub(_unescape, value) if "\\" in value else value
-        place = match.end()
+        position = match.end()
     return labels
 
 

@@ -25,13 +25,13 @@ class DirectSenders:
     """Tracks which services send spans, metrics or logs directly to this process."""
 
     def __init__(self) -> None:
-        self._heard: dict[tuple[type[Record], str], int] = {}
+        self._last_seen_ms: dict[tuple[type[Record], str], int] = {}
 
     def note(self, records: Sequence[Record], now_ms: int) -> None:
         """Record that ``records`` arrived at this process's own ingest endpoint."""
         for key in {(type(record), record.service) for record in records}:
-            if key in self._heard or len(self._heard) < MAX_SENDERS:
-                self._heard[key] = now_ms
+            if key in self._last_seen_ms or len(self._last_seen_ms) < MAX_SENDERS:
+                self._last_seen_ms[key] = now_ms
 
     def without(self, records: Sequence[Record], now_ms: int) -> tuple[Record, ...]:
         """Filter telemetry that the engine relayed, dropping what also reaches this agent directly.
@@ -40,7 +40,7 @@ class DirectSenders:
         deduplicated anyway.
         """
         since_ms = now_ms - DIRECT_TTL_MS
-        direct = {key for key, at_ms in self._heard.items() if at_ms >= since_ms}
+        direct = {key for key, at_ms in self._last_seen_ms.items() if at_ms >= since_ms}
         if not direct:
             return tuple(records)
         return tuple(
@@ -54,18 +54,18 @@ class RelayedCalls:
     """Tracks which counts of calls between services rely on spans or metrics relayed by the engine."""
 
     def __init__(self) -> None:
-        self._heard_ms: dict[str, int] = {}
+        self._last_seen_ms: dict[str, int] = {}
 
     def note(self, records: Sequence[MetricPoint | TraceSpan], now_ms: int) -> None:
         """Record that the engine relayed these spans or metrics, instead of their arriving directly."""
         for service in {record.service for record in records}:
-            if service in self._heard_ms or len(self._heard_ms) < MAX_SENDERS:
-                self._heard_ms[service] = now_ms
+            if service in self._last_seen_ms or len(self._last_seen_ms) < MAX_SENDERS:
+                self._last_seen_ms[service] = now_ms
 
-    def tell_of(self, caller: str, callee: str, now_ms: int) -> bool:
+    def has_recent_telemetry(self, caller: str, callee: str, now_ms: int) -> bool:
         """Check whether the engine relayed any telemetry of ``caller`` or ``callee`` in the last minute."""
         since_ms = now_ms - RELAYED_TTL_MS
-        return any(self._heard_ms.get(it, since_ms) > since_ms for it in (caller, callee))
+        return any(self._last_seen_ms.get(it, since_ms) > since_ms for it in (caller, callee))
 
 
 class Provenance:

@@ -27,7 +27,7 @@ SOURCE = "recorded by Incident Commander from a live fleet"
 class RecordingSummary(msgspec.Struct, frozen=True):
     """The location and record counts of an exported recording."""
 
-    folder: Path
+    directory: Path
     points: int
     logs: int
     spans: int
@@ -36,11 +36,11 @@ class RecordingSummary(msgspec.Struct, frozen=True):
 
 
 def export_recording(
-    tape: Path,
+    telemetry_buffer: Path,
     manifest: Manifest,
     from_s: float,
     to_s: float,
-    folder: Path,
+    directory: Path,
     *,
     identity: str = "",
     step_s: float = 1.0,
@@ -53,20 +53,22 @@ def export_recording(
     Raises:
         Malformed: The directory exists, or the buffer is corrupt or has no metrics in that range.
     """
-    if folder.exists():
-        raise Malformed(f"{folder} already exists. Choose a new directory.")
-    found = list(read_buffer(tape, from_s, to_s))
+    if directory.exists():
+        raise Malformed(f"{directory} already exists. Choose a new directory.")
+    found = list(read_buffer(telemetry_buffer, from_s, to_s))
     known: set[str] = {spec.name for spec in manifest.service}
     points = _known_records(found, known, lambda piece: piece.points)
     logs = _known_records(found, known, lambda piece: piece.logs)
     spans = _known_records(found, known, lambda piece: piece.spans)
     if not points:
-        raise Malformed(f"{tape}: there are no metrics between {from_s:.0f} and {to_s:.0f}")
+        raise Malformed(
+            f"{telemetry_buffer}: there are no metrics between {from_s:.0f} and {to_s:.0f}"
+        )
     unknown = sum(len(p.points) + len(p.logs) + len(p.spans) for p in found)
     unknown -= len(points) + len(logs) + len(spans)
     statuses = [piece.status for piece in found if piece.status is not None]
     header = {
-        "id": identity or folder.name,
+        "id": identity or directory.name,
         "source": SOURCE,
         "licence": licence,
         "step_s": step_s,
@@ -77,9 +79,9 @@ def export_recording(
         "changes": _changes(statuses, points[0].t, points[-1].t),
         "counters": sorted(_counters(points)),
         "fleet": msgspec.to_builtins(_without_bindings(manifest)),
-        "rehearsal": is_demo_buffer(tape),
+        "rehearsal": is_demo_buffer(telemetry_buffer),
     }
-    with atomic_directory(folder) as scratch:
+    with atomic_directory(directory) as scratch:
         scratch.chmod(0o700)  # The logs keep their free text.
         (scratch / HEADER).write_bytes(msgspec.json.format(msgspec.json.encode(header)) + b"\n")
         _write_metrics(scratch / METRICS, points)
@@ -87,7 +89,7 @@ def export_recording(
             _write_lines(scratch / LOGS, logs)
         if spans:
             _write_lines(scratch / SPANS, spans)
-    return RecordingSummary(folder, len(points), len(logs), len(spans), unknown)
+    return RecordingSummary(directory, len(points), len(logs), len(spans), unknown)
 
 
 def _counters(points: Sequence[RecordedItem]) -> set[str]:
@@ -112,8 +114,8 @@ def _known_records(
 
     The input is the buffered telemetry, second by second, and a function that selects the record type.
     """
-    told = [record for piece in found for record in part(piece) if record.service in known]
-    return sorted(told, key=lambda record: record.t)
+    records = [record for piece in found for record in part(piece) if record.service in known]
+    return sorted(records, key=lambda record: record.t)
 
 
 def _changes(

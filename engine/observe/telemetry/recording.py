@@ -22,7 +22,7 @@ import webencodings
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_text
 from engine.core.quantities import format_size
-from engine.observe.fleet.manifest import Manifest, Objective
+from engine.observe.fleet.manifest import Manifest, Slo
 from engine.observe.telemetry.context import ChangeEvent, ExternalPage, MetricLimit
 from engine.observe.telemetry.records import (
     MAX_BODY,
@@ -131,7 +131,7 @@ class _Span(msgspec.Struct):
 class TelemetryRecording(msgspec.Struct, frozen=True):
     """A telemetry recording on disk, with its header. ``points`` reads its metrics, logs and spans."""
 
-    folder: Path
+    directory: Path
     id: str
     step_s: float
     """Sampling period of the metrics, in seconds."""
@@ -144,7 +144,7 @@ class TelemetryRecording(msgspec.Struct, frozen=True):
     changes: tuple[ChangeEvent, ...]
     """The changes, in chronological order."""
     limits: tuple[MetricLimit, ...]
-    objective: Objective | None = None
+    slo: Slo | None = None
     """The SLO, if the caller sets one for the replay. It is not stored in the files."""
     counters: frozenset[str] = frozenset()
     """The metrics that the recording declares as counters."""
@@ -161,39 +161,41 @@ class TelemetryRecording(msgspec.Struct, frozen=True):
         """
         known = {name: name for name in self.services}
         streams: list[Iterator[RecordedItem]] = [
-            _samples(self.folder / METRICS, known, self.counters)
+            _samples(self.directory / METRICS, known, self.counters)
         ]
-        if (self.folder / LOGS).exists():
-            streams.append(_logs(self.folder / LOGS, known))
-        if (self.folder / SPANS).exists():
-            streams.append(_by_end(_spans(self.folder / SPANS, known), self.folder / SPANS))
+        if (self.directory / LOGS).exists():
+            streams.append(_logs(self.directory / LOGS, known))
+        if (self.directory / SPANS).exists():
+            streams.append(_by_end(_spans(self.directory / SPANS, known), self.directory / SPANS))
         return heapq.merge(*streams, key=known_at_s) if len(streams) > 1 else streams[0]
 
 
-def find(folder: Path) -> list[Path]:
+def find(directory: Path) -> list[Path]:
     """Return the sorted directories of all recordings in or below the given directory.
 
     Raises:
         Malformed: There is no recording.
     """
-    if not folder.is_dir():
-        raise Malformed(f"{folder}: no such directory. Pass a directory that contains recordings.")
-    found = sorted(path.parent for path in folder.rglob(HEADER))
+    if not directory.is_dir():
+        raise Malformed(
+            f"{directory}: no such directory. Pass a directory that contains recordings."
+        )
+    found = sorted(path.parent for path in directory.rglob(HEADER))
     if not found:
         raise Malformed(
-            f"{folder}: no {HEADER} found in it or its subdirectories. Pass a directory that "
+            f"{directory}: no {HEADER} found in it or its subdirectories. Pass a directory that "
             "contains recordings."
         )
     return found
 
 
-def read(folder: Path) -> TelemetryRecording:
+def read(directory: Path) -> TelemetryRecording:
     """Read and validate the header of the recording in the given directory.
 
     Raises:
         Malformed: The header or the metrics file is missing, or the header is invalid.
     """
-    path = folder / HEADER
+    path = directory / HEADER
     try:
         text = read_bounded_text(
             path, MAX_HEADER_BYTES, "remove entries that the recording's other files do not use"
@@ -208,9 +210,9 @@ def read(folder: Path) -> TelemetryRecording:
     objection = _header_error(header)
     if objection:
         raise Malformed(f"{path}: {objection}")
-    if not (folder / METRICS).exists():
-        raise Malformed(f"{folder / METRICS} is missing; every recording needs metrics")
-    return _recording(folder, header)
+    if not (directory / METRICS).exists():
+        raise Malformed(f"{directory / METRICS} is missing; every recording needs metrics")
+    return _recording(directory, header)
 
 
 def _header_error(header: _Header) -> str:
@@ -246,7 +248,7 @@ def _is_time(value: float) -> bool:
     return math.isfinite(value) and abs(value) < 1e12
 
 
-def _recording(folder: Path, header: _Header) -> TelemetryRecording:
+def _recording(directory: Path, header: _Header) -> TelemetryRecording:
     alert = header.alert
     changes = [
         ChangeEvent(
@@ -261,7 +263,7 @@ def _recording(folder: Path, header: _Header) -> TelemetryRecording:
         for change in header.changes
     ]
     return TelemetryRecording(
-        folder=folder,
+        directory=directory,
         id=header.id,
         step_s=header.step_s,
         start_s=header.start,
@@ -398,29 +400,29 @@ def _spans(path: Path, known: dict[str, str]) -> Iterator[TraceSpan]:
         )
 
 
-def known_at_s(told: RecordedItem) -> float:
+def known_at_s(record: RecordedItem) -> float:
     """Return when a record could first be received: a span's end time, otherwise its timestamp."""
-    return told.end_s if isinstance(told, TraceSpan) else told.t
+    return record.end_s if isinstance(record, TraceSpan) else record.t
 
 
 def _by_end(spans: Iterable[TraceSpan], path: Path) -> Iterator[TraceSpan]:
     """Yield spans that are sorted by start time in order of end time, as a live system emits them."""
-    under_way: list[tuple[float, int, TraceSpan]] = []
+    open_spans: list[tuple[float, int, TraceSpan]] = []
     size = 0
-    for place, span in enumerate(spans):
-        while under_way and under_way[0][0] <= span.t:
-            ended = heapq.heappop(under_way)[2]
+    for index, span in enumerate(spans):
+        while open_spans and open_spans[0][0] <= span.t:
+            ended = heapq.heappop(open_spans)[2]
             size -= _size_of(ended)
             yield ended
-        heapq.heappush(under_way, (span.end_s, place, span))
+        heapq.heappush(open_spans, (span.end_s, index, span))
         size += _size_of(span)
         if size > MAX_IN_FLIGHT_BYTES:
-            raise _FileLine(path, place + 1).wrong(
-                f"{len(under_way)} spans are open at once and need more than "
+            raise _FileLine(path, index + 1).wrong(
+                f"{len(open_spans)} spans are open at once and need more than "
                 f"{format_size(MAX_IN_FLIGHT_BYTES)}"
             )
-    while under_way:
-        yield heapq.heappop(under_way)[2]
+    while open_spans:
+        yield heapq.heappop(open_spans)[2]
 
 
 def _size_of(span: TraceSpan) -> int:

@@ -141,7 +141,7 @@ class Batch(msgspec.Struct, frozen=True):
     """The reason for the first rejection."""
     weight: int = 0
     """Parsing cost as an equivalent number of typical records, or 0 if it is not tracked."""
-    strangers: tuple[Record, ...] = ()
+    unknown_service_records: tuple[Record, ...] = msgspec.field(name="strangers", default=())
     """The records that were rejected only because their service is unknown."""
     unclear: tuple[str, ...] = ()
     """The first few log lines that had no recognizable level."""

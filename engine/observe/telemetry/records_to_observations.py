@@ -119,7 +119,7 @@ class RecordsToObservations:
             return [*found, *self._count(at_ms, (link[2], record.service), link[1], record.value)]
         kind = record.metric.removesuffix(USED_SHARE)
         if record.metric == "healthy":
-            answer = HealthCheckResult.WELL if record.value else HealthCheckResult.SILENT
+            answer = HealthCheckResult.HEALTHY if record.value else HealthCheckResult.SILENT
             took_ms = self._waited_ms.pop(record.service, 0)
             found.append(HealthObservation(at_ms, record.service, answer, took_ms))
         elif record.metric == HEALTH_LATENCY_METRIC:
@@ -175,10 +175,10 @@ class RecordsToObservations:
 
         If its timestamp is new, return the observation that the counters of the previous timestamp form.
         """
-        told_ms, counters = self._links.get(link, (at_ms, {}))
+        reported_ms, counters = self._links.get(link, (at_ms, {}))
         found: list[Observation] = []
-        if told_ms != at_ms:
-            found.append(_reading(told_ms, link, counters))
+        if reported_ms != at_ms:
+            found.append(_reading(reported_ms, link, counters))
             counters = {}
         if link not in self._links and len(self._links) >= MAX_LINKS:
             self.dropped += 1
@@ -189,21 +189,21 @@ class RecordsToObservations:
 
     def _status(self, at_ms: int) -> list[Observation]:
         """Return the service statuses collected so far as one observation, once their timestamp is over."""
-        told_ms = self._status_ms
-        if told_ms is None or told_ms == at_ms:
+        reported_ms = self._status_ms
+        if reported_ms is None or reported_ms == at_ms:
             return []
         self._status_ms = None
         services = tuple(
             ServiceStatus(
                 ServiceName(name),
                 alive=alive,
-                generation=self._run(name),
-                changes=self._releases(name, told_ms),
+                process_instance=self._run(name),
+                changes=self._releases(name, reported_ms),
                 uses=tuple(self._uses.get(name, {}).values()),
             )
             for name, alive in self._alive.items()
         )
-        return [StatusObservation(told_ms, FleetStatus(services))]
+        return [StatusObservation(reported_ms, FleetStatus(services))]
 
     def _run(self, service: str) -> InstanceId:
         """Return a placeholder ID for a service's process, with its start time if that was recorded."""

@@ -34,7 +34,7 @@ class _FileOutput:
         self._polls = 0
         self._lost = 0
 
-    async def read(self, most: int, /) -> bytes:
+    async def read(self, max_bytes: int, /) -> bytes:
         while not self._unsent:
             await asyncio.sleep(POLL_INTERVAL_S if self._polls else 0)
             # A file system that hangs must not stop the actuator.
@@ -43,11 +43,11 @@ class _FileOutput:
             ]
             if self._polls % STATUS_EVERY_POLLS == 0:
                 lost, self._lost = self._tail.lost - self._lost, self._tail.lost
-                lines.append(_STATUS + f"{lost} {self._tail.trouble}".encode())
+                lines.append(_STATUS + f"{lost} {self._tail.problem}".encode())
             self._polls += 1
             self._unsent += b"".join(it + b"\n" for it in lines)
-        chunk = bytes(self._unsent[:most])
-        del self._unsent[:most]
+        chunk = bytes(self._unsent[:max_bytes])
+        del self._unsent[:max_bytes]
         return chunk
 
 
@@ -73,17 +73,17 @@ class RelayedFile(CommandLog):
         if self._direct is None:
             return super().poll()
         lines = self._direct.poll()
-        self.trouble, self.lost = self._direct.trouble, self._direct.lost
-        if self.trouble == read_problem(PermissionError()) or (
-            self.trouble and self._may_be_hidden
+        self.problem, self.lost = self._direct.problem, self._direct.lost
+        if self.problem == read_problem(PermissionError()) or (
+            self.problem and self._may_be_hidden
         ):
-            self._direct, self.trouble = None, "waiting for the actuator to read the file"
+            self._direct, self.problem = None, "waiting for the actuator to read the file"
             self._is_denied.set()
         self._may_be_hidden = False
         return lines
 
     def _take(self, lines: list[bytes]) -> None:
         for status in (it for it in lines if it.startswith(_STATUS)):
-            lost, _, self.trouble = status[1:].decode(errors="replace").partition(" ")
+            lost, _, self.problem = status[1:].decode(errors="replace").partition(" ")
             self.lost += int(lost)
         super()._take([it for it in lines if not it.startswith(_STATUS)])

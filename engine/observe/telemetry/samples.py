@@ -35,7 +35,7 @@ LINK_LATENCY_BUCKET = "link_latency_seconds_bucket"
 LINK_LATENCY_SUM = "link_latency_seconds_sum"
 LINK_CONNECTIONS = "link_connections_total"
 LINK_CONNECT_FAILURES = "link_connect_failures_total"
-LINK_ASKED_BYTES = "link_asked_bytes_total"
+LINK_REQUEST_BYTES = "link_asked_bytes_total"
 LINK_ANSWERED_BYTES = "link_answered_bytes_total"
 LINK_METRICS = frozenset(
     {
@@ -45,7 +45,7 @@ LINK_METRICS = frozenset(
         LINK_LATENCY_SUM,
         LINK_CONNECTIONS,
         LINK_CONNECT_FAILURES,
-        LINK_ASKED_BYTES,
+        LINK_REQUEST_BYTES,
         LINK_ANSWERED_BYTES,
     }
 )
@@ -67,7 +67,7 @@ USERS = "users"
 class HealthCheckResult(StrEnum):
     """The result of a health check."""
 
-    WELL = "well"
+    HEALTHY = "well"
     """The check succeeded."""
     UNWELL = "unwell"
     """The service responded, but with an error status, a report that it is down, or a TLS failure."""
@@ -91,7 +91,7 @@ class LinkObservation(msgspec.Struct, frozen=True, gc=False):
     """Total time spent in requests, or 0 if the proxy does not report it."""
     connections: int = 0
     connect_failures: int = 0
-    asked_bytes: int = 0
+    request_bytes: int = msgspec.field(name="asked_bytes", default=0)
     answered_bytes: int = 0
     lag_ms: int = 0
     """Age of the data at ``at_ms``. Telemetry that is sent in batches arrives late."""
@@ -169,7 +169,7 @@ class AlertObservation(msgspec.Struct, frozen=True, gc=False):
     firing: bool
     relayed: bool = False
     """Whether the alert came through the relay."""
-    heard_ms: int = 0
+    received_ms: int = msgspec.field(name="heard_ms", default=0)
     """When the notification arrived, or 0 if only the time of the state change (``at_ms``) is known."""
     name: str = ""
     """The alert rule's name."""

@@ -6,12 +6,12 @@ from engine.observe.fleet.manifest import FleetStatus
 from engine.observe.telemetry.prometheus import ScrapedPage
 from engine.observe.telemetry.samples import (
     LINK_ANSWERED_BYTES,
-    LINK_ASKED_BYTES,
     LINK_CONNECT_FAILURES,
     LINK_CONNECTIONS,
     LINK_ERRORS,
     LINK_LATENCY_BUCKET,
     LINK_LATENCY_SUM,
+    LINK_REQUEST_BYTES,
     LINK_REQUESTS,
     PROCESS_START,
     SERVICE_ERRORS,
@@ -105,7 +105,7 @@ def _link_observation(
         busy_ms=values.get(LINK_LATENCY_SUM, 0),
         connections=values.get(LINK_CONNECTIONS, 0),
         connect_failures=values.get(LINK_CONNECT_FAILURES, 0),
-        asked_bytes=values.get(LINK_ASKED_BYTES, 0),
+        request_bytes=values.get(LINK_REQUEST_BYTES, 0),
         answered_bytes=values.get(LINK_ANSWERED_BYTES, 0),
     )
 

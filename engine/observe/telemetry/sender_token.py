@@ -21,14 +21,14 @@ def sender_token(paths: DataPaths, file: str = "", variable: str = "") -> str:
     """
     # An isolated agent receives a copy of the token that the engine uses.
     if not (file or variable) or own_exchange() is not None:
-        return load_or_create_token(paths.door_token)
+        return load_or_create_token(paths.ingest_token)
     token = (
         checked_token(variable, os.environ.get(variable, ""))
         if variable
         else load_or_create_token(Path(file).expanduser())
     )
-    if not paths.door_token.exists() or paths.door_token.read_text().strip() != token:
-        replace_file(paths.door_token, f"{token}\n", mode=PRIVATE)
+    if not paths.ingest_token.exists() or paths.ingest_token.read_text().strip() != token:
+        replace_file(paths.ingest_token, f"{token}\n", mode=PRIVATE)
     return token
 
 

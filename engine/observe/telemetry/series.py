@@ -46,7 +46,7 @@ class Counts(msgspec.Struct, frozen=True, gc=False):
     busy_ms: int = 0
     connections: int = 0
     connect_failures: int = 0
-    asked_bytes: int = 0
+    request_bytes: int = 0
     answered_bytes: int = 0
 
     @property
@@ -101,9 +101,9 @@ class LinkBaseline:
         """Baseline mean latency, or None until 20 requests have been timed."""
         return self.busy_ms / self.timed_requests if self.timed_requests >= 20 else None
 
-    def mean_of(self, least: float) -> float | None:
+    def mean_of(self, min_requests: float) -> float | None:
         """Return the baseline mean latency, or None until the given minimum number of requests have been timed."""
-        return self.busy_ms / self.timed_requests if self.timed_requests >= least else None
+        return self.busy_ms / self.timed_requests if self.timed_requests >= min_requests else None
 
     @property
     def per_second(self) -> float:
@@ -115,25 +115,25 @@ class LinkBaseline:
         keep = 0.5 ** (counts.span_ms / BASELINE_HALF_LIFE_MS)
         # The prior does not decay, so an idle link is still expected to have almost no errors.
         attempts = counts.attempts
-        most_errors = attempts * min(1.0, 2 * self.error_share + 0.01)
-        most_late = attempts * min(1.0, 2 * self.late_share + 0.01)
+        max_errors = attempts * min(1.0, 2 * self.error_share + 0.01)
+        max_late = attempts * min(1.0, 2 * self.late_share + 0.01)
         prior = PRIOR_REQUESTS * PRIOR_SHARE
         self.requests = PRIOR_REQUESTS + (self.requests - PRIOR_REQUESTS) * keep + attempts
-        self.errors = prior + (self.errors - prior) * keep + min(counts.failures, most_errors)
-        self.late = prior + (self.late - prior) * keep + min(counts.late, most_late)
+        self.errors = prior + (self.errors - prior) * keep + min(counts.failures, max_errors)
+        self.late = prior + (self.late - prior) * keep + min(counts.late, max_late)
         self.learnt_ms = self.learnt_ms * keep + counts.span_ms
         if counts.requests and counts.busy_ms:
             usual = self.mean_ms
-            most_busy = counts.busy_ms if usual is None else 3 * usual * counts.requests
+            max_busy_ms = counts.busy_ms if usual is None else 3 * usual * counts.requests
             self.timed_requests = self.timed_requests * keep + counts.requests
-            self.busy_ms = self.busy_ms * keep + min(counts.busy_ms, most_busy)
+            self.busy_ms = self.busy_ms * keep + min(counts.busy_ms, max_busy_ms)
 
 
 class LinkSeries:
     """The last two minutes of call counters between two services, and their baseline."""
 
     def __init__(self) -> None:
-        self.habit = LinkBaseline()
+        self.baseline = LinkBaseline()
         self.resets = 0
         self.lag_ms = 0
         """Age of the data at the time of each reading (``LinkObservation.lag_ms``)."""
@@ -144,7 +144,7 @@ class LinkSeries:
         self._times: deque[int] = deque()
         self._totals: deque[tuple[int, ...]] = deque()
         self._last_raw: tuple[int, ...] = ()
-        self._folded_to_ms = 0
+        self._baselined_until_ms = 0
         self._has_worked = False
 
     def __len__(self) -> int:
@@ -181,7 +181,7 @@ class LinkSeries:
     @property
     def late_share(self) -> float:
         """Share of requests that may be slow while the callee is healthy."""
-        usual = self.habit.late_share
+        usual = self.baseline.late_share
         return max(STARVED_LATE_SHARE, usual) if self.excuses_lateness else usual
 
     def failures(self, counts: Counts) -> int:
@@ -202,12 +202,12 @@ class LinkSeries:
             seen.busy_ms,
             seen.connections,
             seen.connect_failures,
-            seen.asked_bytes,
+            seen.request_bytes,
             seen.answered_bytes,
         )
         if not self._times:
             self._totals.append((0,) * len(raw))
-            self._folded_to_ms = seen.at_ms
+            self._baselined_until_ms = seen.at_ms
         else:
             reset = any(map(lt, raw, self._last_raw, strict=True))
             self.resets += reset
@@ -235,14 +235,14 @@ class LinkSeries:
 
     def _learn(self, now_ms: int) -> None:
         """Update the baseline with the call counts that are now more than 15 seconds old."""
-        for step in self.steps(self._folded_to_ms, now_ms - BASELINE_DELAY_MS):
+        for step in self.steps(self._baselined_until_ms, now_ms - BASELINE_DELAY_MS):
             if not self._has_worked:
                 past = self.counts(0, step.end_ms)
                 is_clean = past.failures <= WORKING_SHARE * past.attempts
                 self._has_worked = is_clean and past.attempts >= WORKING_CALLS
             if not (self._has_worked and step.counts.failures and self._is_outage(now_ms)):
-                self.habit.learn(step.counts)
-            self._folded_to_ms = step.end_ms
+                self.baseline.learn(step.counts)
+            self._baselined_until_ms = step.end_ms
 
     def _is_outage(self, now_ms: int) -> bool:
         recent = self.counts(0, now_ms)
@@ -264,9 +264,9 @@ class LinkSeries:
         last = bisect_right(self._times, to_ms) - 1
         return [
             CounterInterval(
-                self._times[place], self._times[place + 1], self._between(place, place + 1)
+                self._times[index], self._times[index + 1], self._between(index, index + 1)
             )
-            for place in range(first, last)
+            for index in range(first, last)
         ]
 
     def _between(self, first: int, last: int) -> Counts:

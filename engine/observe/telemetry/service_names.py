@@ -155,7 +155,7 @@ class ServiceNames:
             self._hosts[host] = found
             return found
 
-    def match_place(self, text: str) -> ServiceName | None:
+    def match_location(self, text: str) -> ServiceName | None:
         """Return the service that an instance name, address or path refers to, if it is unambiguous.
 
         ``orders-7d9f6c5b8-x2x4z``, ``http://orders:8080/health`` and ``shop/orders`` all match ``orders``.

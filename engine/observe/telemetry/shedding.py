@@ -15,8 +15,8 @@ def has_room(path: str, left: float) -> bool:
 
     The URL ``path`` shows whether the request holds traces, metrics, logs or alerts.
     """
-    least = MIN_FREE_SHARE.get(path)
-    return least is None or left > least
+    min_free_share = MIN_FREE_SHARE.get(path)
+    return min_free_share is None or left > min_free_share
 
 
 OVERLOAD_MESSAGE = "telemetry arrives faster than it can be processed"
@@ -33,7 +33,7 @@ class Budget:
 
     def __init__(self, per_second: float, burst: float) -> None:
         """Create a full bucket."""
-        self._most = per_second
+        self._max_per_second = per_second
         self._per_second = per_second
         self._burst = burst
         self._left = burst
@@ -53,7 +53,9 @@ class Budget:
         ``late_s`` is the process's scheduling delay, which indicates overload.
         """
         wanted = self._per_second * (DECREASE_FACTOR if late_s > LATE_S else INCREASE_FACTOR)
-        self._per_second = min(self._most, max(MIN_RATE_SHARE * self._most, wanted))
+        self._per_second = min(
+            self._max_per_second, max(MIN_RATE_SHARE * self._max_per_second, wanted)
+        )
         if late_s > LATE_S:
             # Drop the burst allowance too: an overloaded machine could not handle it.
             self._left = min(self._left, self._per_second)

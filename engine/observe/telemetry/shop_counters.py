@@ -58,7 +58,7 @@ class CounterScraper:
         self._clock = clock
         self._phase_ms = phase_ms % period_ms
         self._period_ms = period_ms
-        self._latency_ms = manifest.objective.latency_ms
+        self._latency_ms = manifest.slo.latency_ms
         self._links = TextReader(LINK_METRICS)
         # The fleet writes the endpoints, so ignore any service that is not in the manifest.
         self._services = {

@@ -155,7 +155,7 @@ class SlidingWindow:
         self._alive: dict[ServiceName, deque[tuple[int, bool]]] = {
             name: deque(maxlen=MAX_ANSWERS) for name in names
         }
-        self._said: dict[ServiceName, ServiceMetricsObservation] = {}
+        self._latest_metrics: dict[ServiceName, ServiceMetricsObservation] = {}
         self._counted: defaultdict[ServiceName, deque[ServiceMetricsObservation]] = defaultdict(
             lambda: deque(maxlen=MAX_COUNTED)
         )
@@ -186,7 +186,7 @@ class SlidingWindow:
         self.outlook = ExhaustionForecaster()
         """Forecasts of resource exhaustion."""
         calls = [(call.caller, call.callee) for call in manifest.call]
-        self.history = History(names, calls, most_in_all=MAX_SAMPLES)
+        self.history = History(names, calls, max_total_samples=MAX_SAMPLES)
         """The longer history of metrics, usage, spans and log lines that diagnosis uses."""
         self._alerts = FiringAlerts(names)
         self.targets = TargetReadings()
@@ -224,11 +224,11 @@ class SlidingWindow:
         self._logs = {it: self._logs.get(it) or deque(maxlen=MAX_LOG_ROWS) for it in names}
         self._log_counts.clear()
         self._alerts.follow(names)
-        told = (
-            *(self._said, self._counted, self._statuses, self._status_ms, self._lives),
+        per_service_maps = (
+            *(self._latest_metrics, self._counted, self._statuses, self._status_ms, self._lives),
             self._halted_ms,
         )
-        for kept in (*told, self._waiting):
+        for kept in (*per_service_maps, self._waiting):
             for name in kept.keys() - set(names):
                 del kept[name]
         self._newcomers = {k: v for k, v in self._newcomers.items() if k not in self._health}
@@ -237,7 +237,7 @@ class SlidingWindow:
             if self.watch is not None:
                 self.watch.follow(names, calls)
 
-    def begin_anew(self, fresh: SlidingWindow) -> None:
+    def reset(self, fresh: SlidingWindow) -> None:
         """Replace all stored telemetry and state with that of the given new sliding window.
 
         This happens in place, so that existing references to this window stay valid. The sources'
@@ -299,7 +299,7 @@ class SlidingWindow:
     def _add_service(self, seen: ServiceMetricsObservation) -> None:
         name = ServiceName(seen.service)
         if name in self._health:
-            self._said[name] = seen
+            self._latest_metrics[name] = seen
             self._counted[name].append(seen)
         else:
             self.unknown_dropped += 1
@@ -346,12 +346,14 @@ class SlidingWindow:
         return True
 
     def _keep(
-        self, told: MetricPoint | LogObservation | LogRecord | TraceSpan, times: int = 1
+        self, record: MetricPoint | LogObservation | LogRecord | TraceSpan, times: int = 1
     ) -> None:
-        self.history.add(told, times)
+        self.history.add(record, times)
         if self.watch is not None and self.history.reader is None:
             # The built-in detector subscribes to the history. Third-party detectors expect records.
-            self.watch.take(line_of(told) if isinstance(told, LogObservation) else told, times)
+            self.watch.take(
+                line_of(record) if isinstance(record, LogObservation) else record, times
+            )
 
     def remember(self, record: MetricPoint | LogRecord | TraceSpan) -> None:
         """Add a raw metric point, log record or span to the longer history that diagnosis uses."""
@@ -363,7 +365,7 @@ class SlidingWindow:
             self.unknown_dropped += 1
 
     def _add_alert(self, seen: AlertObservation) -> None:
-        if not self._alerts.has_place_for(seen):
+        if not self._alerts.has_room_for(seen):
             self.unknown_dropped += 1
         elif not self._alerts.add(seen):
             self.late_dropped += 1
@@ -407,7 +409,7 @@ class SlidingWindow:
                     self._halted_ms.pop(status.name, None)
                 else:
                     self._halted_ms.setdefault(status.name, seen.at_ms)
-                self._waiting[status.name].tell(seen.at_ms, status.unanswered)
+                self._waiting[status.name].record(seen.at_ms, status.unanswered)
                 ring.append((seen.at_ms, self._is_there(status, seen.at_ms)))
                 self._note_proxied_error(status.name, seen.at_ms)
                 for level in levels_of(seen.at_ms, status):
@@ -430,8 +432,8 @@ class SlidingWindow:
         if life is None:
             self._lives.pop(status.name, None)
             return status.alive
-        is_asked = self.is_asked(status.name)
-        is_server = is_asked or self.manifest.is_server(status.name)
+        has_health_check = self.has_health_checks(status.name)
+        is_server = has_health_check or self.manifest.is_server(status.name)
         if (
             life.state is ProcessLifecycleState.ENDED
             and is_server
@@ -443,15 +445,17 @@ class SlidingWindow:
                 life, state=ProcessLifecycleState.STOPPED, by=Who.DEPLOYMENT
             )
         # After the swarm's own action, only the service's own health check shows whether it worked.
-        is_heard = is_asked or (life.by is not Who.SWARM and self._is_asked_through(status.name))
+        is_checked = has_health_check or (
+            life.by is not Who.SWARM and self._is_checked_indirectly(status.name)
+        )
         known = self._lives.get(status.name)
-        view = with_orchestrator_report(known, life, at_ms, is_asked=is_heard)
-        newest = self._health[status.name][-1] if is_asked else None
-        if newest is not None and newest.answer is HealthCheckResult.WELL:
+        view = with_orchestrator_report(known, life, at_ms, has_health_check=is_checked)
+        newest = self._health[status.name][-1] if has_health_check else None
+        if newest is not None and newest.answer is HealthCheckResult.HEALTHY:
             # The check may have passed before this instance was reported, and the next one may be
             # far off.
-            asked_ms = newest.at_ms - newest.took_ms
-            view = with_healthy_response(view, asked_ms, newest.at_ms, is_timed=False)
+            probed_ms = newest.at_ms - newest.took_ms
+            view = with_healthy_response(view, probed_ms, newest.at_ms, is_timed=False)
         self._lives[status.name] = view
         # A container that is waiting to start has not crashed, however long it waits.
         is_waiting = (
@@ -469,34 +473,42 @@ class SlidingWindow:
 
     def _untold_life(self, status: ServiceStatus) -> ProcessLifecycle | None:
         """Infer a service's lifecycle state from its process start time, if the orchestrator gives none."""
-        run = status.generation
-        if self.is_rehearsal or not status.alive or run is None or not run.started_ms:
+        process_instance = status.process_instance
+        if (
+            self.is_rehearsal
+            or not status.alive
+            or process_instance is None
+            or not process_instance.started_ms
+        ):
             return None
         again = bool(status.last_exit)
         return ProcessLifecycle(
-            ProcessLifecycleState.STARTING, run.started_ms, again=again, up_ms=run.started_ms
+            ProcessLifecycleState.STARTING,
+            process_instance.started_ms,
+            again=again,
+            up_ms=process_instance.started_ms,
         )
 
-    def _is_asked_through(self, service: ServiceName) -> bool:
+    def _is_checked_indirectly(self, service: ServiceName) -> bool:
         """Check whether a health check of a caller, or the probe, also exercises ``service``."""
         callers = self.manifest.callers_of(service)
         pages = ((USERS, it) for it in (service, *callers))
-        return any(map(self.is_asked, callers)) or any(
+        return any(map(self.has_health_checks, callers)) or any(
             it in self._links and self.is_own_page(it) for it in pages
         )
 
     def _add_answer(self, seen: HealthObservation) -> None:
         service = ServiceName(seen.service)
-        if seen.answer is HealthCheckResult.WELL:
+        if seen.answer is HealthCheckResult.HEALTHY:
             ring = self._health[service]
             before_ms = ring[-2].at_ms if len(ring) > 1 else None
             self._serves(service, seen.at_ms - seen.took_ms, seen.at_ms, before_ms)
         self._note_error(service, seen.reason, seen.at_ms - seen.took_ms, seen.at_ms)
 
-    def _note_error(self, service: ServiceName, reason: str, asked_ms: int, at_ms: int) -> None:
+    def _note_error(self, service: ServiceName, reason: str, requested_ms: int, at_ms: int) -> None:
         view = self._lives.get(service)
         if view is not None and reason in _OWN_ERRORS:
-            self._lives[service] = with_error_response(view, asked_ms, at_ms)
+            self._lives[service] = with_error_response(view, requested_ms, at_ms)
         if reason == TIMEOUT:
             for name, it in self._lives.items():
                 if name == service or service in self.manifest.callers_of(name):
@@ -538,11 +550,11 @@ class SlidingWindow:
         """Mark the user-facing service as serving if this agent's latest probe request succeeded."""
         newest = series.newest if self.is_own_page(link) else None
         if newest is not None and newest.counts.requests and not newest.counts.errors:
-            asked_ms = newest.end_ms - newest.counts.busy_ms
-            self._serves(link[1], asked_ms, newest.end_ms, newest.begin_ms)
+            requested_ms = newest.end_ms - newest.counts.busy_ms
+            self._serves(link[1], requested_ms, newest.end_ms, newest.begin_ms)
 
     def _serves(
-        self, service: ServiceName, asked_ms: int, at_ms: int, before_ms: int | None
+        self, service: ServiceName, requested_ms: int, at_ms: int, before_ms: int | None
     ) -> None:
         """Mark ``service`` as serving, along with its dependencies that have no health check.
 
@@ -550,12 +562,12 @@ class SlidingWindow:
         """
         for name in dict.fromkeys((service, *self.manifest.dependencies_of(service))):
             view = self._lives.get(name)
-            if view is None or (name != service and self.is_asked(name)):
+            if view is None or (name != service and self.has_health_checks(name)):
                 continue
             # With checks a minute apart, the startup time is known only if an earlier check ran
             # during startup.
             is_timed = self.cadence.health_ms > 0 or (before_ms or 0) > view.life.since_ms
-            self._lives[name] = with_healthy_response(view, asked_ms, at_ms, is_timed=is_timed)
+            self._lives[name] = with_healthy_response(view, requested_ms, at_ms, is_timed=is_timed)
 
     def _meet(self, status: ServiceStatus, at_ms: int) -> None:
         known = self._newcomers.get(status.name)
@@ -584,12 +596,12 @@ class SlidingWindow:
         If ``service`` is given, only reports on that service count.
         """
         if service is None:
-            heard_ms = max(self._status_ms.values(), default=None)
+            last_seen_ms = max(self._status_ms.values(), default=None)
         else:
-            heard_ms = self._status_ms.get(ServiceName(service))
-        return None if heard_ms is None else max(0, now_ms - heard_ms)
+            last_seen_ms = self._status_ms.get(ServiceName(service))
+        return None if last_seen_ms is None else max(0, now_ms - last_seen_ms)
 
-    def is_told_after(self, service: str, at_ms: int) -> bool:
+    def has_status_after(self, service: str, at_ms: int) -> bool:
         """Check whether the latest status of ``service`` arrived after ``at_ms``."""
         return self._status_ms.get(ServiceName(service), 0) > at_ms
 
@@ -608,11 +620,11 @@ class SlidingWindow:
         newest = self._links[link].newest
         return newest is None or newest.counts.requests <= 1
 
-    def hears_link(self, link: Link, now_ms: int) -> bool:
+    def is_link_current(self, link: Link, now_ms: int) -> bool:
         """Check whether the call counts for the (caller, callee) pair ``link`` are up to date."""
-        heard_ms = self._links[link].last_ms
-        reach_ms = CHECK_VALID_MS if self.is_own_page(link) else STALE_MS
-        return heard_ms is not None and now_ms - heard_ms <= reach_ms
+        last_seen_ms = self._links[link].last_ms
+        max_age_ms = CHECK_VALID_MS if self.is_own_page(link) else STALE_MS
+        return last_seen_ms is not None and now_ms - last_seen_ms <= max_age_ms
 
     def lag_ms(self, services: Collection[ServiceName]) -> int:
         """Return the largest reporting delay of calls to ``services``."""
@@ -642,7 +654,7 @@ class SlidingWindow:
         if not lost or (links_ms is not None and links_ms <= STALE_MS):
             return False
         # An agent with a working probe still has current data.
-        if any(self.is_own_page(it) and self.hears_link(it, now_ms) for it in self._links):
+        if any(self.is_own_page(it) and self.is_link_current(it, now_ms) for it in self._links):
             return False
         return not any(
             it and now_ms - it[-1].at_ms <= CHECK_VALID_MS for it in self._health.values()
@@ -679,13 +691,13 @@ class SlidingWindow:
     def waits_for(self, service: str) -> tuple[ServiceName, ...]:
         """Return the fleet services whose responses ``service`` is currently waiting for."""
         status = self.status(service)
-        told = status.waits_for if status is not None else ()
-        return tuple(it for it in told if it in self._health)
+        awaited = status.waits_for if status is not None else ()
+        return tuple(it for it in awaited if it in self._health)
 
     def is_out_of_files(self, service: str, now_ms: int) -> bool:
         """Check whether the current process of ``service`` has just been seen at its limit of open files."""
         status, at_ms = self.status(service), self._out_of_files_ms.get(service, 0)
-        started_ms = status.generation.started_ms if status and status.generation else 0
+        started_ms = status.process_instance.started_ms if status and status.process_instance else 0
         return at_ms > max(started_ms, now_ms - USAGE_VALID_MS, 0)
 
     def is_halted(self, service: str, now_ms: int) -> bool:
@@ -709,19 +721,19 @@ class SlidingWindow:
         live_ms = status.changes[-1].live_since_ms
         return live_ms if live_ms > since_ms else None
 
-    def said(self, service: str) -> ServiceMetricsObservation | None:
+    def latest_metrics(self, service: str) -> ServiceMetricsObservation | None:
         """Return the latest metrics that ``service`` reported about itself."""
-        return self._said.get(ServiceName(service))
+        return self._latest_metrics.get(ServiceName(service))
 
     def served(self, service: str, since_ms: int) -> tuple[int, int] | None:
         """Return the request and error counts that ``service`` has reported since ``since_ms``.
 
         Return None if it reports no counts or has restarted.
         """
-        said = [it for it in self._counted.get(ServiceName(service), ()) if it.at_ms >= since_ms]
-        if len(said) < 2 or said[0].started_ms != said[-1].started_ms:
+        samples = [it for it in self._counted.get(ServiceName(service), ()) if it.at_ms >= since_ms]
+        if len(samples) < 2 or samples[0].started_ms != samples[-1].started_ms:
             return None
-        return said[-1].requests - said[0].requests, said[-1].errors - said[0].errors
+        return samples[-1].requests - samples[0].requests, samples[-1].errors - samples[0].errors
 
     def busy_ms(self, service: str, since_ms: int) -> float | None:
         """Return the mean request duration that ``service`` has reported since ``since_ms``.
@@ -729,10 +741,10 @@ class SlidingWindow:
         Return None if it reports no durations, has served no requests or has restarted.
         """
         served = self.served(service, since_ms)
-        said = [it for it in self._counted.get(ServiceName(service), ()) if it.at_ms >= since_ms]
-        if served is None or served[0] <= 0 or not said[-1].busy_ms:
+        samples = [it for it in self._counted.get(ServiceName(service), ()) if it.at_ms >= since_ms]
+        if served is None or served[0] <= 0 or not samples[-1].busy_ms:
             return None
-        return (said[-1].busy_ms - said[0].busy_ms) / served[0]
+        return (samples[-1].busy_ms - samples[0].busy_ms) / served[0]
 
     def dead_for(self, service: str, now_ms: int, back_ms: int = 0) -> tuple[int, int]:
         """Return how many status reports in a row show ``service`` as down, and for how many ms.
@@ -771,7 +783,7 @@ class SlidingWindow:
         """Return the fingerprints of the ended alerts of ``service``, oldest first."""
         return self._alerts.ended(service)
 
-    def has_heard_out(self, now_ms: int) -> bool:
+    def has_received_all_alerts(self, now_ms: int) -> bool:
         """Check whether this agent has run long enough to have received every alert that is firing.
 
         Senders such as Alertmanager resend firing alerts at a fixed interval.
@@ -787,7 +799,7 @@ class SlidingWindow:
         listens = 0 < self._listens_ms <= now_ms - CHECK_VALID_MS
         return listens and now_ms - self._doubted.get(question, 0) > CHECK_VALID_MS
 
-    def is_asked(self, service: str) -> bool:
+    def has_health_checks(self, service: str) -> bool:
         """Check whether ``service`` has any health check results."""
         return bool(self._health.get(ServiceName(service), ()))
 
@@ -823,12 +835,12 @@ class SlidingWindow:
             return found
         since_ms = max(since_ms, now_ms - CHECK_VALID_MS)
         for seen in reversed(self._health.get(ServiceName(service), ())):
-            if seen.answer is HealthCheckResult.WELL or seen.at_ms <= since_ms:
+            if seen.answer is HealthCheckResult.HEALTHY or seen.at_ms <= since_ms:
                 break
             found.append(seen.answer)
         return found
 
-    def is_answered_well(self, service: str, since_ms: int) -> bool:
+    def has_passed_health_check(self, service: str, since_ms: int) -> bool:
         """Check whether the latest health check of ``service`` succeeded and ran after ``since_ms``.
 
         The result is True if there is no health check, and False if the check has never succeeded.
@@ -836,13 +848,13 @@ class SlidingWindow:
         ring = self._health.get(ServiceName(service), ())
         if not ring:
             return health_source_name(service) not in self._doubted
-        return ring[-1].answer is HealthCheckResult.WELL and ring[-1].at_ms > since_ms
+        return ring[-1].answer is HealthCheckResult.HEALTHY and ring[-1].at_ms > since_ms
 
     def waited_ms(self, service: str, from_ms: int, to_ms: int) -> list[int]:
         """Return the response times of the successful health checks in ``from_ms..to_ms``."""
         ring = self._health.get(ServiceName(service), ())
-        well = (seen for seen in ring if seen.answer is HealthCheckResult.WELL)
-        return [seen.took_ms for seen in well if from_ms <= seen.at_ms <= to_ms]
+        healthy_checks = (seen for seen in ring if seen.answer is HealthCheckResult.HEALTHY)
+        return [seen.took_ms for seen in healthy_checks if from_ms <= seen.at_ms <= to_ms]
 
     def alive_since(self, service: str, from_ms: int, to_ms: int) -> list[bool]:
         """Return whether ``service`` was up in each status report in ``from_ms..to_ms``, oldest first."""
@@ -852,11 +864,13 @@ class SlidingWindow:
     def health_ms(self, service: str) -> tuple[list[int], list[int]]:
         """Return the times when ``service`` was down or unhealthy, and the times when it was healthy."""
         name = ServiceName(service)
-        ill = [at_ms for at_ms, alive in self._alive.get(name, ()) if not alive]
-        well = list[int]()
+        unhealthy_ms = [at_ms for at_ms, alive in self._alive.get(name, ()) if not alive]
+        healthy_ms = list[int]()
         for seen in self._health.get(name, ()):
-            (well if seen.answer is HealthCheckResult.WELL else ill).append(seen.at_ms)
-        return ill, well
+            (healthy_ms if seen.answer is HealthCheckResult.HEALTHY else unhealthy_ms).append(
+                seen.at_ms
+            )
+        return unhealthy_ms, healthy_ms
 
     def logged_ms(self, service: str) -> int:
         """Return the time of the latest log line of ``service``, or 0 if there is none."""
@@ -892,7 +906,7 @@ class SlidingWindow:
                 found[key] = found.get(key, 0) + row.count
                 if not row.relayed:
                     seen_here.add(key)
-        order = sorted(
+        ranked = sorted(
             (item for item in found.items() if not is_frame(item[0][1])),
             key=lambda item: (
                 introduces_next_line(item[0][1]),
@@ -903,7 +917,7 @@ class SlidingWindow:
         )
         return [
             LogCount(level, text, count, cause, (level, text, cause) not in seen_here)
-            for (level, text, cause), count in order
+            for (level, text, cause), count in ranked
         ]
 
     @property
@@ -921,7 +935,7 @@ def _has_crashed(before: ServiceStatus, now: ServiceStatus) -> bool:
     """
     if now.life is not None and not now.life.again:
         return False
-    was, run = before.generation, now.generation
-    if was is None or run is None or not now.alive or not was.started_ms:
+    was, process_instance = before.process_instance, now.process_instance
+    if was is None or process_instance is None or not now.alive or not was.started_ms:
         return False
-    return run.started_ms - was.started_ms > SAME_INSTANCE_MS
+    return process_instance.started_ms - was.started_ms > SAME_INSTANCE_MS

@@ -64,7 +64,7 @@ class SourceTracker:
         name: str,
         every_ms: int = 0,
         hint: str = "no data received yet",
-        strangers: UnknownServices | None = None,
+        unknown_services: UnknownServices | None = None,
     ) -> None:
         """Create a tracker for the telemetry source ``name``.
 
@@ -72,7 +72,7 @@ class SourceTracker:
             name: The source's display name.
             every_ms: The source's expected reporting interval, or 0 if it is irregular.
             hint: The text to show until the first data arrives.
-            strangers: Collects the telemetry that arrives under unknown service names.
+            unknown_services: Collects the telemetry that arrives under unknown service names.
         """
         self.name = name
         self.taken = 0
@@ -81,7 +81,7 @@ class SourceTracker:
         """The least understood line format, and the setting that would parse it."""
         self._forms = UnparsedLineTracker(SENDER_HINT)
         self.every_ms = every_ms
-        self._strangers = strangers
+        self._unknown_services = unknown_services
         self.hint = hint
         self._spoke_ms = 0
         self._lost_ms = 0
@@ -106,18 +106,18 @@ class SourceTracker:
             self.unread, self.setting = self._forms.worst()
         if names is None:
             return
-        if self._strangers is not None:
-            self._strangers.hear((*batch.records, *batch.strangers), names)
+        if self._unknown_services is not None:
+            self._unknown_services.ingest((*batch.records, *batch.unknown_service_records), names)
         if not batch.records:
             return
         claimed = Counter(record.service for record in batch.records)
-        strangers = [name for name in claimed if names.match(name) is None]
-        if len(strangers) == len(claimed):
+        unknown_services = [name for name in claimed if names.match(name) is None]
+        if len(unknown_services) == len(claimed):
             why = f"{min(claimed)!r} {UNKNOWN_SERVICE_MESSAGE}; the monitored services are {names}"
             self.drop(now_ms, len(batch.records), why, DropReason.UNKNOWN_SERVICE)
         else:
             # A collector that forwards a whole cluster's telemetry is still healthy.
-            self.left_out += sum(claimed[name] for name in strangers)
+            self.left_out += sum(claimed[name] for name in unknown_services)
 
     def spoke(self, now_ms: int, taken: int = 1) -> None:
         """Record that this telemetry source delivered the given number of usable items, and clear any failure."""
@@ -184,7 +184,7 @@ class SourceRegister:
     def __init__(self) -> None:
         self._sources: dict[str, SourceTracker] = {}
         self._former: dict[str, SourceTracker] = {}
-        self.strangers = UnknownServices()
+        self.unknown_services = UnknownServices()
         """The senders whose service names are unknown."""
 
     def add(
@@ -193,7 +193,9 @@ class SourceRegister:
         """Return the tracker of the telemetry source ``name``, registering it if it is new."""
         known = self._sources.get(name)
         if known is None:
-            known = self._former.pop(name, None) or SourceTracker(name, strangers=self.strangers)
+            known = self._former.pop(name, None) or SourceTracker(
+                name, unknown_services=self.unknown_services
+            )
             known.every_ms, known.hint = every_ms, hint
             known.answers()  # The earlier failure may have been fixed.
             known.clear_warning()
@@ -201,7 +203,7 @@ class SourceRegister:
                 self._sources[name] = known
         return known
 
-    def begin_anew(self) -> None:
+    def reset(self) -> None:
         """Unregister all telemetry sources. A source that is then registered again keeps its counts."""
         self._former, self._sources = self._sources, {}
 

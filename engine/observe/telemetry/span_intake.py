@@ -33,16 +33,16 @@ async def serve_span_intake(
     Raises:
         Malformed: The token file is not private.
     """
-    intake, token = Intake(), load_or_create_token(paths.door_token)
+    intake, token = Intake(), load_or_create_token(paths.ingest_token)
     async with serve_ingest(intake, token, ListenConfig(), clock) as (_, port):
         address = {"url": f"http://127.0.0.1:{port}", "token": token}
-        replace_file(paths.fleet_door, msgspec.json.encode(address), mode=PRIVATE)
+        replace_file(paths.fleet_endpoint, msgspec.json.encode(address), mode=PRIVATE)
         taking = asyncio.create_task(_take(intake, keep, clock))
         try:
             yield
         finally:
             taking.cancel()
-            paths.fleet_door.unlink(missing_ok=True)
+            paths.fleet_endpoint.unlink(missing_ok=True)
 
 
 async def _take(

@@ -43,14 +43,14 @@ class Edge(NamedTuple):
 class SpanListener(Protocol):
     """Receives each span once its children are known."""
 
-    def tell_way(self, edge: Edge, span: TraceSpan, own_ms: float, *, failed: bool) -> None:
+    def record_transit(self, edge: Edge, span: TraceSpan, own_ms: float, *, failed: bool) -> None:
         """Record that ``span`` made a call from one service to another, as given by ``edge``.
 
         ``own_ms`` is the time that the call took outside the callee, for example in the network.
         """
         ...
 
-    def tell_work(
+    def record_work(
         self, operation: Operation, span: TraceSpan, own_ms: float | None, *, failed: bool
     ) -> None:
         """Record the time ``own_ms`` that a span spent outside its children, and whether it failed.
@@ -60,7 +60,7 @@ class SpanListener(Protocol):
         """
         ...
 
-    def tell_entry(self, operation: Operation, span: TraceSpan, called: Sequence[str]) -> None:
+    def record_entry(self, operation: Operation, span: TraceSpan, called: Sequence[str]) -> None:
         """Record that ``span`` is an incoming request that led to calls to the given services."""
         ...
 
@@ -81,8 +81,8 @@ class _PendingSpan:
 class SpanJoin:
     """Matches spans with their parents and reports them to a listener. Add them in order of end time."""
 
-    def __init__(self, heard: SpanListener) -> None:
-        self.heard = [heard]
+    def __init__(self, listener: SpanListener) -> None:
+        self.listeners = [listener]
         """The listeners."""
         self.dropped = 0
         """Number of child spans dropped because the parent never arrived or had too many children."""
@@ -124,11 +124,11 @@ class SpanJoin:
         own_ms = max(0.0, span.duration_ms - taken_ms)
         failed = span.error and not is_below
         operation = Operation(span.service, span.name)
-        for heard in self.heard:
+        for listener in self.listeners:
             for called in others:
                 edge = Edge(span.service, called.service)
-                heard.tell_way(edge, span, own_ms / len(others), failed=called.error)
-            heard.tell_work(operation, span, None if others else own_ms, failed=failed)
+                listener.record_transit(edge, span, own_ms / len(others), failed=called.error)
+            listener.record_work(operation, span, None if others else own_ms, failed=failed)
         if not span.parent_id:
             self._entered(kept)
 
@@ -144,5 +144,5 @@ class SpanJoin:
 
     def _entered(self, child: _PendingSpan) -> None:
         operation = Operation(child.span.service, child.span.name)
-        for heard in self.heard:
-            heard.tell_entry(operation, child.span, child.calls)
+        for listener in self.listeners:
+            listener.record_entry(operation, child.span, child.calls)

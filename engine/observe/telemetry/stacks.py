@@ -19,7 +19,7 @@ _NAMED = re.compile(r"[A-Za-z_][\w.<>]{0,200}(?:: |:?$)")
 """A class name, optionally followed by a message."""
 _LEADS_ON = re.compile(r":(?: \[[^\[\]]{0,80}\]){0,4}$")
 """A trailing colon. Rails may append a request ID."""
-_NAMED_WITHIN = re.compile(
+_NESTED_EXCEPTION = re.compile(
     # An indented exception line, in a nested or fully indented trace. Source lines that raise one
     # start differently.
     r"(?:\W|Caused by: |Suppressed: )*(?:\w{1,80}\.){0,20}[A-Z]\w{0,80}(?:Exception|Error|Throwable|Group)(?=:| \(|$)"
@@ -75,7 +75,7 @@ class Stack:
         if is_inner:
             return (
                 StackLineKind.NONE
-                if _NAMED_WITHIN.match(line) is not None
+                if _NESTED_EXCEPTION.match(line) is not None
                 else StackLineKind.BESIDE
             )
         is_thrown = self._ends_with_thrown and _NAMED.match(line) is not None
@@ -93,7 +93,7 @@ def introduces_next_line(template: str) -> bool:
     return _LEADS_ON.search(template) is not None
 
 
-def stack_within_limit(text: str) -> str:
+def truncate_stack(text: str) -> str:
     """Return the stack trace ``text``, with its middle removed if it is too long.
 
     Return an empty string if ``text`` is a single line, which is not a stack trace.

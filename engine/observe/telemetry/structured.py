@@ -14,7 +14,7 @@ from collections.abc import Mapping
 import msgspec
 
 from engine.observe.telemetry.levels import is_error_level, severity_of, severity_of_number
-from engine.observe.telemetry.stacks import stack_within_limit, without_frames
+from engine.observe.telemetry.stacks import truncate_stack, without_frames
 
 MESSAGES = (
     *("msg", "message", "body", "log", "event", "@message", "@m", "@mt", "short_message"),
@@ -96,11 +96,11 @@ def structured_message(line: str, nested: int = MAX_NESTING) -> str:
     found = fields_in(line) if start == "{" else pairs_in(line) if "=" in line else {}
     if not found:
         return line
-    said = first_text(found, MESSAGES)
+    message_text = first_text(found, MESSAGES)
     thrown = exception_in(found)
-    if not (said or thrown):
+    if not (message_text or thrown):
         return line
-    inner = structured_message(said.rstrip(), nested - 1) if nested > 1 else said
+    inner = structured_message(message_text.rstrip(), nested - 1) if nested > 1 else message_text
     if thrown:
         inner = f"{inner} [{thrown[:MAX_EXCEPTION_CHARACTERS]}]"
     return f"ERROR: {inner}" if is_error_level(severity_of(level_in(found))) else inner
@@ -164,7 +164,7 @@ def exception_in(found: Mapping[str, object]) -> str:
 def stack_in(found: Mapping[str, object]) -> str:
     """Return the stack trace in a line's fields; empty if no field has one."""
     texts = (found.get(name) for name in (*EXCEPTION_FIELDS, *STACKS))
-    return next(filter(None, (stack_within_limit(it) for it in texts if isinstance(it, str))), "")
+    return next(filter(None, (truncate_stack(it) for it in texts if isinstance(it, str))), "")
 
 
 def fields_in(line: str) -> Mapping[str, object]:
@@ -183,14 +183,14 @@ def fields_in(line: str) -> Mapping[str, object]:
 
 
 def _flatten(
-    found: Mapping[str, object], within: str, nested: int, fields: dict[str, object]
+    found: Mapping[str, object], prefix: str, nested: int, fields: dict[str, object]
 ) -> None:
     for name, value in found.items():
-        place = within + name.lower()
+        key_path = prefix + name.lower()
         if isinstance(value, dict) and nested:
-            _flatten(value, f"{place}.", nested - 1, fields)
+            _flatten(value, f"{key_path}.", nested - 1, fields)
         else:
-            fields.setdefault(place, value)
+            fields.setdefault(key_path, value)
 
 
 def pairs_in(line: str) -> Mapping[str, object]:

@@ -158,7 +158,7 @@ class TemplateMiner:
         form = form[: MAX_WORDS * _WORD_LIMIT]
         known = self._remembered.get(form)
         if known is None:
-            known = self._place(form)
+            known = self._assign_template(form)
             if len(self._remembered) >= MAX_CACHED_LINES:
                 self._remembered.clear()
             self._remembered[form] = known
@@ -175,16 +175,16 @@ class TemplateMiner:
         """Check whether the template's lines look like failures (``engine.observe.telemetry.severity``)."""
         return number > 0 and self._groups[number - 1].is_failure
 
-    def _place(self, line: str) -> int:
+    def _assign_template(self, line: str) -> int:
         words = _words(line)
         branch = self._branch(words)
         groups = self._tree.setdefault(branch, [])
-        best, most = None, -1.0
+        best, best_similarity = None, -1.0
         for group in groups:
             alike = _similarity(group.words, words)
-            if alike > most:
-                best, most = group, alike
-        if best is not None and most >= SIMILARITY:
+            if alike > best_similarity:
+                best, best_similarity = group, alike
+        if best is not None and best_similarity >= SIMILARITY:
             best.words = [a if a == b else ANY for a, b in zip(best.words, words, strict=True)]
             return best.number
         if len(self._groups) >= MAX_TEMPLATES or len(groups) >= MAX_TEMPLATES_PER_BRANCH:

@@ -42,17 +42,17 @@ class TraceStatistics:
         """Add a finished span. It is counted five seconds later, so that its child spans can arrive."""
         self.join.add(span)
 
-    def tell_way(self, edge: Edge, span: TraceSpan, own_ms: float, *, failed: bool) -> None:
+    def record_transit(self, edge: Edge, span: TraceSpan, own_ms: float, *, failed: bool) -> None:
         """Count one call between two services, with the time ``own_ms`` spent outside the callee."""
         self._count(self.gaps, edge, span, own_ms, failed=failed)
 
-    def tell_work(
+    def record_work(
         self, operation: Operation, span: TraceSpan, own_ms: float | None, *, failed: bool
     ) -> None:
         """Count one run of ``operation``, with the time ``own_ms`` spent outside its child spans."""
         self._count(self.work, operation, span, own_ms, failed=failed)
 
-    def tell_entry(self, operation: Operation, span: TraceSpan, called: Sequence[str]) -> None:
+    def record_entry(self, operation: Operation, span: TraceSpan, called: Sequence[str]) -> None:
         """Count one incoming request and its downstream calls."""
         self._count(self.entries, operation, span, None, failed=span.error)
         for callee in called:

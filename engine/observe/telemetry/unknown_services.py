@@ -76,7 +76,7 @@ class UnknownServices:
         """Iterate over a snapshot of the unknown services."""
         return iter(tuple(self._by_name.values()))
 
-    def hear(self, records: Iterable[Record], names: ServiceNames) -> None:
+    def ingest(self, records: Iterable[Record], names: ServiceNames) -> None:
         """Count the telemetry records whose service name matches none of the monitored services."""
         by_sender: dict[tuple[str, type[Record]], list[Record]] = {}
         for record in records:
@@ -88,19 +88,19 @@ class UnknownServices:
             elif _is_displayable(name):
                 self._of(name).take(sent)
 
-    def is_heard(self, service: str, stranger: UnknownService) -> bool:
+    def is_already_reporting(self, service: str, unknown_service: UnknownService) -> bool:
         """Check whether ``service`` already sends the same type of telemetry as the given unknown service.
 
         The types are spans, metrics, logs and alerts.
         """
-        return any(service in self._speak[kind] for kind in stranger.count)
+        return any(service in self._speak[kind] for kind in unknown_service.count)
 
     def _of(self, name: str) -> UnknownService:
         known = self._by_name.get(name)
         if known is None:
             if len(self._by_name) >= MAX_UNKNOWN_SERVICES:
-                least = min(self._by_name.values(), key=lambda it: it.count.total())
-                del self._by_name[least.name]
+                rarest = min(self._by_name.values(), key=lambda it: it.count.total())
+                del self._by_name[rarest.name]
             known = self._by_name[name] = UnknownService(name)
         return known
 

@@ -22,18 +22,18 @@ class WaitingConnections:
     def __init__(self) -> None:
         self._parts: deque[int] = deque(maxlen=MAX_INTERVALS)
         """The maximum count in each completed interval."""
-        self._place = 0
-        self._most = 0
+        self._interval_index = 0
+        self._peak = 0
         self._newest = 0
 
-    def tell(self, at_ms: int, count: int) -> None:
+    def record(self, at_ms: int, count: int) -> None:
         """Record that ``count`` connections were waiting at ``at_ms``."""
-        place = at_ms // INTERVAL_MS
-        if place != self._place:
-            if self._place:
-                self._parts.append(self._most)
-            self._place, self._most = place, 0
-        self._newest, self._most = count, max(count, self._most)
+        interval_index = at_ms // INTERVAL_MS
+        if interval_index != self._interval_index:
+            if self._interval_index:
+                self._parts.append(self._peak)
+            self._interval_index, self._peak = interval_index, 0
+        self._newest, self._peak = count, max(count, self._peak)
 
     @property
     def is_unusual(self) -> bool:

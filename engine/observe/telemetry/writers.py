@@ -34,8 +34,8 @@ class LogWriterResolver:
             program = name.partition("[")[0]
             # Instance names are numbered. A plain word may be one of the service's own logger
             # names.
-            is_stranger = self._are_named and name[-1] in _INSTANCE_ENDINGS
-            self._last = self._named(program) or ("" if is_stranger else self._first)
+            is_unknown_service = self._are_named and name[-1] in _INSTANCE_ENDINGS
+            self._last = self._named(program) or ("" if is_unknown_service else self._first)
         elif not goes_on:
             self._last = self._first
         return self._last
@@ -45,7 +45,7 @@ class LogWriterResolver:
         if known is None:
             # ``orders-worker`` in the log of ``orders`` belongs to ``orders``.
             begun = next((it for it in self._services if name.startswith(it)), "")
-            known = self._names.match_place(name) or begun
+            known = self._names.match_location(name) or begun
             if len(self._known) < MAX_CACHED_NAMES:
                 self._known[name] = known
         self._are_named = self._are_named or bool(known)

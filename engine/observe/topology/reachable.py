@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 
 from msgspec.structs import replace
 
-from engine.core.net.host_names import is_address, outside_network
+from engine.core.net.host_names import is_address, public_network
 from engine.core.redaction import redact_output
 from engine.observe.topology.builder import is_external
 from engine.observe.topology.model import Route, Site
@@ -81,7 +81,7 @@ def _has_public_server(route: Route | Location) -> bool:
 
 def _is_public(host: str) -> bool:
     if ":" in host or is_address(host):
-        return bool(outside_network(host))
+        return bool(public_network(host))
     return "." in host and not host.endswith(_PRIVATE_DOMAINS)
 
 

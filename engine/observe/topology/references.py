@@ -7,7 +7,7 @@ from engine.observe.topology.builder import MapMemory, is_external
 from engine.observe.topology.model import Provenance
 from engine.observe.topology.proxy.model import Address
 
-CALLED_WITHIN_MS = 86_400_000
+CALL_MAX_AGE_MS = 86_400_000
 """How long an observed call counts. Calls to a dead service are refused, and cannot be observed."""
 
 
@@ -45,6 +45,6 @@ def references_in(memory: MapMemory, now_ms: int) -> References:
                 unmonitored.add(it.address)
             elif it.provenance is Provenance.CONFIGURED:
                 configured |= calls
-            elif caller not in proxies and now_ms - it.seen_ms < CALLED_WITHIN_MS:
+            elif caller not in proxies and now_ms - it.seen_ms < CALL_MAX_AGE_MS:
                 observed |= calls
     return References(frozenset(configured), frozenset(observed), frozenset(unmonitored))

@@ -230,8 +230,8 @@ def with_settings(cause: Cause, service: WalkedService, error: LoggedError | Non
         return cause
     if cause.object.kind == "path":  # The machine has another path for it, or none.
         path, mount = cause.object.name, service.record.mount_of(cause.object.name)
-        outside = mount.source + path.removeprefix(mount.target) if mount and mount.source else ""
-        command = shlex.join(("ls", "-ldn", outside)) if outside else service.log_command
+        host_path = mount.source + path.removeprefix(mount.target) if mount and mount.source else ""
+        command = shlex.join(("ls", "-ldn", host_path)) if host_path else service.log_command
         cause = replace(cause, next_command=command, is_repair=False)
     sentences = dict.fromkeys(_bearing(cause, service, service.record, error or LoggedError("")))
     return cause.with_evidence(*(it for it in sentences if it not in cause.summary))

@@ -78,7 +78,7 @@ class Inquiry:
     ) -> None:
         """Prepare an inquiry without steps."""
         self._services, self._system, self._symptom = services, system, symptom
-        self._asked: dict[str, Cause | None] = {}
+        self._cause_by_service: dict[str, Cause | None] = {}
         self._connections: dict[tuple[str, Address], int | None] = {}
         self._idle: dict[str, Cause | None] = {}
         self._decisive: dict[str, LoggedError] = {}
@@ -93,8 +93,8 @@ class Inquiry:
     ) -> Cause | None:
         """Ask a service why it fails. It serves the files in ``directory``, behind ``proxy``."""
         service = self._services.get(name)
-        if service is not None and name not in self._asked:
-            self._asked[name] = None
+        if service is not None and name not in self._cause_by_service:
+            self._cause_by_service[name] = None
             if service.is_running:
                 causes = self._causes(service, directory, proxy, tests_calls=tests_calls)
                 cause = self._first_confirmed(causes)
@@ -103,8 +103,8 @@ class Inquiry:
                 if cause.check == walk_causes.EXITED.id:
                     links = self.containers.test_calls(service, {}, has_error=True)
                     cause = next(filter(None, links), cause)
-            self._asked[name] = cause and self._with_settings(cause, service)
-        return self._asked.get(name)
+            self._cause_by_service[name] = cause and self._with_settings(cause, service)
+        return self._cause_by_service.get(name)
 
     def _with_settings(self, cause: Cause, service: WalkedService) -> Cause:
         return with_settings(cause, service, self._decisive.get(service.name))
@@ -240,7 +240,7 @@ class Inquiry:
         """
         for address in self._symptom.contacted:
             for it in self.listening_at(address):
-                is_known = address in it.called_at or it.name in (proxy, *self._asked)
+                is_known = address in it.called_at or it.name in (proxy, *self._cause_by_service)
                 if not is_known and errors_in(self._symptom.lines.get(it.name, ())):
                     detail = "inferred from a connection during the request"
                     self.steps.append(Step(f"{name} → {address}", StepResult.PASSED, detail))

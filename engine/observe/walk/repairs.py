@@ -47,7 +47,7 @@ class Barrier(NamedTuple):
     is_owner: bool = False
     is_member: bool = False
     has_acl: bool = False
-    masked_rights: int = 0
+    masked_permissions: int = 0
     """The rights that other entries of the ACL would gain from a wider mask."""
     can_read: bool = False
     can_set_acl: bool = False
@@ -91,24 +91,24 @@ def access_repair(barriers: Sequence[Barrier], unit: str, server: str) -> Repair
     return Repair(" && ".join(commands))
 
 
-def _letters(rights: int) -> str:
-    return "".join(it for it, bit in zip("rwx", (4, 2, 1), strict=True) if rights & bit)
+def _permission_letters(permissions: int) -> str:
+    return "".join(it for it, bit in zip("rwx", (4, 2, 1), strict=True) if permissions & bit)
 
 
 def _grant(it: Barrier) -> list[str]:
     is_directory, path = stat.S_ISDIR(it.mode), shlex.quote(it.path)
-    needed, group_rights = _ENTER if is_directory else _WRITE, it.mode >> 3 & 7
+    needed, group_permissions = _ENTER if is_directory else _WRITE, it.mode >> 3 & 7
     if it.is_owner:
-        return [f"chmod u+{_letters(needed)} {path}"]
-    if it.can_set_acl and _PLAIN.fullmatch(it.user) and not it.masked_rights & needed:
+        return [f"chmod u+{_permission_letters(needed)} {path}"]
+    if it.can_set_acl and _PLAIN.fullmatch(it.user) and not it.masked_permissions & needed:
         # The entry replaces what the user had through a group, and a new mask could unmask others.
-        entries = f"u:{it.user}:{_letters(needed | _READ * it.can_read)}"
-        entries += f",m::{_letters(group_rights | needed)}" * it.has_acl
+        entries = f"u:{it.user}:{_permission_letters(needed | _READ * it.can_read)}"
+        entries += f",m::{_permission_letters(group_permissions | needed)}" * it.has_acl
         return [f"setfacl {'-P ' * it.is_replaceable}-m {entries} {path}"]
     # chmod follows links, and the right to enter would activate a group's right to write.
-    if it.has_acl or it.is_replaceable or (is_directory and group_rights & _WRITE):
+    if it.has_acl or it.is_replaceable or (is_directory and group_permissions & _WRITE):
         return []
-    chmod = f"chmod g+{_letters(needed)} {path}"
+    chmod = f"chmod g+{_permission_letters(needed)} {path}"
     if it.is_member:
         return [chmod]
     is_group_unused = not it.mode & (stat.S_ISGID | 0o077)
@@ -121,7 +121,7 @@ def _lasting_grant(it: Barrier, unit: str) -> list[str]:
         return []
     name = f"zz-access-{it.user}.conf"
     if it.reset_by == "tmpfiles":
-        mask = _letters(it.reset_mode >> 3 & 7 | _ENTER)
+        mask = _permission_letters(it.reset_mode >> 3 & 7 | _ENTER)
         return [f"echo 'a+ {it.path} - - - - u:{it.user}:x,m::{mask}' >>/etc/tmpfiles.d/{name}"]
     if not _PLAIN.fullmatch(unit):
         return []

@@ -141,12 +141,12 @@ def lost_index(proxy: str, directory: str, system: System, *, is_static: bool) -
     if root is None or len(missing) < len(paths):
         return None
     changed = system.changed_files(proxy, [directory])
-    folder = posixpath.dirname(paths[0])
-    own = (it for it in changed if folder in (it.path, posixpath.dirname(it.path)))
+    parent = posixpath.dirname(paths[0])
+    own = (it for it in changed if parent in (it.path, posixpath.dirname(it.path)))
     if (newest := next(own, None)) is None or not newest.is_missing:
         return None
     summary = f"{proxy} finds neither {paths[0]} nor index.php."
-    cause = page_file_cause(proxy, folder, summary, shlex.join(("ls", "-la", directory)))
+    cause = page_file_cause(proxy, parent, summary, shlex.join(("ls", "-la", directory)))
     return cause.with_evidence(f"The last change there is {newest.path} ({newest.attributes}).")
 
 

@@ -43,8 +43,8 @@ def with_skips(runs: Iterable[JobRun], usual_ms: int = 0) -> Iterator[JobRun]:
     for run in runs:
         until_ms = busy_ms if run.ended_ms else max(busy_ms, guessed_ms)
         # Ends are polled, so a short run may be seen to end a little after the one it gave way to.
-        gives_way = run.started_ms < until_ms and run.ended_ms <= until_ms + START_GRACE_MS
-        if run.is_skipped or (gives_way and not run.pid):
+        is_overlapping = run.started_ms < until_ms and run.ended_ms <= until_ms + START_GRACE_MS
+        if run.is_skipped or (is_overlapping and not run.pid):
             yield replace(run, is_skipped=True)
         else:
             busy_ms = max(busy_ms, math.inf if run.pid else run.ended_ms)

@@ -80,7 +80,7 @@ class WorkerMemory(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     error: str = ""
     pauses: tuple[tuple[int, int], ...] = ()
     """The start and the length of each silence that ended without any sign of a problem."""
-    pause_ms: int = 0
+    silent_since_ms: int = msgspec.field(name="pause_ms", default=0)
     """The start of the present silence, unless it has shown a sign of a problem."""
     stalled_ms: int = 0
     """The start of the last silence that has shown one."""
@@ -121,7 +121,7 @@ def with_log(
 ) -> WorkerMemory:
     """Return the memory after new lines. ``pids`` are the worker's main processes."""
     if pids != memory.pids:  # A silence that a restart has ended may have been a stall.
-        memory = replace(memory, pids=pids, pause_ms=0)
+        memory = replace(memory, pids=pids, silent_since_ms=0)
     recent = {key: it for key, it in memory.rhythms.items() if now_ms - it.last_ms < FORGET_MS}
     errors, erring_ms = list(memory.errors_ms), memory.erring_ms
     for at_ms in log.errors_ms:
@@ -139,9 +139,9 @@ def with_log(
         erring_ms=erring_ms,
         error=log.error or memory.error,
     )
-    if memory.pause_ms and memory.overdue(now_ms) is None:
-        pause = (memory.pause_ms, now_ms - memory.pause_ms)
-        return replace(memory, pauses=(*memory.pauses, pause)[-MAX_PAUSES:], pause_ms=0)
+    if memory.silent_since_ms and memory.overdue(now_ms) is None:
+        pause = (memory.silent_since_ms, now_ms - memory.silent_since_ms)
+        return replace(memory, pauses=(*memory.pauses, pause)[-MAX_PAUSES:], silent_since_ms=0)
     return memory
 
 
@@ -163,7 +163,7 @@ def judge_worker(
     health = WorkHealth(name, WorkKind.WORKER, service=name, succeeded_ms=late.last_ms)
     reason = _reason(memory, late, situation, now_ms, once=once)
     if reason or situation.excuse:
-        memory = replace(memory, pause_ms=0, stalled_ms=late.last_ms, blocked_ms=now_ms)
+        memory = replace(memory, silent_since_ms=0, stalled_ms=late.last_ms, blocked_ms=now_ms)
         if situation.excuse or reason is None:
             return WorkerVerdict(memory, replace(health, detail=f"{silence}; {situation.excuse}"))
         finding = _finding(name, FindingSeverity.CRITICAL, late, f"It {reason.clause}.", now_ms)
@@ -178,7 +178,7 @@ def judge_worker(
     if goes_on:  # One kind of work has ended, or a release has changed the line.
         return _on_time(name, replace(memory, rhythms=going), now_ms, once=once)
     is_harmless = memory.stalled_ms != late.last_ms and situation.started_ms <= late.last_ms
-    memory = replace(memory, pause_ms=late.last_ms * is_harmless)
+    memory = replace(memory, silent_since_ms=late.last_ms * is_harmless)
     quiet = format_duration(now_ms - late.last_ms)
     if situation.has_queue or _is_usual(memory, late, now_ms):
         state = Availability.UNKNOWN if situation.is_queue_unknown else Availability.UP

@@ -114,11 +114,11 @@ class AddressBook:
 
 def channel_hosts(config: NotifierProcessConfig, secrets: Secrets) -> Iterator[str]:
     """Yield the host names to which the configured channels connect."""
-    tell = config.tell or NotifyConfig()
+    notify = config.notify or NotifyConfig()
     urls = [config.handover.webhook]
-    for channel in config.ways:
+    for channel in config.channel_names:
         with suppress(Malformed, ImportError):  # The channel reports that when it sends.
-            urls += _urls_of(channel, tell, secrets)
+            urls += _urls_of(channel, notify, secrets)
     for url in filter(None, urls):
         with suppress(ValueError):
             host = urlsplit(proxy_of(url) or url).hostname
@@ -126,23 +126,23 @@ def channel_hosts(config: NotifierProcessConfig, secrets: Secrets) -> Iterator[s
                 yield host
 
 
-def _urls_of(channel: str, tell: NotifyConfig, secrets: Secrets) -> list[str]:
+def _urls_of(channel: str, notify: NotifyConfig, secrets: Secrets) -> list[str]:
     if channel == "apprise":
         return apprise_urls(secrets)
     if channel == "sns":
-        return [sns_endpoint(tell.sns, secrets.aws_profile)]
+        return [sns_endpoint(notify.sns, secrets.aws_profile)]
     written = {
-        "slack": tell.addresses.slack,
-        "telegram": tell.addresses.telegram,
-        "discord": tell.addresses.discord,
-        "pagerduty": tell.addresses.pagerduty or EVENTS[tell.region],
-        "mail": f"smtp://{tell.smtp.server}",
-        "webhook": tell.webhook,
-        "ntfy": tell.ntfy,
+        "slack": notify.addresses.slack,
+        "telegram": notify.addresses.telegram,
+        "discord": notify.addresses.discord,
+        "pagerduty": notify.addresses.pagerduty or EVENTS[notify.region],
+        "mail": f"smtp://{notify.smtp.server}",
+        "webhook": notify.webhook,
+        "ntfy": notify.ntfy,
     }.get(channel)
     if isinstance(written, str):
         return [written]
-    return [secrets.find(name) for name in needed_secrets(channel, tell)]
+    return [secrets.find(name) for name in needed_secrets(channel, notify)]
 
 
 def _is_address(host: str) -> bool:

@@ -49,12 +49,12 @@ class AskOutput(msgspec.Struct, frozen=True):
 class AskRunner:
     """Callable that answers questions about one instance by running ``ask`` in a subprocess."""
 
-    def __init__(self, run: Path, environment: Mapping[str, str] = os.environ) -> None:
+    def __init__(self, data_dir: Path, environment: Mapping[str, str] = os.environ) -> None:
         """Prepare to answer questions about the instance with the given data directory.
 
         The subprocess gets the given environment variables without the notifier's secrets.
         """
-        self._run = run
+        self._data_dir = data_dir
         self._environment = without_secrets(environment)
 
     async def __call__(self, text: str, *, by_model: bool = False) -> AskOutput:
@@ -66,7 +66,7 @@ class AskRunner:
         words = [] if by_model else ["--no-llm"]
         child = await asyncio.create_subprocess_exec(
             *(sys.executable, str(CODE_ROOT / "main.py"), "ask", "--json", *words),
-            *("--data-dir", str(self._run), "--", text),
+            *("--data-dir", str(self._data_dir), "--", text),
             stdin=asyncio.subprocess.DEVNULL,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,
@@ -76,16 +76,16 @@ class AskRunner:
         )
         try:
             async with asyncio.timeout(LLM_ANSWER_TIMEOUT_S if by_model else ANSWER_TIMEOUT_S):
-                said, complaint = await child.communicate()
+                stdout, stderr = await child.communicate()
         except TimeoutError:
             raise Malformed(f"the answer took too long; run {COMMAND} ask in a terminal") from None
         finally:
             await end(child)
             await reap(child)
         try:
-            return msgspec.json.decode(said[:MAX_OUTPUT_BYTES], type=AskOutput)
+            return msgspec.json.decode(stdout[:MAX_OUTPUT_BYTES], type=AskOutput)
         except msgspec.DecodeError:
-            lines = complaint.decode(errors="replace").strip().splitlines()
+            lines = stderr.decode(errors="replace").strip().splitlines()
             last = lines[-1] if lines else "the command exited without output"
             # Strip the command name from the start of the error message.
             raise Malformed(last.partition(" ask: ")[2] or last) from None

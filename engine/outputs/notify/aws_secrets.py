@@ -7,8 +7,8 @@ from engine.outputs.notify.secrets import Secrets, variable_of
 class ReferencedSecrets(Secrets):
     """Reader that prefers a secret's reference to its variable and its file."""
 
-    def __init__(self, folder: str = "") -> None:
-        super().__init__(folder)
+    def __init__(self, directory: str = "") -> None:
+        super().__init__(directory)
         self.aws_profile = AWS_SECRETS.profile
 
     def find(self, name: str) -> str:

@@ -91,7 +91,7 @@ class NoRecipientError(DeliveryError):
 class Channel(Protocol):
     """A notification channel, such as Slack or email. Notifications are sent to it sequentially."""
 
-    async def send(self, letter: Notification) -> dict[str, str]:
+    async def send(self, notification: Notification) -> dict[str, str]:
         """Deliver a notification, and return the channel's ids for the sent message.
 
         Raises:

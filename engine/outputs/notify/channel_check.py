@@ -33,13 +33,13 @@ STEPS = {
 class ChannelCheckResult(NamedTuple):
     """The outcome of one step of a channel test."""
 
-    way: str
-    said: str
+    channel: str
+    message: str
     is_good: bool
 
 
 def sample_notifications(
-    habit: DeliveryMode, fleet: str, now_ms: int, name: str = ""
+    mode: DeliveryMode, fleet: str, now_ms: int, name: str = ""
 ) -> Iterator[Notification]:
     """Yield test notifications that open, update and close an incident in the given delivery mode."""
     name = name or f"test-{secrets.token_hex(8)}"
@@ -54,13 +54,13 @@ def sample_notifications(
         since_ms=now_ms,
         is_test=True,
     )
-    if habit is DeliveryMode.ONCE:
+    if mode is DeliveryMode.ONCE:
         alarm = EscalationAlarm(name, "handed-over", f"TEST, ignore this: {message.title}")
         yield Notification(DeliveryAction.OPEN, message_of(alarm, fleet, "0" * 12), f"{name}-1")
         return
     over = replace(message, stage=NotificationStage.OVER, ended_ms=now_ms)
     yield Notification(DeliveryAction.OPEN, message, f"{name}-1")
-    if habit is DeliveryMode.ALERT:
+    if mode is DeliveryMode.ALERT:
         yield Notification(
             DeliveryAction.ACKNOWLEDGE, replace(message, acknowledged="the test"), f"{name}-2"
         )
@@ -76,19 +76,21 @@ async def check_channel(
 ) -> AsyncIterator[ChannelCheckResult]:
     """Send the test notifications to a channel and yield each result, stopping at the first failure."""
     name, receipt = crew.member.name, dict[str, str]()
-    for letter in sample_notifications(crew.member.habit, fleet, now_ms):
+    for notification in sample_notifications(crew.member.delivery_mode, fleet, now_ms):
         try:
-            receipt = await crew.way.send(replace(letter, receipt=receipt))
-            if isinstance(crew.way, SlackChannel) and letter.act is DeliveryAction.OPEN:
-                await crew.way.check(letter.message.name)
+            receipt = await crew.channel.send(replace(notification, receipt=receipt))
+            if isinstance(crew.channel, SlackChannel) and notification.act is DeliveryAction.OPEN:
+                await crew.channel.check(notification.message.name)
         except (DeliveryError, Malformed) as error:
-            yield ChannelCheckResult(name, f"NOT {STEPS[letter.act]}: {error}", is_good=False)
+            yield ChannelCheckResult(name, f"NOT {STEPS[notification.act]}: {error}", is_good=False)
             return
         refused = f", but not to {receipt['refused']}" if "refused" in receipt else ""
         doubt = (
             f", but unconfirmed: {receipt[UNCONFIRMED_KEY]}" if UNCONFIRMED_KEY in receipt else ""
         )
-        yield ChannelCheckResult(name, f"{STEPS[letter.act]}{refused}{doubt}", is_good=not refused)
+        yield ChannelCheckResult(
+            name, f"{STEPS[notification.act]}{refused}{doubt}", is_good=not refused
+        )
 
 
 async def check_channel_extras(crew: ConfiguredChannel) -> ChannelCheckResult | None:
@@ -96,16 +98,16 @@ async def check_channel_extras(crew: ConfiguredChannel) -> ChannelCheckResult | 
 
     Return None if there is nothing to report.
     """
-    name, way = crew.member.name, crew.way
-    if isinstance(way, TeamsChannel):
+    name, channel = crew.member.name, crew.channel
+    if isinstance(channel, TeamsChannel):
         advice = "Check that three cards are in the channel; if not, see the workflow's run history"
         return ChannelCheckResult(name, f"{UNCONFIRMED}. {advice}.", is_good=True)
     problem = ""
     try:
-        if isinstance(way, TelegramChannel):
-            problem = await way.answer_problem()
-        elif isinstance(way, DiscordChannel):
-            problem = await way.mention_problem(f"test-{secrets.token_hex(8)}")
+        if isinstance(channel, TelegramChannel):
+            problem = await channel.answer_problem()
+        elif isinstance(channel, DiscordChannel):
+            problem = await channel.mention_problem(f"test-{secrets.token_hex(8)}")
     except (DeliveryError, Malformed) as error:
         problem = f"NOT checked: {error}"
     return ChannelCheckResult(name, problem, is_good=False) if problem else None

@@ -39,17 +39,17 @@ class ConfiguredChannel(NamedTuple):
     """A notification channel with its routing properties and minimum time between messages."""
 
     member: ChannelProfile
-    way: Channel
+    channel: Channel
     gap_s: float = 0.0
 
 
-def zone_of(tell: NotifyConfig) -> tzinfo | None:
+def zone_of(notify: NotifyConfig) -> tzinfo | None:
     """Return the time zone for times in notifications, or None for local time."""
-    return ZoneInfo(tell.zone) if tell.zone else None
+    return ZoneInfo(notify.zone) if notify.zone else None
 
 
 def build_channels(
-    tell: NotifyConfig,
+    notify: NotifyConfig,
     secrets: Secrets,
     session: aiohttp.ClientSession,
     clock: Clock,
@@ -60,84 +60,84 @@ def build_channels(
 
     The given callback takes a channel's name and returns the ids of the last message sent there.
     """
-    zone, steps = zone_of(tell), tell.steps
+    zone, steps = zone_of(notify), notify.steps
     turns = {
-        way: tuple(n for n, it in enumerate(steps) if it.by == way)
-        for way in (*CHAT_CHANNELS, "webhook", "teams")
+        channel: tuple(n for n, it in enumerate(steps) if it.by == channel)
+        for channel in (*CHAT_CHANNELS, "webhook", "teams")
     }
-    if tell.slack:
+    if notify.slack:
         newest = receipt_of("slack")
         # The settings may now name a different Slack channel.
-        known = newest.get("named", tell.slack) == tell.slack
+        known = newest.get("named", notify.slack) == notify.slack
         channel_id = newest.get("channel", "") if known else ""
-        slack = SlackChannel(tell, secrets, session, zone, channel_id)
+        slack = SlackChannel(notify, secrets, session, zone, channel_id)
         yield ConfiguredChannel(
             ChannelProfile("slack", DeliveryMode.IN_PLACE, True, turns["slack"]), slack, SLACK_GAP_S
         )
-    if tell.webhook:
-        url = tell.webhook if isinstance(tell.webhook, str) else ""
+    if notify.webhook:
+        url = notify.webhook if isinstance(notify.webhook, str) else ""
         webhook = WebhookChannel(url, secrets, session, clock)
         yield ConfiguredChannel(
             ChannelProfile("webhook", DeliveryMode.POST, True, turns["webhook"]), webhook
         )
-    if tell.telegram:
-        telegram = TelegramChannel(tell, secrets, session, zone)
+    if notify.telegram:
+        telegram = TelegramChannel(notify, secrets, session, zone)
         member = ChannelProfile("telegram", DeliveryMode.IN_PLACE, True, turns["telegram"])
         yield ConfiguredChannel(member, telegram, TELEGRAM_GAP_S)
-    if tell.discord:
-        discord = DiscordChannel(tell, secrets, session, zone)
+    if notify.discord:
+        discord = DiscordChannel(notify, secrets, session, zone)
         member = ChannelProfile("discord", DeliveryMode.IN_PLACE, True, turns["discord"])
         yield ConfiguredChannel(member, discord, DISCORD_GAP_S)
-    if tell.teams:
+    if notify.teams:
         teams = TeamsChannel(secrets, session, zone)
         yield ConfiguredChannel(
             ChannelProfile("teams", DeliveryMode.POST, False, turns["teams"]), teams
         )
     called = {step.by for step in steps}
     for by in PAGING_CHANNELS:
-        if tell.has(by) and by not in called:
+        if notify.has(by) and by not in called:
             # A configured channel that is not a paging step gets a copy of every page.
-            yield _build_paging_channel(by, PagingStep(by), (), tell, secrets, session, clock)
+            yield _build_paging_channel(by, PagingStep(by), (), notify, secrets, session, clock)
     for number, step in enumerate(steps):
         if step.by in PAGING_CHANNELS:
             alike = [n for n, it in enumerate(steps) if it.by == step.by]
             name = step.by if len(alike) == 1 else f"{step.by} {alike.index(number) + 1}"
-            yield _build_paging_channel(name, step, (number,), tell, secrets, session, clock)
-    for name, way in handover_channels(handover or EscalationConfig(), clock).items():
-        yield ConfiguredChannel(ChannelProfile(name, DeliveryMode.ONCE, False), way)
+            yield _build_paging_channel(name, step, (number,), notify, secrets, session, clock)
+    for name, channel in handover_channels(handover or EscalationConfig(), clock).items():
+        yield ConfiguredChannel(ChannelProfile(name, DeliveryMode.ONCE, False), channel)
 
 
 def _build_paging_channel(
     name: str,
     step: PagingStep,
     turns: tuple[int, ...],
-    tell: NotifyConfig,
+    notify: NotifyConfig,
     secrets: Secrets,
     session: aiohttp.ClientSession,
     clock: Clock,
 ) -> ConfiguredChannel:
-    zone = zone_of(tell)
+    zone = zone_of(notify)
     to = (step.to,) if isinstance(step.to, str) else step.to
     if step.by == "pagerduty":
-        pagerduty = PagerDutyChannel(tell, secrets, session, zone)
+        pagerduty = PagerDutyChannel(notify, secrets, session, zone)
         return ConfiguredChannel(ChannelProfile(name, DeliveryMode.ALERT, False, turns), pagerduty)
-    way: Channel
+    channel: Channel
     person = ""
     if step.by == "mail":
-        everybody = (tell.mail,) if isinstance(tell.mail, str) else tell.mail
+        everybody = (notify.mail,) if isinstance(notify.mail, str) else notify.mail
         readers = to or everybody
-        way = EmailChannel(tell.smtp, readers, secrets, zone)
+        channel = EmailChannel(notify.smtp, readers, secrets, zone)
         person = readers[0] if len(readers) == 1 else ""
     elif step.by == "ntfy":
-        url = tell.ntfy if isinstance(tell.ntfy, str) else ""
-        way = NtfyChannel(url, to, secrets, session, zone)
+        url = notify.ntfy if isinstance(notify.ntfy, str) else ""
+        channel = NtfyChannel(url, to, secrets, session, zone)
         to = ()  # The recipients are displayed, but the name of a topic is like a password.
     elif step.by == "sns":
-        way = SnsChannel(tell.sns, zone, secrets.aws_profile)
+        channel = SnsChannel(notify.sns, zone, secrets.aws_profile)
     elif step.by == "command":
-        way = CommandChannel((*tell.command, *to), clock)
+        channel = CommandChannel((*notify.command, *to), clock)
     else:
-        way = AppriseChannel(secrets, zone)
+        channel = AppriseChannel(secrets, zone)
     return ConfiguredChannel(
-        ChannelProfile(name, DeliveryMode.POST, False, turns, person, ", ".join(to)), way
+        ChannelProfile(name, DeliveryMode.POST, False, turns, person, ", ".join(to)), channel
     )

@@ -29,7 +29,7 @@ class CrashWarnings(msgspec.Struct, omit_defaults=True):
         groups: Iterable[IncidentGroup],
         incidents: Mapping[str, NotificationMessage],
         now_ms: int,
-        standing: Collection[str],
+        open_names: Collection[str],
     ) -> list[tuple[NotificationMessage, int]]:
         """Return each notification about crashes, with the time at which it was opened.
 
@@ -47,5 +47,5 @@ class CrashWarnings(msgspec.Struct, omit_defaults=True):
             else it
             for it in crashes
         )
-        messages = self.grouper.step(replace(status, warnings=warnings), now_ms, standing)
+        messages = self.grouper.step(replace(status, warnings=warnings), now_ms, open_names)
         return list(zip(messages, (it.opened_ms for it in self.grouper.groups), strict=True))

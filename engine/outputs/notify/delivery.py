@@ -54,7 +54,7 @@ class DeliveredState(msgspec.Struct, frozen=True, omit_defaults=True):
     """The paging round at the time of the delivery."""
     receipt: dict[str, str] = {}
     """The channel's identifiers for the message."""
-    asked: int = 0
+    approval_requests: int = msgspec.field(name="asked", default=0)
     """The message's number of approval requests at the time of the delivery."""
     revision: int = 0
     """The revision of the message that was sent."""
@@ -63,7 +63,7 @@ class DeliveredState(msgspec.Struct, frozen=True, omit_defaults=True):
     """The ledger entry of the newest note that was sent."""
 
     @property
-    def stands(self) -> bool:
+    def is_open(self) -> bool:
         """Whether the channel still shows the notification as open."""
         return self.stage is not NotificationStage.OVER
 
@@ -71,8 +71,8 @@ class DeliveredState(msgspec.Struct, frozen=True, omit_defaults=True):
 class DeliveryOptions(msgspec.Struct, frozen=True):
     """The options that determine which deliveries a channel gets for one notification."""
 
-    habit: DeliveryMode
-    hears_all: bool = False
+    delivery_mode: DeliveryMode = msgspec.field(name="habit")
+    receives_all: bool = msgspec.field(name="hears_all", default=False)
     """Whether the channel also receives incidents that the swarm fixes without people."""
     is_called: bool = True
     """Whether it is this channel's turn to page.
@@ -87,7 +87,7 @@ class DeliveryOptions(msgspec.Struct, frozen=True):
 
 def next_delivery_action(
     message: NotificationMessage,
-    told: DeliveredState | None,
+    delivered: DeliveredState | None,
     listener: DeliveryOptions,
     now_ms: int,
     *,
@@ -98,84 +98,88 @@ def next_delivery_action(
     This depends on what the channel last received, and on whether the outcome of an earlier
     delivery is unknown.
     """
-    if listener.habit is DeliveryMode.ONCE or message.is_notice:
-        return DeliveryAction.OPEN if told is None else None
-    if listener.habit is DeliveryMode.IN_PLACE:
-        return _next_in_place_action(message, told, listener, now_ms, unsure=unsure)
-    return _next_alerting_action(message, told, listener, now_ms, unsure=unsure)
+    if listener.delivery_mode is DeliveryMode.ONCE or message.is_notice:
+        return DeliveryAction.OPEN if delivered is None else None
+    if listener.delivery_mode is DeliveryMode.IN_PLACE:
+        return _next_in_place_action(message, delivered, listener, now_ms, unsure=unsure)
+    return _next_alerting_action(message, delivered, listener, now_ms, unsure=unsure)
 
 
 def _next_alerting_action(
     message: NotificationMessage,
-    told: DeliveredState | None,
+    delivered: DeliveredState | None,
     listener: DeliveryOptions,
     now_ms: int,
     *,
     unsure: bool,
 ) -> DeliveryAction | None:
-    stands = told is not None and told.stands
-    if not message.is_over and not stands:
-        if unsure and message.acknowledged and listener.habit is DeliveryMode.ALERT:
+    is_open = delivered is not None and delivered.is_open
+    if not message.is_over and not is_open:
+        if unsure and message.acknowledged and listener.delivery_mode is DeliveryMode.ALERT:
             return (
                 DeliveryAction.ACKNOWLEDGE
             )  # If the alert did arrive, it would keep paging people.
-        wanted = listener.hears_all or (listener.is_called and message.is_open_page)
+        wanted = listener.receives_all or (listener.is_called and message.is_open_page)
         return DeliveryAction.OPEN if wanted else None
-    if message.is_over and not stands and not unsure:
+    if message.is_over and not is_open and not unsure:
         return None
     if message.is_over:
-        makes_noise = listener.habit is DeliveryMode.POST
+        makes_noise = listener.delivery_mode is DeliveryMode.POST
         if not message.settled or (makes_noise and listener.is_quiet):
             return None
         return DeliveryAction.CLOSE
-    assert told is not None, "an open notification has a delivery record"
-    if listener.habit is DeliveryMode.ALERT:
-        if message.acknowledged and not told.acknowledged:
+    assert delivered is not None, "an open notification has a delivery record"
+    if listener.delivery_mode is DeliveryMode.ALERT:
+        if message.acknowledged and not delivered.acknowledged:
             return DeliveryAction.ACKNOWLEDGE
-        return _alert_update(message, told, listener, now_ms)
-    return DeliveryAction.CHANGE if _needs_another_post(message, told, listener, now_ms) else None
+        return _alert_update(message, delivered, listener, now_ms)
+    return (
+        DeliveryAction.CHANGE if _needs_another_post(message, delivered, listener, now_ms) else None
+    )
 
 
 def _alert_update(
-    message: NotificationMessage, told: DeliveredState, listener: DeliveryOptions, now_ms: int
+    message: NotificationMessage, delivered: DeliveredState, listener: DeliveryOptions, now_ms: int
 ) -> DeliveryAction | None:
-    is_revised = _is_revised(message, told, now_ms)
+    is_revised = _is_revised(message, delivered, now_ms)
     if not message.is_open_page:
-        is_due = (is_revised and message.stage.is_urgent) or _is_more_severe(message, told)
+        is_due = (is_revised and message.stage.is_urgent) or _is_more_severe(message, delivered)
         return DeliveryAction.CHANGE if is_due else None
-    if listener.is_called and (listener.round > told.round or _has_become_major(message, told)):
+    if listener.is_called and (
+        listener.round > delivered.round or _has_become_major(message, delivered)
+    ):
         return DeliveryAction.AGAIN
     if is_revised and listener.is_called:
         # An update of an open alert pages nobody and keeps the old title. That is enough only
         # for a storm whose alert is still paging.
         return (
             DeliveryAction.CHANGE
-            if message.is_storm and not told.acknowledged
+            if message.is_storm and not delivered.acknowledged
             else DeliveryAction.AGAIN
         )
-    is_due = _needs_more_attention(message, told) or _is_more_severe(message, told)
+    is_due = _needs_more_attention(message, delivered) or _is_more_severe(message, delivered)
     return DeliveryAction.CHANGE if is_due else None
 
 
-def _is_more_severe(message: NotificationMessage, told: DeliveredState) -> bool:
-    return 0 < message.severity < told.severity
+def _is_more_severe(message: NotificationMessage, delivered: DeliveredState) -> bool:
+    return 0 < message.severity < delivered.severity
 
 
-def _has_become_major(message: NotificationMessage, told: DeliveredState) -> bool:
+def _has_become_major(message: NotificationMessage, delivered: DeliveredState) -> bool:
     """Check whether an incident that was sent as SEV3 or SEV4, and may have woken nobody, is now worse."""
-    return 0 < message.severity < MINOR_SEVERITY <= told.severity
+    return 0 < message.severity < MINOR_SEVERITY <= delivered.severity
 
 
 def _next_in_place_action(
     message: NotificationMessage,
-    told: DeliveredState | None,
+    delivered: DeliveredState | None,
     listener: DeliveryOptions,
     now_ms: int,
     *,
     unsure: bool,
 ) -> DeliveryAction | None:
-    if told is not None:
-        return DeliveryAction.CHANGE if told.digest != message.digest else None
+    if delivered is not None:
+        return DeliveryAction.CHANGE if delivered.digest != message.digest else None
     if (
         not unsure
         and message.is_over
@@ -186,41 +190,43 @@ def _next_in_place_action(
 
 
 def _needs_another_post(
-    message: NotificationMessage, told: DeliveredState, listener: DeliveryOptions, now_ms: int
+    message: NotificationMessage, delivered: DeliveredState, listener: DeliveryOptions, now_ms: int
 ) -> bool:
-    if listener.hears_all and message.acknowledged != told.acknowledged:
+    if listener.receives_all and message.acknowledged != delivered.acknowledged:
         return True
-    if _is_revised(message, told, now_ms) and (listener.hears_all or message.stage.is_urgent):
+    if _is_revised(message, delivered, now_ms) and (
+        listener.receives_all or message.stage.is_urgent
+    ):
         return True
-    if message.stage.is_urgent and _has_become_major(message, told):
+    if message.stage.is_urgent and _has_become_major(message, delivered):
         return True
     if message.acknowledged:
         return False
-    return _needs_more_attention(message, told) or (
-        listener.is_called and listener.round > told.round
+    return _needs_more_attention(message, delivered) or (
+        listener.is_called and listener.round > delivered.round
     )
 
 
-def _needs_more_attention(message: NotificationMessage, told: DeliveredState) -> bool:
+def _needs_more_attention(message: NotificationMessage, delivered: DeliveredState) -> bool:
     """Check whether a notification is more urgent than when last sent, or asks for a new approval."""
-    return message.stage.rank > told.stage.rank or (
-        message.stage.is_urgent and message.asked > told.asked
+    return message.stage.rank > delivered.stage.rank or (
+        message.stage.is_urgent and message.approval_requests > delivered.approval_requests
     )
 
 
-def _is_revised(message: NotificationMessage, told: DeliveredState, now_ms: int) -> bool:
+def _is_revised(message: NotificationMessage, delivered: DeliveredState, now_ms: int) -> bool:
     """Check whether a notification has gained a new incident or cause since it was last sent.
 
     During an alert storm, such updates are rate-limited.
     """
-    is_too_soon = message.is_storm and 0 <= now_ms - told.at_ms < STORM_UPDATE_INTERVAL_MS
-    return message.revision > told.revision and not is_too_soon
+    is_too_soon = message.is_storm and 0 <= now_ms - delivered.at_ms < STORM_UPDATE_INTERVAL_MS
+    return message.revision > delivered.revision and not is_too_soon
 
 
 def reply_due(
     message: NotificationMessage,
     root: DeliveredState | None,
-    told: DeliveredState | None,
+    delivered: DeliveredState | None,
     listener: DeliveryOptions,
     now_ms: int = 0,
 ) -> bool:
@@ -231,22 +237,30 @@ def reply_due(
     if root is None:
         return False
     if message.is_over:
-        return told is not None and told.stands and message.settled
-    if told is not None and _is_revised(message, told, now_ms):
+        return delivered is not None and delivered.is_open and message.settled
+    if delivered is not None and _is_revised(message, delivered, now_ms):
         return True
     if not message.is_open_page:
         # Replies are sent before edits, so the root still has the revision that people saw.
-        return told is None and message.revision > root.revision
-    return told is None or _needs_more_attention(message, told) or listener.round > told.round
+        return delivered is None and message.revision > root.revision
+    return (
+        delivered is None
+        or _needs_more_attention(message, delivered)
+        or listener.round > delivered.round
+    )
 
 
 def is_note_due(
-    message: NotificationMessage, told: DeliveredState | None, reply: DeliveredState | None = None
+    message: NotificationMessage,
+    delivered: DeliveredState | None,
+    reply: DeliveredState | None = None,
 ) -> bool:
     """Check whether a channel that shows the open notification has yet to get its newest note."""
-    if told is None or not told.stands or message.is_over:
+    if delivered is None or not delivered.is_open or message.is_over:
         return False
-    return message.note_entry > max(told.note_entry, reply.note_entry if reply is not None else 0)
+    return message.note_entry > max(
+        delivered.note_entry, reply.note_entry if reply is not None else 0
+    )
 
 
 def delivered_state_after(
@@ -258,7 +272,7 @@ def delivered_state_after(
 ) -> DeliveredState:
     """Return the record of what a channel last received, once ``message`` has been delivered to it."""
     # No resolution follows such a warning, and the journal never deletes an open record.
-    is_final = bool(message.warnings) and listener.habit is DeliveryMode.ONCE
+    is_final = bool(message.warnings) and listener.delivery_mode is DeliveryMode.ONCE
     return DeliveredState(
         NotificationStage.OVER if is_final else message.stage,
         message.digest,
@@ -268,7 +282,7 @@ def delivered_state_after(
         number,
         listener.round,
         receipt,
-        message.asked,
+        message.approval_requests,
         message.revision,
         message.severity,
         message.note_entry,

@@ -51,7 +51,7 @@ def with_ongoing(
 
 
 def _describe(situation: EngineStatusReport) -> str:
-    incidents = [it for it in situation.troubles if not it.is_own]
+    incidents = [it for it in situation.problems if not it.is_own]
     if incidents:
         worst = max(incidents, key=lambda it: (it.stage.rank, it.since_ms))
         title = to_plain_line(worst.title, MAX_TITLE).rstrip(".")
@@ -83,8 +83,8 @@ class ChannelProfile(NamedTuple):
     """The properties of one channel that determine which notifications it gets, and when."""
 
     name: str
-    habit: DeliveryMode
-    hears_all: bool
+    delivery_mode: DeliveryMode
+    receives_all: bool
     steps: tuple[int, ...] = ()
     """The paging steps that use this channel. A channel without steps receives every page."""
     person: str = ""
@@ -99,7 +99,7 @@ class ChannelProfile(NamedTuple):
 class DispatcherState(msgspec.Struct, omit_defaults=True):
     """The dispatcher's state, which persists across notifier restarts."""
 
-    board: NotificationGrouper = msgspec.field(default_factory=NotificationGrouper)
+    grouper: NotificationGrouper = msgspec.field(name="board", default_factory=NotificationGrouper)
     calls: PagingEscalations = msgspec.field(default_factory=PagingEscalations)
     speech: NotifierOutbox = msgspec.field(default_factory=NotifierOutbox)
     about: dict[str, str] = {}
@@ -113,14 +113,14 @@ class Dispatcher:
     """Logic that decides which notifications each channel should show. It sends nothing itself."""
 
     def __init__(
-        self, tell: NotifyConfig, members: Sequence[ChannelProfile], state: bytes = b""
+        self, notify: NotifyConfig, members: Sequence[ChannelProfile], state: bytes = b""
     ) -> None:
         """Resume from ``state``, as saved by a previous dispatcher.
 
         Raises:
             Malformed: The state is invalid, for example because another release wrote it.
         """
-        self._tell = tell
+        self._notify_config = notify
         self._members = members
         try:
             self._memory = (
@@ -128,7 +128,7 @@ class Dispatcher:
             )
         except msgspec.DecodeError as error:
             raise Malformed(str(error)) from None
-        self._own = SelfMonitor(self._memory.board.own)
+        self._own = SelfMonitor(self._memory.grouper.own)
         self._messages: Mapping[str, NotificationMessage] = {}
 
     @property
@@ -139,13 +139,13 @@ class Dispatcher:
     @property
     def alarms(self) -> tuple[EscalationAlarm, ...]:
         """The active alarms about the swarm's own health."""
-        return self._memory.board.own
+        return self._memory.grouper.own
 
     @property
     def passed_over(self) -> set[int]:
         """The paging steps that were skipped because their channel failed to deliver the page."""
         # The saved state may be from settings with more paging steps.
-        return self._memory.calls.passed_over & set(range(len(self._tell.steps)))
+        return self._memory.calls.passed_over & set(range(len(self._notify_config.steps)))
 
     def step(
         self,
@@ -153,7 +153,7 @@ class Dispatcher:
         silent_ms: int,
         now_ms: int,
         monotonic_ms: int,
-        standing: Collection[str],
+        open_names: Collection[str],
         page_state: Callable[[str, NotificationMessage], PageState],
         observed: Observed = NOTHING_OBSERVED,
     ) -> dict[str, list[tuple[NotificationMessage, DeliveryOptions]]]:
@@ -164,29 +164,29 @@ class Dispatcher:
             silent_ms: The age of that status.
             now_ms: The current time in Unix milliseconds.
             monotonic_ms: The current time on a monotonic clock.
-            standing: The names of the notifications that some channel still shows as open.
+            open_names: The names of the notifications that some channel still shows as open.
             page_state: Function that returns the state of a page in a channel.
             observed: What the notifier has observed itself.
         """
         own = self._own.step(situation, silent_ms, monotonic_ms, observed)
         if situation.is_assumed and not own:
             return {}
-        grouped = self._memory.board.step(situation, own, now_ms, standing)
+        grouped = self._memory.grouper.step(situation, own, now_ms, open_names)
         messages = [with_ongoing(it, situation) for it in grouped]
         self._messages = {message.name: message for message in messages}
         self._remember(messages, own)
-        calls, steps = self._memory.calls, self._tell.steps
+        calls, steps = self._memory.calls, self._notify_config.steps
         calls.forget(self._messages)
-        on_duty = self._tell.on_duty(now_ms)
+        on_call_steps = self._notify_config.on_call_steps(now_ms)
         by_step = {step: member.name for member in self._members for step in member.steps}
         for message in messages:
 
             def state_of(step: int, page: NotificationMessage = message) -> PageState:
                 return page_state(by_step[step], page) if step in by_step else PageState.UNDELIVERED
 
-            calls.step(message, steps, state_of, now_ms, on_duty)
-        quiet = self._tell.is_quiet(now_ms)
-        of_incidents = self._memory.alarm_causes.renamed(situation.alarms, situation.troubles)
+            calls.step(message, steps, state_of, now_ms, on_call_steps)
+        quiet = self._notify_config.is_quiet(now_ms)
+        of_incidents = self._memory.alarm_causes.renamed(situation.alarms, situation.problems)
         alarms = [
             (
                 message_of(it, situation.fleet, situation.cluster),
@@ -196,7 +196,7 @@ class Dispatcher:
         ]
         wanted = {
             member.name: alarms
-            if member.habit is DeliveryMode.ONCE
+            if member.delivery_mode is DeliveryMode.ONCE
             else [(it, self._listener(member, it, quiet=quiet)) for it in messages]
             for member in self._members
         }
@@ -204,18 +204,20 @@ class Dispatcher:
             return wanted
         if silent_ms >= ENGINE_SILENCE_MS:  # An old status clears no warning.
             situation = msgspec.structs.replace(situation, blind=True)
-        warnings = self._memory.warnings.step(situation, now_ms, standing)
+        warnings = self._memory.warnings.step(situation, now_ms, open_names)
         for member in filter(self._receives_warnings, self._members):
-            options = DeliveryOptions(member.habit, hears_all=True, is_called=False, is_quiet=quiet)
+            options = DeliveryOptions(
+                member.delivery_mode, receives_all=True, is_called=False, is_quiet=quiet
+            )
             wanted[member.name] += [(it, options) for it in warnings]
-            if member.habit is not DeliveryMode.ALERT:
+            if member.delivery_mode is not DeliveryMode.ALERT:
                 wanted[member.name] += [(it, options) for it in notice_messages(situation)]
-        for name, message, options in self._crash_warnings(situation, now_ms, standing):
+        for name, message, options in self._crash_warnings(situation, now_ms, open_names):
             wanted[name].append((message, options))
         return wanted
 
     def _crash_warnings(
-        self, situation: EngineStatusReport, now_ms: int, standing: Collection[str]
+        self, situation: EngineStatusReport, now_ms: int, open_names: Collection[str]
     ) -> Iterator[tuple[str, NotificationMessage, DeliveryOptions]]:
         """Yield each warning about crashes with one paging channel, if no channel gets warnings."""
         memory = self._memory
@@ -223,22 +225,22 @@ class Dispatcher:
             # Keep stepping, to close an alert that was opened under earlier settings.
             situation = msgspec.structs.replace(situation, warnings=())
         for message, opened_ms in memory.crashes.step(
-            situation, memory.board.cases, self._messages, now_ms, standing
+            situation, memory.grouper.cases, self._messages, now_ms, open_names
         ):
             # The recipient is the one at the opening, so a new shift gets no second copy.
             member = self._quietest_channel(opened_ms)
             if member is None:
                 continue
             # A program must be able to close its alert, but a person needs no second message.
-            if member.habit is DeliveryMode.ALERT or member.name.startswith("command"):
-                yield member.name, message, DeliveryOptions(member.habit, hears_all=True)
+            if member.delivery_mode is DeliveryMode.ALERT or member.name.startswith("command"):
+                yield member.name, message, DeliveryOptions(member.delivery_mode, receives_all=True)
             elif not message.is_over:
                 yield member.name, message, DeliveryOptions(DeliveryMode.ONCE)
 
     def _quietest_channel(self, at_ms: int) -> ChannelProfile | None:
         """Return ntfy, which can deliver silently, or else the first paging step that is on call."""
-        on_duty = sorted(self._tell.on_duty(at_ms))
-        listed = [it for step in on_duty for it in self._members if step in it.steps]
+        on_call_steps = sorted(self._notify_config.on_call_steps(at_ms))
+        listed = [it for step in on_call_steps for it in self._members if step in it.steps]
         unlisted = [it for it in self._members if not it.steps]
         silent = [it for it in (*listed, *unlisted) if it.name.startswith("ntfy")]
         return next(iter(silent or listed), None)
@@ -248,8 +250,8 @@ class Dispatcher:
 
         Email and Teams qualify unless the setting ``page`` names them.
         """
-        is_named_in_page = bool(self._tell.page and member.steps)
-        return member.hears_all or (member.name in ("mail", "teams") and not is_named_in_page)
+        is_named_in_page = bool(self._notify_config.page and member.steps)
+        return member.receives_all or (member.name in ("mail", "teams") and not is_named_in_page)
 
     def _remember(
         self, messages: Sequence[NotificationMessage], own: Collection[EscalationAlarm]
@@ -271,7 +273,7 @@ class Dispatcher:
         calls = self._memory.calls
         called = not member.steps or any(calls.is_called(message, it) for it in member.steps)
         rounds = calls.round(message, is_listed=bool(member.steps))
-        return DeliveryOptions(member.habit, member.hears_all, called, rounds, quiet)
+        return DeliveryOptions(member.delivery_mode, member.receives_all, called, rounds, quiet)
 
     # --- responses from people --------------------------------------------------------------------
 
@@ -288,16 +290,16 @@ class Dispatcher:
         message = self._messages.get(answer.message)
         if message is None or not message.keys or not self._memory.speech.is_new(answer):
             return False
-        until_ms = now_ms + 1_000 * self._tell.acknowledged_s
+        until_ms = now_ms + 1_000 * self._notify_config.acknowledged_s
         keys: Sequence[str] = message.keys
         if not answer.text:
-            keys = self._memory.board.acknowledge(keys, answer.person, until_ms)
+            keys = self._memory.grouper.acknowledge(keys, answer.person, until_ms)
         own = {alarm.id for alarm in self.alarms}
         self._memory.speech.add(answer, [key for key in keys if key not in own], until_ms)
         return True
 
     def called(
-        self, way: str, message: NotificationMessage, situation: EngineStatusReport, now_ms: int
+        self, channel: str, message: NotificationMessage, situation: EngineStatusReport, now_ms: int
     ) -> None:
         """Queue a ledger record that people were paged on the given notification channel.
 
@@ -306,8 +308,10 @@ class Dispatcher:
         if situation.speaker:
             own = {alarm.id for alarm in self.alarms}
             keys = [key for key in message.keys if key not in own]
-            self._memory.speech.call(way, keys, now_ms)
+            self._memory.speech.call(channel, keys, now_ms)
 
-    def say(self, situation: EngineStatusReport, signer: Signer, now_ms: int) -> tuple[bytes, ...]:
+    def due_submissions(
+        self, situation: EngineStatusReport, signer: Signer, now_ms: int
+    ) -> tuple[bytes, ...]:
         """Return the acknowledgements, notes and paging records to submit to the ledger now, signed."""
-        return self._memory.speech.say(situation, signer, now_ms)
+        return self._memory.speech.due_submissions(situation, signer, now_ms)

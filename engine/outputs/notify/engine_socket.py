@@ -22,22 +22,22 @@ log = structlog.get_logger()
 EngineStatusHandler = Callable[[EngineStatusReport], NotifierReply]
 
 
-def serve_engine(path: Path, hear: EngineStatusHandler) -> AbstractAsyncContextManager[None]:
+def serve_engine(path: Path, on_status: EngineStatusHandler) -> AbstractAsyncContextManager[None]:
     """Serve the notifier's Unix socket ``path``.
 
     Each status report from the engine is passed to the given handler, whose result is sent back.
     """
 
-    async def attend(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def handle_connection(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
             while line := await reader.readline():
-                word = hear(msgspec.json.decode(line, type=EngineStatusReport))
+                word = on_status(msgspec.json.decode(line, type=EngineStatusReport))
                 writer.write(msgspec.json.encode(word) + b"\n")
                 await writer.drain()
         except (OSError, ValueError) as error:
             log.warning("engine_not_understood", why=type(error).__name__)
 
-    return serve_socket(path, attend, MAX_LINE_BYTES)
+    return serve_socket(path, handle_connection, MAX_LINE_BYTES)
 
 
 class NotifierConnection:
@@ -50,7 +50,7 @@ class NotifierConnection:
         self._pid = 0
         """The process at the other end of the last connection, or 0 if it is in another PID namespace."""
 
-    async def tell(self, situation: EngineStatusReport) -> NotifierReply:
+    async def send_status(self, situation: EngineStatusReport) -> NotifierReply:
         """Send the engine's status report to the notifier, and return the reply.
 
         Raises:

@@ -20,7 +20,7 @@ class NotificationStage(StrEnum):
     OVER = "over"
     WARNING = "warning"
     """Something is at risk, but there is no incident. Nobody is paged."""
-    MENDING = "mending"
+    FIXING = "mending"
     """The swarm is fixing the incident."""
     ASKS = "asks"
     """The swarm is waiting for approval of a plan."""
@@ -258,7 +258,7 @@ class OpenProblem(msgspec.Struct, frozen=True, omit_defaults=True):
 
     It also distinguishes successive acknowledgements.
     """
-    well_since_ms: int = 0
+    healthy_since_ms: int = msgspec.field(name="well_since_ms", default=0)
     """Time since which user requests succeed again, or 0 if they still fail or are not measured."""
     waits_until_ms: int = 0
     """The deadline for approving the plan, or 0 if no plan is waiting."""
@@ -353,7 +353,7 @@ class CurrentUserImpact(msgspec.Struct, frozen=True, array_like=True):
 class UnreachableNode(msgspec.Struct, frozen=True):
     """A node that has stopped reporting, and the services that are unmonitored as a result."""
 
-    place: str
+    node: str = msgspec.field(name="place")
     since_ms: int
     services: tuple[str, ...]
 
@@ -386,7 +386,7 @@ class EngineStatusReport(msgspec.Struct, frozen=True, omit_defaults=True):
     """A description of the disk space problem in the data directory, or empty if there is none."""
     make_room: str = ""
     """The suggested fix for the disk space problem."""
-    troubles: tuple[OpenProblem, ...] = ()
+    problems: tuple[OpenProblem, ...] = msgspec.field(name="troubles", default=())
     ended: tuple[IncidentResolution, ...] = ()
     """The most recently resolved incidents."""
     alarms: tuple[EscalationAlarm, ...] = ()

@@ -44,17 +44,17 @@ class PagingProgress(msgspec.Struct, omit_defaults=True):
     """Whether someone has acknowledged the page."""
     off: list[int] = []
     """Steps that were off duty when their turn came."""
-    vain: int = 0
+    unacknowledged_rounds: int = msgspec.field(name="vain", default=0)
     """Number of paging rounds since the last acknowledgement."""
     lapses: int = 0
     """How often paging had to restart after an acknowledgement."""
 
-    def turn(self, step: int, on_duty: Collection[int], now_ms: int) -> bool:
+    def advance(self, step: int, on_call_steps: Collection[int], now_ms: int) -> bool:
         """Move the escalation to the first step, from the given index on, whose contact is on call.
 
         Return False if there is none.
         """
-        due = min((it for it in on_duty if it >= step), default=None)
+        due = min((it for it in on_call_steps if it >= step), default=None)
         if due is None:
             return False
         self.off = [*(it for it in self.off if it < step), *range(step, due)]
@@ -77,7 +77,7 @@ class PagingEscalations(msgspec.Struct, omit_defaults=True):
         steps: Sequence[PagingStep],
         state_of: Callable[[int], PageState],
         now_ms: int,
-        on_duty: Collection[int] | None = None,
+        on_call_steps: Collection[int] | None = None,
     ) -> None:
         """Advance the escalation of ``message`` to the next step if that is due.
 
@@ -86,9 +86,9 @@ class PagingEscalations(msgspec.Struct, omit_defaults=True):
             steps: The paging steps, in order.
             state_of: Function that returns the state of the page in a step's channel.
             now_ms: The current time in Unix milliseconds.
-            on_duty: The indexes of the steps that may be paged now. Defaults to all.
+            on_call_steps: The indexes of the steps that may be paged now. Defaults to all.
         """
-        on_duty = range(len(steps)) if on_duty is None else on_duty
+        on_call_steps = range(len(steps)) if on_call_steps is None else on_call_steps
         if message.is_over:
             self.by_message.pop(message.name, None)
             return
@@ -98,7 +98,7 @@ class PagingEscalations(msgspec.Struct, omit_defaults=True):
             if steps and call.step >= len(steps):
                 # The settings now have fewer steps. Restart without paging anyone twice.
                 call.passed = []
-                call.turn(0, on_duty, now_ms)
+                call.advance(0, on_call_steps, now_ms)
         if not message.is_open_page:
             if call is not None:
                 call.answered = bool(message.acknowledged)
@@ -106,14 +106,14 @@ class PagingEscalations(msgspec.Struct, omit_defaults=True):
             return
         if call is None:
             call = self.by_message[message.name] = PagingProgress(now_ms, passed=[], off=[])
-            call.turn(0, on_duty, now_ms)
+            call.advance(0, on_call_steps, now_ms)
         elif call.answered:
             # The acknowledgement expired before the incident was resolved, or there is a new
             # problem.
-            call.lapses, call.vain = call.lapses + 1, 0
-            _start_new_round(call, on_duty, now_ms)
+            call.lapses, call.unacknowledged_rounds = call.lapses + 1, 0
+            _start_new_round(call, on_call_steps, now_ms)
         elif steps:
-            _advance_escalation(call, steps, on_duty, now_ms, state_of(call.step))
+            _advance_escalation(call, steps, on_call_steps, now_ms, state_of(call.step))
 
     def is_called(self, message: NotificationMessage, step: int) -> bool:
         """Check whether the recipient at ``step`` should be paged for ``message``."""
@@ -140,7 +140,7 @@ class PagingEscalations(msgspec.Struct, omit_defaults=True):
 def _advance_escalation(
     call: PagingProgress,
     steps: Sequence[PagingStep],
-    on_duty: Collection[int],
+    on_call_steps: Collection[int],
     now_ms: int,
     state: PageState,
 ) -> None:
@@ -150,26 +150,26 @@ def _advance_escalation(
             state is PageState.UNCONFIRMED or steps[call.step].by in UNCONFIRMED_CHANNELS
         )
         is_late = is_unconfirmed and waited_ms >= DELIVERY_TIMEOUT_MS
-        if is_late and call.turn(call.step + 1, on_duty, now_ms):
+        if is_late and call.advance(call.step + 1, on_call_steps, now_ms):
             return
         # PagerDuty has its own escalation policy, so do not advance past it.
         if steps[call.step].by == "pagerduty" or waited_ms < 1_000 * steps[call.step].wait_s:
             return
-        if call.turn(call.step + 1, on_duty, now_ms):
+        if call.advance(call.step + 1, on_call_steps, now_ms):
             return
-        if call.vain < MAX_FAST_ROUNDS or waited_ms >= SLOW_ROUND_INTERVAL_MS:
-            call.vain += 1
-            _start_new_round(call, on_duty, now_ms)
+        if call.unacknowledged_rounds < MAX_FAST_ROUNDS or waited_ms >= SLOW_ROUND_INTERVAL_MS:
+            call.unacknowledged_rounds += 1
+            _start_new_round(call, on_call_steps, now_ms)
     elif waited_ms >= DELIVERY_TIMEOUT_MS:
         before = call.step
-        if call.turn(call.step + 1, on_duty, now_ms):
+        if call.advance(call.step + 1, on_call_steps, now_ms):
             call.passed.append(before)
         else:
             # No step is left, so retry all of them until one delivers.
             call.passed, call.since_ms = [], now_ms
 
 
-def _start_new_round(call: PagingProgress, on_duty: Collection[int], now_ms: int) -> None:
+def _start_new_round(call: PagingProgress, on_call_steps: Collection[int], now_ms: int) -> None:
     call.round += 1
     call.answered, call.since_ms, call.passed = False, now_ms, []
-    call.turn(0, on_duty, now_ms)
+    call.advance(0, on_call_steps, now_ms)

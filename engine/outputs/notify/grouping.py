@@ -71,7 +71,7 @@ _CLOSED = "Closed"
 _ABOUT_ALL = (FieldLabel.OVERDUE, FieldLabel.RECURRING, FieldLabel.RESOLVED, _CLOSED)
 """The fields that a phone shows beside the lines of several incidents."""
 _STAGE_NAMES = {
-    NotificationStage.MENDING: "Triggered",
+    NotificationStage.FIXING: "Triggered",
     NotificationStage.ASKS: "Approval required",
     NotificationStage.PEOPLE: "Escalated",
 }
@@ -99,12 +99,12 @@ class IncidentGroup(msgspec.Struct, omit_defaults=True):
     """The title of the last incident in the past tense, set once it is resolved."""
     faults: dict[str, int] = {}
     """How often each fault has ended, by fault name."""
-    asked: int = 0
+    approval_requests: int = msgspec.field(name="asked", default=0)
     """Number of new approval requests since the group was first reported."""
-    asked_ms: int = 0
+    approval_requested_ms: int = msgspec.field(name="asked_ms", default=0)
     """The last time a plan was waiting for approval."""
     approved: int = 0
-    """Number of plans that had been approved at ``asked_ms``."""
+    """Number of plans that had been approved at ``approval_requested_ms``."""
     outdated: list[int] = []
     """Expiry times that identify acknowledgements made obsolete by a later approval request."""
     left: str = ""
@@ -183,7 +183,7 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
         situation: EngineStatusReport,
         own: Iterable[EscalationAlarm],
         now_ms: int,
-        standing: Collection[str] = (),
+        open_names: Collection[str] = (),
     ) -> list[NotificationMessage]:
         """Regroup the incidents from the engine's status, and return the notifications, oldest first.
 
@@ -195,22 +195,22 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
             # A clock that was set back must not delay a page or a resolution.
             case.since_ms, case.ended_ms = min(case.since_ms, now_ms), min(case.ended_ms, now_ms)
             case.awaited_ms = min(case.awaited_ms, now_ms)
-        troubles = [*situation.troubles, *(_alarm_as_problem(alarm) for alarm in self.own)]
-        present = {trouble.key for trouble in troubles}
+        problems = [*situation.problems, *(_alarm_as_problem(alarm) for alarm in self.own)]
+        present = {problem.key for problem in problems}
         for case in self.cases if situation.is_assumed else ():
             present.update(key for key, it in case.open.items() if not it.is_own)
         resolved = [it for it in self.cases if present.isdisjoint(it.open)]
-        is_storm = sum(not it.is_own for it in troubles) > MAX_SEPARATE_NOTIFICATIONS
-        for trouble in troubles:
+        is_storm = sum(not it.is_own for it in problems) > MAX_SEPARATE_NOTIFICATIONS
+        for problem in problems:
             self._take(
-                self._group_for(trouble, situation.cluster, now_ms, is_storm=is_storm),
-                trouble,
+                self._group_for(problem, situation.cluster, now_ms, is_storm=is_storm),
+                problem,
                 now_ms,
             )
         self._end(present, situation, now_ms)
         for reopened in (it for it in resolved if it.open):
             reopened.awaited_ms = now_ms
-        self.cases = [it for it in self.cases if _should_keep(it, now_ms, standing)]
+        self.cases = [it for it in self.cases if _should_keep(it, now_ms, open_names)]
         crashes = {
             it.finding.service: it.finding.past_summary or it.finding.summary
             for it in situation.warnings
@@ -252,102 +252,112 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
     # --- new and resolved incidents ---------------------------------------------------------------
 
     def _group_for(
-        self, trouble: OpenProblem, cluster: str, now_ms: int, *, is_storm: bool
+        self, problem: OpenProblem, cluster: str, now_ms: int, *, is_storm: bool
     ) -> IncidentGroup:
-        """Return the group that reports ``trouble``, which is added if there is none."""
+        """Return the group that reports ``problem``, which is added if there is none."""
         known = next(
-            (it for it in self.cases[::-1] if _belongs_to_group(it, trouble, now_ms)), None
+            (it for it in self.cases[::-1] if _belongs_to_group(it, problem, now_ms)), None
         )
         # A subject that was resolved in a summary returns to it only if the storm goes on.
         if known is not None and not (
             known.shared and _stage(known, now_ms) is NotificationStage.OVER
         ):
             return known
-        home, shared = self._home(trouble, cluster, now_ms, is_storm=is_storm)
+        home, shared = self._home(problem, cluster, now_ms, is_storm=is_storm)
         if known is not None and shared:
             return known
-        since_ms, faults = trouble.since_ms or now_ms, dict(known.faults) if known else {}
+        since_ms, faults = problem.since_ms or now_ms, dict(known.faults) if known else {}
         case = IncidentGroup(
-            trouble.subject, home, since_ms, trouble, shared, open={}, faults=faults
+            problem.subject, home, since_ms, problem, shared, open={}, faults=faults
         )
         case.awaited_ms = now_ms if known else 0
         self.cases.append(case)
         self._revise(case)
         return case
 
-    def _take(self, case: IncidentGroup, trouble: OpenProblem, now_ms: int) -> None:
-        if trouble.muted_by and (known := case.open.get(trouble.key)) is not None:
+    def _take(self, case: IncidentGroup, problem: OpenProblem, now_ms: int) -> None:
+        if problem.muted_by and (known := case.open.get(problem.key)) is not None:
             # A new cause, plan or severity would notify in spite of an acknowledgement.
-            case.open[trouble.key] = msgspec.structs.replace(known, muted_by=trouble.muted_by)
+            case.open[problem.key] = msgspec.structs.replace(known, muted_by=problem.muted_by)
             return
-        self._ask(case, trouble, now_ms)
-        if case.causes.is_other_failure(trouble):
-            case.faults.pop(fault_of(trouble), None)
+        self._ask(case, problem, now_ms)
+        if case.causes.is_other_failure(problem):
+            case.faults.pop(fault_of(problem), None)
         # A more precise cause would page again for the same decision, so it is announced afterwards.
         is_deferred = not case.causes.is_repeat and is_same_request(
-            case.open.get(trouble.key), trouble
+            case.open.get(problem.key), problem
         )
-        if not is_deferred and case.causes.observe(trouble):
+        if not is_deferred and case.causes.observe(problem):
             self._revise(case)
-            if case.open.keys() <= {trouble.key} and trouble.since_ms:
-                case.since_ms = trouble.since_ms
-        if trouble.key not in case.open:
-            case.failures.begin(trouble, case.causes, now_ms)
-        if case.failures.observe(trouble, case.causes, now_ms):
+            if case.open.keys() <= {problem.key} and problem.since_ms:
+                case.since_ms = problem.since_ms
+        if problem.key not in case.open:
+            case.failures.begin(problem, case.causes, now_ms)
+        if case.failures.observe(problem, case.causes, now_ms):
             self._revise(case)
-        if trouble.key not in case.open:
+        if problem.key not in case.open:
             case.times += 1
             if not case.open and case.ended_ms and case.again < FLAPPING_THRESHOLD:
-                case.since_ms = trouble.since_ms or now_ms
-        case.open[trouble.key] = case.last = case.failures.named(trouble)
+                case.since_ms = problem.since_ms or now_ms
+        case.open[problem.key] = case.last = case.failures.named(problem)
         case.ended_ms, case.how, case.was, case.left = 0, "", "", ""
 
     def _revise(self, case: IncidentGroup) -> None:
         self.revision += 1
         case.revision = self.revision
 
-    def _ask(self, case: IncidentGroup, trouble: OpenProblem, now_ms: int) -> None:
+    def _ask(self, case: IncidentGroup, problem: OpenProblem, now_ms: int) -> None:
         """Update the notification's count of requests to approve a plan, from the given open incident.
 
         A new request cancels earlier acknowledgements, because they were given before its plan existed.
         """
-        if trouble.stage is NotificationStage.PEOPLE:
-            case.asked_ms = 0  # People were asked to fix it manually, so the next approval request counts as new.
-        if trouble.stage is not NotificationStage.ASKS:
+        if problem.stage is NotificationStage.PEOPLE:
+            case.approval_requested_ms = 0  # People were asked to fix it manually, so the next approval request counts as new.
+        if problem.stage is not NotificationStage.ASKS:
             return
-        before = case.open.get(trouble.key)
+        before = case.open.get(problem.key)
         # A later incident may already await approval when it is first seen, as after a power loss.
         is_new = case.times > 0 if before is None else before.stage is not NotificationStage.ASKS
         # The person who approved the last plan assumes that it worked and will not check again.
-        was_in_vain = before is not None and trouble.approved > case.approved
+        was_unsuccessful = before is not None and problem.approved > case.approved
         is_back = (
-            trouble.has_returned and (before is None or is_new) and case.returned != trouble.key
+            problem.has_returned and (before is None or is_new) and case.returned != problem.key
         )
-        if was_in_vain or is_back or (is_new and now_ms - case.asked_ms >= SAME_PLAN_MS):
-            case.returned = trouble.key if is_back else case.returned
-            told = self.acknowledged.pop(trouble.key, None)
-            until_ms = (trouble.acknowledged_until_ms, told.until_ms if told is not None else 0)
-            case.asked, case.outdated = case.asked + 1, [it for it in until_ms if it]
-        case.asked_ms, case.approved = now_ms, trouble.approved
+        if (
+            was_unsuccessful
+            or is_back
+            or (is_new and now_ms - case.approval_requested_ms >= SAME_PLAN_MS)
+        ):
+            case.returned = problem.key if is_back else case.returned
+            acknowledgement = self.acknowledged.pop(problem.key, None)
+            until_ms = (
+                problem.acknowledged_until_ms,
+                acknowledgement.until_ms if acknowledgement is not None else 0,
+            )
+            case.approval_requests, case.outdated = (
+                case.approval_requests + 1,
+                [it for it in until_ms if it],
+            )
+        case.approval_requested_ms, case.approved = now_ms, problem.approved
 
     def _home(
-        self, trouble: OpenProblem, cluster: str, now_ms: int, *, is_storm: bool
+        self, problem: OpenProblem, cluster: str, now_ms: int, *, is_storm: bool
     ) -> tuple[str, bool]:
         """Return the name of the notification that should report a new incident.
 
         The second result is true if that is a summary notification shared by several incidents.
         """
-        name = notification_name(cluster, trouble.key)
+        name = notification_name(cluster, problem.key)
         lively = [it for it in self.cases if it.open or now_ms - it.ended_ms < REGROUP_WINDOW_MS]
         separate = {it.home for it in lively if _has_separate_notification(it)}
         limit = MAX_SEPARATE_NOTIFICATIONS if is_storm else MAX_RECENT_NOTIFICATIONS
-        if trouble.is_own or len(separate) < limit:
+        if problem.is_own or len(separate) < limit:
             return name, False
         shared = next((it.home for it in lively if it.shared), "")
-        return shared or notification_name(cluster, f"summary {trouble.key}"), True
+        return shared or notification_name(cluster, f"summary {problem.key}"), True
 
     def _end(self, present: Collection[str], situation: EngineStatusReport, now_ms: int) -> None:
-        told = {it.key: it for it in situation.ended}
+        resolutions = {it.key: it for it in situation.ended}
         for case in self.cases:
             ended_ms, served_ms = now_ms, 0
             gone = [key for key in case.open if key not in present]
@@ -357,7 +367,7 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
                 if len(case.faults) > MAX_TRACKED_FAULTS:
                     del case.faults[next(iter(case.faults))]
                 del case.open[key]
-                end = told.get(key)
+                end = resolutions.get(key)
                 case.how, case.was, case.left = "", "", ""
                 case.is_unverified = end is not None and end.is_unverified
                 if end is not None:
@@ -411,9 +421,11 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
             if worst.shared
             else worst.left,
             ends_with_command=worst.last.ends_with_command and stage is not NotificationStage.OVER,
-            asked=sum(case.asked for case in cases),
+            approval_requests=sum(case.approval_requests for case in cases),
             waits_until_ms=worst.last.waits_until_ms if stage is NotificationStage.ASKS else 0,
-            well_since_ms=worst.last.well_since_ms if worst.open and len(open_ones) == 1 else 0,
+            healthy_since_ms=worst.last.healthy_since_ms
+            if worst.open and len(open_ones) == 1
+            else 0,
             revision=max(case.revision for case in urgent or cases),
             numbers=tuple(sorted(number for case in about for number in case.numbers)),
             cause_status=worst.last.cause_status,
@@ -424,27 +436,29 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
             severity=severity,
             note=noted.note,
             note_entry=noted.note_entry,
-            awaits_operator=stage is NotificationStage.MENDING and _never_pages(worst),
+            awaits_operator=stage is NotificationStage.FIXING and _never_pages(worst),
             is_unverified=bool(ended_ms) and any(it.is_unverified for it in cases),
             is_storm=cases[0].shared or len(keys) > MAX_SEPARATE_NOTIFICATIONS,
         )
 
     def _who(self, cases: Iterable[IncidentGroup], now_ms: int) -> str:
         """Return who acknowledged the urgent incidents, or "" if any of them is unacknowledged."""
-        said = [
+        owners = [
             self._who_has(case, it)
             for case in cases
             if _stage(case, now_ms).is_urgent
             for it in case.open.values()
         ]
-        return ", ".join(dict.fromkeys(said)) if all(said) else ""
+        return ", ".join(dict.fromkeys(owners)) if all(owners) else ""
 
-    def _who_has(self, case: IncidentGroup, trouble: OpenProblem) -> str:
-        if trouble.muted_by:
-            return f"{trouble.muted_by} (muted)"
-        told = self.acknowledged.get(trouble.key)
-        counts = trouble.acknowledged_until_ms not in case.outdated
-        return (trouble.acknowledged if counts else "") or (told.person if told is not None else "")
+    def _who_has(self, case: IncidentGroup, problem: OpenProblem) -> str:
+        if problem.muted_by:
+            return f"{problem.muted_by} (muted)"
+        acknowledgement = self.acknowledged.get(problem.key)
+        counts = problem.acknowledged_until_ms not in case.outdated
+        return (problem.acknowledged if counts else "") or (
+            acknowledgement.person if acknowledgement is not None else ""
+        )
 
 
 def notification_name(cluster: str, key: str) -> str:
@@ -456,14 +470,14 @@ def _has_separate_notification(case: IncidentGroup) -> bool:
     return not case.shared and not case.last.is_own
 
 
-def _belongs_to_group(case: IncidentGroup, trouble: OpenProblem, now_ms: int) -> bool:
+def _belongs_to_group(case: IncidentGroup, problem: OpenProblem, now_ms: int) -> bool:
     lively = bool(case.open) or now_ms - case.ended_ms < REGROUP_WINDOW_MS
-    return lively and case.subject == trouble.subject
+    return lively and case.subject == problem.subject
 
 
-def _should_keep(case: IncidentGroup, now_ms: int, standing: Collection[str]) -> bool:
+def _should_keep(case: IncidentGroup, now_ms: int, open_names: Collection[str]) -> bool:
     calm_ms = 0 if case.open else now_ms - case.ended_ms
-    return calm_ms < (MAX_UNDELIVERED_MS if case.home in standing else REGROUP_WINDOW_MS)
+    return calm_ms < (MAX_UNDELIVERED_MS if case.home in open_names else REGROUP_WINDOW_MS)
 
 
 def _alarm_as_problem(alarm: EscalationAlarm) -> OpenProblem:
@@ -486,11 +500,11 @@ def _stage(case: IncidentGroup, now_ms: int) -> NotificationStage:
     ):
         return NotificationStage.OVER
     if any(it.is_planned for it in case.open.values()) or _never_pages(case):
-        return NotificationStage.MENDING
+        return NotificationStage.FIXING
     if _is_overdue(case, now_ms) or case.again >= RECURRENCE_PAGE_THRESHOLD:
         return NotificationStage.PEOPLE
     return max(
-        [NotificationStage.MENDING, *(it.stage for it in case.open.values())],
+        [NotificationStage.FIXING, *(it.stage for it in case.open.values())],
         key=lambda it: it.rank,
     )
 
@@ -502,13 +516,13 @@ def _facts(
     if stage is NotificationStage.OVER:
         how = (NotificationField(FieldLabel.RESOLUTION, case.how),) if case.how else ()
         number = case.last.key.rpartition("#")[2]
-        told = not case.last.is_own and number.isdigit()
+        has_number = not case.last.is_own and number.isdigit()
         return (
             *how,
             *crashes,
             *(
                 (NotificationField(FieldLabel.POSTMORTEM, f"{COMMAND} incident show {number}"),)
-                if told
+                if has_number
                 else ()
             ),
         )
@@ -531,7 +545,7 @@ def _facts(
         text = f"{what} has occurred {case.again} times{lasts_not}"
         facts.insert(0, NotificationField(FieldLabel.RECURRING, text))
     is_escalated_here = (
-        stage is NotificationStage.PEOPLE and case.last.stage is NotificationStage.MENDING
+        stage is NotificationStage.PEOPLE and case.last.stage is NotificationStage.FIXING
     )
     if is_escalated_here and _is_overdue(case, now_ms):
         facts.insert(
@@ -552,7 +566,7 @@ def _summary(
 
     The fields list each open incident and give the number of resolved ones.
     """
-    waits = {NotificationStage.MENDING: "Incident Commander is working on it"}
+    waits = {NotificationStage.FIXING: "Incident Commander is working on it"}
     open_ones = [
         NotificationField(
             case.title, _numbered(case, waits.get(stage) or case.last.do or "needs a responder")
@@ -564,10 +578,10 @@ def _summary(
     label = _CLOSED if any(it.is_unverified for it in cases) else FieldLabel.RESOLVED
     ended = (NotificationField(label, f"{over} of {len(cases)}"),) if over else ()
     if not open_ones:
-        told = tuple(
+        fields = tuple(
             NotificationField(case.title, _numbered(case, case.how)) for case in cases if case.how
         )
-        return _and_others([case.title for case in cases]), told[:MAX_RESOLVED_IN_SUMMARY]
+        return _and_others([case.title for case in cases]), fields[:MAX_RESOLVED_IN_SUMMARY]
     title = _and_others([fact.label for fact in open_ones])
     first = cases[stages.index(max(stages, key=lambda it: it.rank))]
     return _with_sites(title, first, cases), (*open_ones, *ended)

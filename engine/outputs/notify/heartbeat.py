@@ -26,10 +26,10 @@ class Heartbeat:
         self.why = ""
         """The reason why the last heartbeat failed, or empty if it succeeded."""
 
-    async def run(self, is_well: Callable[[], bool]) -> None:
+    async def run(self, is_healthy: Callable[[], bool]) -> None:
         """Send a heartbeat every minute while the given health check passes, until cancelled."""
         while True:
-            if is_well():
+            if is_healthy():
                 await self.beat()
             await asyncio.sleep(HEARTBEAT_INTERVAL_S)
 

@@ -52,7 +52,7 @@ async def send_http_request(
     headers: Mapping[str, str] | None = None,
     body: bytes | None = None,
     query: Mapping[str, str] | None = None,
-    within_s: float = REQUEST_TIMEOUT_S,
+    timeout_s: float = REQUEST_TIMEOUT_S,
     status_only: bool = False,
     as_written: bool = False,
 ) -> ChannelHttpResponse:
@@ -66,7 +66,7 @@ async def send_http_request(
     """
     try:
         async with (
-            asyncio.timeout(within_s),
+            asyncio.timeout(timeout_s),
             session.request(
                 method,
                 URL(url, encoded=as_written and url.isascii()),
@@ -96,7 +96,7 @@ async def send_http_request(
         why = errno.errorcode.get(error.os_error.errno or 0, type(error).__name__)
         raise DeliveryError(f"cannot connect ({why})") from None
     except TimeoutError:
-        raise DeliveryError(f"no response within {within_s:g} s", may_have_arrived=True) from None
+        raise DeliveryError(f"no response within {timeout_s:g} s", may_have_arrived=True) from None
     except (aiohttp.ClientError, OSError, ValueError) as error:
         raise DeliveryError(
             f"the connection was lost ({type(error).__name__})", may_have_arrived=True

@@ -63,8 +63,9 @@ class DeliveryJournal:
                 self._db.execute("PRAGMA journal_mode=WAL")
                 self._db.execute("PRAGMA synchronous=FULL")
                 self._db.executescript(_SCHEMA)
-                self._letters = {
-                    (way, slot): (told, intent) for way, slot, told, intent in self._read()
+                self._deliveries = {
+                    (channel, slot): (delivered, intent)
+                    for channel, slot, delivered, intent in self._read()
                 }
                 on_failure.pop_all()
         except (sqlite3.DatabaseError, ValueError) as error:
@@ -78,13 +79,13 @@ class DeliveryJournal:
         """The latest SQL statement for each row that has not yet been written to disk."""
 
     def _read(self) -> Iterator[tuple[str, str, DeliveredState | None, DeliveryIntent | None]]:
-        for way, slot, told, intent in self._db.execute(
+        for channel, slot, delivered, intent in self._db.execute(
             "SELECT way, slot, told, intent FROM letters ORDER BY rowid"
         ):
             yield (
-                way,
+                channel,
                 slot,
-                None if told is None else msgspec.json.decode(told, type=DeliveredState),
+                None if delivered is None else msgspec.json.decode(delivered, type=DeliveredState),
                 None if intent is None else msgspec.json.decode(intent, type=DeliveryIntent),
             )
 
@@ -94,96 +95,104 @@ class DeliveryJournal:
 
     # --- deliveries -------------------------------------------------------------------------------
 
-    def letter(self, way: str, slot: str) -> tuple[DeliveredState | None, DeliveryIntent | None]:
+    def delivery_state(
+        self, channel: str, slot: str
+    ) -> tuple[DeliveredState | None, DeliveryIntent | None]:
         """Return the last completed and the pending delivery of one notification on one channel.
 
         The notification and its thread replies are looked up separately, each under its own name (``slot``).
         """
-        return self._letters.get((way, slot), (None, None))
+        return self._deliveries.get((channel, slot), (None, None))
 
-    def intend(self, way: str, slot: str, intent: DeliveryIntent) -> None:
+    def intend(self, channel: str, slot: str, intent: DeliveryIntent) -> None:
         """Record a pending delivery before it is sent, or update it after a failed attempt."""
-        told, _ = self.letter(way, slot)
-        self._put(way, slot, told, intent)
+        delivered, _ = self.delivery_state(channel, slot)
+        self._put(channel, slot, delivered, intent)
 
-    def receive(self, way: str, slot: str, told: DeliveredState) -> None:
+    def receive(self, channel: str, slot: str, delivered: DeliveredState) -> None:
         """Record that a notification was delivered."""
-        self._put(way, slot, told, None)
+        self._put(channel, slot, delivered, None)
 
-    def let_go(self, way: str, but: Collection[str]) -> None:
+    def let_go(self, channel: str, but: Collection[str]) -> None:
         """Mark all notifications of a channel as resolved, except the given ones.
 
         Their journal rows can then be deleted later. This is for channels that are never sent a resolution.
         """
-        for (its, slot), (told, intent) in list(self._letters.items()):
-            if its == way and slot not in but and (intent or (told and told.stands)):
+        for (its, slot), (delivered, intent) in list(self._deliveries.items()):
+            if its == channel and slot not in but and (intent or (delivered and delivered.is_open)):
                 self._put(
-                    way,
+                    channel,
                     slot,
-                    told and msgspec.structs.replace(told, stage=NotificationStage.OVER),
+                    delivered and msgspec.structs.replace(delivered, stage=NotificationStage.OVER),
                     None,
                 )
 
     def _put(
-        self, way: str, slot: str, told: DeliveredState | None, intent: DeliveryIntent | None
+        self,
+        channel: str,
+        slot: str,
+        delivered: DeliveredState | None,
+        intent: DeliveryIntent | None,
     ) -> None:
-        encoded = (None if it is None else msgspec.json.encode(it) for it in (told, intent))
+        encoded = (None if it is None else msgspec.json.encode(it) for it in (delivered, intent))
         self._write(
-            ("letter", way, slot),
+            ("letter", channel, slot),
             "INSERT INTO letters VALUES (?, ?, ?, ?) ON CONFLICT DO UPDATE SET"
             " told = excluded.told, intent = excluded.intent",
-            (way, slot, *encoded),
+            (channel, slot, *encoded),
         )
-        self._letters[way, slot] = (told, intent)
-        if len(self._letters) > MAX_SLOTS:
+        self._deliveries[channel, slot] = (delivered, intent)
+        if len(self._deliveries) > MAX_SLOTS:
             self._forget()
 
     def _forget(self) -> None:
         over = [
             key
-            for key, (told, intent) in self._letters.items()
-            if intent is None and not (told is not None and told.stands)
+            for key, (delivered, intent) in self._deliveries.items()
+            if intent is None and not (delivered is not None and delivered.is_open)
         ]
-        for key in over[: len(self._letters) - MAX_SLOTS]:
+        for key in over[: len(self._deliveries) - MAX_SLOTS]:
             self._write(("letter", *key), "DELETE FROM letters WHERE way = ? AND slot = ?", key)
-            del self._letters[key]
+            del self._deliveries[key]
 
-    def standing(self) -> set[str]:
+    def open_notifications(self) -> set[str]:
         """Return the names of the notifications that some channel shows as open.
 
         This includes notifications whose delivery is unconfirmed.
         """
         return {
             slot
-            for (_, slot), (told, intent) in self._letters.items()
-            if (told is not None and told.stands)
+            for (_, slot), (delivered, intent) in self._deliveries.items()
+            if (delivered is not None and delivered.is_open)
             or (intent is not None and intent.may_have_arrived)
         }
 
     def who_has(self, slot: str) -> list[str]:
         """Return the channels that show the named notification as open."""
         return [
-            way
-            for (way, its), (told, _) in self._letters.items()
-            if its == slot and told is not None and told.stands
+            channel
+            for (channel, its), (delivered, _) in self._deliveries.items()
+            if its == slot and delivered is not None and delivered.is_open
         ]
 
-    def standing_at(self, way: str) -> dict[str, dict[str, str]]:
+    def open_on_channel(self, channel: str) -> dict[str, dict[str, str]]:
         """Return the message ids of each notification that the given channel shows as open, by name."""
         return {
-            slot: told.receipt
-            for (its, slot), (told, _) in self._letters.items()
-            if its == way and told is not None and told.stands
+            slot: delivered.receipt
+            for (its, slot), (delivered, _) in self._deliveries.items()
+            if its == channel and delivered is not None and delivered.is_open
         }
 
-    def newest_receipt(self, way: str) -> dict[str, str]:
+    def newest_receipt(self, channel: str) -> dict[str, str]:
         """Return the ids that the given channel, such as Slack, assigned to the last message sent there."""
         receipts = [
-            told.receipt for (its, _), (told, _) in self._letters.items() if its == way and told
+            delivered.receipt
+            for (its, _), (delivered, _) in self._deliveries.items()
+            if its == channel and delivered
         ]
         return next((it for it in reversed(receipts) if it), {})
 
-    def standing_below(self, way: str, place: str) -> str:
+    def notification_for_message(self, channel: str, message_id: str) -> str:
         """Return the name of the notification that a chat message or thread reply belongs to.
 
         The message is identified by its channel and its id in that channel. Return an empty string
@@ -192,8 +201,10 @@ class DeliveryJournal:
         return next(
             (
                 slot.partition("/")[0]
-                for (its, slot), (told, _) in self._letters.items()
-                if its == way and told is not None and told.receipt.get("ts") == place
+                for (its, slot), (delivered, _) in self._deliveries.items()
+                if its == channel
+                and delivered is not None
+                and delivered.receipt.get("ts") == message_id
             ),
             "",
         )

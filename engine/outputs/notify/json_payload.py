@@ -7,12 +7,12 @@ import msgspec
 from engine.outputs.notify.channel import Notification
 
 
-def body_of(letter: Notification, now_ms: int) -> bytes:
+def body_of(notification: Notification, now_ms: int) -> bytes:
     """Encode a notification as the JSON payload for webhooks and custom commands."""
-    message = letter.message
+    message = notification.message
     data = {
-        "id": letter.id,
-        "repeat": letter.repeats,
+        "id": notification.id,
+        "repeat": notification.repeats,
         "test": message.is_test,
         "message": message.name,
         "fleet": message.fleet,
@@ -35,8 +35,8 @@ def body_of(letter: Notification, now_ms: int) -> bytes:
         "note": message.note or None,
         "warnings": message.warnings,
     }
-    happened = iso_timestamp(letter.happened_ms or now_ms)
-    return msgspec.json.encode({"type": letter.event, "timestamp": happened, "data": data})
+    happened = iso_timestamp(notification.happened_ms or now_ms)
+    return msgspec.json.encode({"type": notification.event, "timestamp": happened, "data": data})
 
 
 def iso_timestamp(at_ms: int) -> str | None:

@@ -53,13 +53,13 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
     acknowledged: str = ""
     """The people who acknowledged the notification."""
     is_test: bool = False
-    asked: int = 0
+    approval_requests: int = msgspec.field(name="asked", default=0)
     """Number of new approval requests since the notification was opened."""
     do: str = ""
     """The recipient's next step, or the remaining follow-up after the resolution."""
     url: str = ""
     """The URL of the incident's web page, or empty if no page is reachable from other machines."""
-    well_since_ms: int = 0
+    healthy_since_ms: int = msgspec.field(name="well_since_ms", default=0)
     """Time since which user requests succeed again while the incident is still open, otherwise 0."""
     waits_until_ms: int = 0
     """The deadline for approving the plan, or 0 if no plan is waiting."""
@@ -152,7 +152,7 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
         if self.stage is NotificationStage.ASKS:
             # The plan has a field of its own, but the cause and the request have none.
             ending = f". {_DEFAULT_ADVICE[self.stage]}."
-        elif self.advice == _DEFAULT_ADVICE[NotificationStage.MENDING]:
+        elif self.advice == _DEFAULT_ADVICE[NotificationStage.FIXING]:
             ending = "."
         else:
             ending = self._whole_headline.removeprefix(_sentences(self.heading, self.title))
@@ -215,14 +215,14 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
             return _sentences(unless_done, self.ongoing and f"Note: {self.ongoing}")
         if self._is_step_due:
             # Users have recovered, so somebody may already have taken this step.
-            is_likely_done = self.well_since_ms and self.stage is NotificationStage.PEOPLE
+            is_likely_done = self.healthy_since_ms and self.stage is NotificationStage.PEOPLE
             return unless_done if is_likely_done else capitalize_first(self.do)
         return "" if self.acknowledged else _DEFAULT_ADVICE[self.stage]
 
 
 _DEFAULT_ADVICE = {
     NotificationStage.WARNING: "",
-    NotificationStage.MENDING: "Incident Commander is working on it",
+    NotificationStage.FIXING: "Incident Commander is working on it",
     NotificationStage.ASKS: "Approval required",
     NotificationStage.PEOPLE: "A responder is needed",
 }
@@ -241,21 +241,21 @@ def message_of(alarm: EscalationAlarm, fleet: str, cluster: str) -> Notification
     )
 
 
-def to_plain_line(text: str, most: int = MAX_TEXT_CHARACTERS) -> str:
-    """Return ``text`` as one line without invisible characters, at most ``most`` characters long."""
+def to_plain_line(text: str, max_characters: int = MAX_TEXT_CHARACTERS) -> str:
+    """Return ``text`` as one line without invisible characters, at most ``max_characters`` characters long."""
     seen = "".join(" " if unicodedata.category(it)[0] in "CZ" else it for it in text)
-    return truncate_middle(" ".join(seen.split()), most)
+    return truncate_middle(" ".join(seen.split()), max_characters)
 
 
-def shortened_field(label: str, text: str, most: int) -> str:
-    """Return the text of the field ``label`` as one line of at most ``most`` characters.
+def shortened_field(label: str, text: str, max_characters: int) -> str:
+    """Return the text of the field ``label`` as one line of at most ``max_characters`` characters.
 
     A list of changes loses its end, because a cut in the middle would join two changes into one.
     """
     if label not in (FieldLabel.BLAMED, FieldLabel.CHANGES):
-        return to_plain_line(text, most)
+        return to_plain_line(text, max_characters)
     line = to_plain_line(text, len(text))
-    return line if len(line) <= most else f"{line[: most - 1]}…"
+    return line if len(line) <= max_characters else f"{line[: max_characters - 1]}…"
 
 
 def uncut_command(command: str) -> str:
@@ -263,14 +263,18 @@ def uncut_command(command: str) -> str:
     return command if len(command) <= MAX_TEXT_CHARACTERS else f"{COMMAND} inspect"
 
 
-def text_lines(fact: NotificationField, most: int = MAX_TEXT_CHARACTERS) -> list[str]:
-    """Return a notification field's value as printable lines of at most ``most`` characters each.
+def text_lines(fact: NotificationField, max_characters: int = MAX_TEXT_CHARACTERS) -> list[str]:
+    """Return a notification field's value as printable lines of at most ``max_characters`` characters each.
 
     Only a stack trace, a diff and the path of a request have more than one line.
     """
     if not fact.has_lines:
-        return [shortened_field(fact.label, fact.words, most)]
-    limit = most if fact.label == FieldLabel.REQUEST_PATH else min(most, MAX_TRACE_LINE)
+        return [shortened_field(fact.label, fact.words, max_characters)]
+    limit = (
+        max_characters
+        if fact.label == FieldLabel.REQUEST_PATH
+        else min(max_characters, MAX_TRACE_LINE)
+    )
     return [to_plain_line(it, limit) for it in fact.words.splitlines()]
 
 
@@ -298,12 +302,12 @@ def lines_of(message: NotificationMessage, zone: tzinfo | None) -> list[Notifica
     ended = f"{format_time_of_day(ended_ms, zone)}, after {lasted}" if message.ended_ms else ""
     # Put the link first, because a long message is truncated at the end.
     page = [NotificationField("Incident page", message.url)] if message.url else []
-    asked = format_time_of_day(message.waits_until_ms, zone) if message.waits_until_ms else ""
+    deadline = format_time_of_day(message.waits_until_ms, zone) if message.waits_until_ms else ""
     return [
         *page,
         *recovery_facts(message, zone),
         *(it for it in message.facts if it.label != TRACE),
-        *([NotificationField("Approve by", asked)] if asked else []),
+        *([NotificationField("Approve by", deadline)] if deadline else []),
         *began,
         *(
             [NotificationField("Closed" if message.is_unverified else FieldLabel.RESOLVED, ended)]
@@ -316,9 +320,11 @@ def lines_of(message: NotificationMessage, zone: tzinfo | None) -> list[Notifica
 
 def recovery_facts(message: NotificationMessage, zone: tzinfo | None) -> list[NotificationField]:
     """Return a line saying that users have recovered, if they have and the incident is still open."""
-    if not message.well_since_ms or message.is_over:
+    if not message.healthy_since_ms or message.is_over:
         return []
-    since = f"requests have succeeded again since {format_time_of_day(message.well_since_ms, zone)}"
+    since = (
+        f"requests have succeeded again since {format_time_of_day(message.healthy_since_ms, zone)}"
+    )
     return [
         NotificationField(
             "Users", f"{since}; the incident stays open until all agents confirm the recovery"

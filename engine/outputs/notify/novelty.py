@@ -29,9 +29,9 @@ ALREADY_OPEN = ". Already open: "
 """Separates a new failure from the incident's headline in a title."""
 
 
-def fault_of(trouble: OpenProblem) -> str:
+def fault_of(problem: OpenProblem) -> str:
     """Return a name for an incident's fault that is the same each time the fault occurs."""
-    return trouble.fault or trouble.title
+    return problem.fault or problem.title
 
 
 def is_same_request(before: OpenProblem | None, current: OpenProblem) -> bool:
@@ -45,12 +45,12 @@ def is_same_request(before: OpenProblem | None, current: OpenProblem) -> bool:
     )
 
 
-def _details_of(trouble: OpenProblem) -> list[str]:
-    return [it for it in (trouble.template, *trouble.symptoms) if it][:MAX_CAUSES]
+def _details_of(problem: OpenProblem) -> list[str]:
+    return [it for it in (problem.template, *problem.symptoms) if it][:MAX_CAUSES]
 
 
-def _identity_of(trouble: OpenProblem) -> str:
-    return " ".join((fault_of(trouble), *_details_of(trouble)))
+def _identity_of(problem: OpenProblem) -> str:
+    return " ".join((fault_of(problem), *_details_of(problem)))
 
 
 def _is_covered(cause: str, known: Iterable[str]) -> bool:
@@ -77,69 +77,69 @@ class CauseHistory(msgspec.Struct, omit_defaults=True):
     details: list[str] = []
     """The routes, statuses and log templates that were seen since the last new incident."""
 
-    def is_other_failure(self, trouble: OpenProblem) -> bool:
+    def is_other_failure(self, problem: OpenProblem) -> bool:
         """Check whether an incident that has had no notification differs from the reported ones."""
-        is_unreported = self.is_repeat or trouble.key not in self.by_incident
-        is_known = {*_details_of(trouble)} <= {*self.details, self.latest_template}
-        has_room = self.counts.get(_identity_of(trouble), 0) < MAX_RETURNS
+        is_unreported = self.is_repeat or problem.key not in self.by_incident
+        is_known = {*_details_of(problem)} <= {*self.details, self.latest_template}
+        has_room = self.counts.get(_identity_of(problem), 0) < MAX_RETURNS
         return bool(self.latest) and is_unreported and has_room and not is_known
 
-    def observe(self, trouble: OpenProblem) -> bool:
+    def observe(self, problem: OpenProblem) -> bool:
         """Record the cause of an open incident, and return whether people must be notified.
 
         They must be if the incident or its cause is new rather than a repeat.
         """
-        fault = fault_of(trouble)
-        causes = self.by_incident.get(trouble.key)
-        if trouble.is_undiagnosed and (causes or not trouble.stage.is_urgent):
+        fault = fault_of(problem)
+        causes = self.by_incident.get(problem.key)
+        if problem.is_undiagnosed and (causes or not problem.stage.is_urgent):
             # Without a new change, only the diagnosis will show whether this is a repeat.
-            return not causes and self._follows_new_change(trouble)
-        is_other = self.is_other_failure(trouble)
+            return not causes and self._follows_new_change(problem)
+        is_other = self.is_other_failure(problem)
         known = () if is_other else self.details
-        self.details = list(dict.fromkeys((*_details_of(trouble), *known)))[: 2 * MAX_CAUSES]
+        self.details = list(dict.fromkeys((*_details_of(problem), *known)))[: 2 * MAX_CAUSES]
         if is_other:
-            self.by_incident[trouble.key] = [*(causes or ()), fault][-MAX_CAUSES:]
-            is_new, self.is_repeat = self._count(_identity_of(trouble)), False
+            self.by_incident[problem.key] = [*(causes or ()), fault][-MAX_CAUSES:]
+            is_new, self.is_repeat = self._count(_identity_of(problem)), False
         elif causes is None:
-            self.by_incident[trouble.key] = [fault]
-            is_new = self._is_new_incident(trouble, fault)
+            self.by_incident[problem.key] = [fault]
+            is_new = self._is_new_incident(problem, fault)
             self.is_repeat = bool(self.latest) and not is_new
-        elif _is_covered(fault, causes[-1:] if trouble.is_revised else causes):
+        elif _is_covered(fault, causes[-1:] if problem.is_revised else causes):
             return False
         else:
             causes[:] = [*causes[1 - MAX_CAUSES :], fault]
             # A fault that flaps may pass through the same diagnoses each time.
             is_new = self._count(fault)
             self.is_repeat &= not is_new
-        self.latest, self.latest_template = fault, trouble.template
+        self.latest, self.latest_template = fault, problem.template
         return is_new
 
     def keep_only(self, keys: Collection[str]) -> None:
         """Forget the recorded causes of all incidents except those in ``keys``."""
         self.by_incident = {key: it for key, it in self.by_incident.items() if key in keys}
 
-    def _follows_new_change(self, trouble: OpenProblem) -> bool:
+    def _follows_new_change(self, problem: OpenProblem) -> bool:
         """Check whether a change that was not reported yet came just before an incident.
 
         The diagnosis may wait over a minute for that change's verdict, and the notification must not.
         """
-        found = trouble.what_changed
+        found = problem.what_changed
         new = [
             it.id
             for it in ((*found.blamed, *found.others) if found is not None else ())
-            if it.live_ms >= trouble.since_ms - SUSPECT_CHANGE_MS
+            if it.live_ms >= problem.since_ms - SUSPECT_CHANGE_MS
             and not has_worked(it.verdict, it.reason)
             and not (it.is_undo or it.reverted_ms or it.id in self.suspected)
         ]
         self.suspected = [*self.suspected, *new][-MAX_CAUSES:]
         return bool(new)
 
-    def _is_new_incident(self, trouble: OpenProblem, fault: str) -> bool:
+    def _is_new_incident(self, problem: OpenProblem, fault: str) -> bool:
         if not self.latest:
             # The first incident opens the notification, so its first cause adds none.
-            self._count(_identity_of(trouble))
+            self._count(_identity_of(problem))
             return False
-        return fault != self.latest and self._count(_identity_of(trouble))
+        return fault != self.latest and self._count(_identity_of(problem))
 
     def _count(self, fault: str) -> bool:
         """Count one more report of ``fault``, and return whether it should still be notified.
@@ -170,27 +170,27 @@ class FailureHistory(msgspec.Struct, omit_defaults=True):
     newest: dict[str, str] = {}
     """By open incident, the latest failure that had a notification of its own."""
 
-    def begin(self, trouble: OpenProblem, causes: CauseHistory, now_ms: int) -> None:
+    def begin(self, problem: OpenProblem, causes: CauseHistory, now_ms: int) -> None:
         """Mark the failures that a new incident starts with as already reported.
 
         The incident's first notification covers them.
         """
-        self._end_all_but(trouble.failures)
-        if trouble.key in causes.by_incident and not causes.is_repeat:
-            self.reported |= {it.text: _Reported(now_ms) for it in trouble.failures}
+        self._end_all_but(problem.failures)
+        if problem.key in causes.by_incident and not causes.is_repeat:
+            self.reported |= {it.text: _Reported(now_ms) for it in problem.failures}
 
-    def observe(self, trouble: OpenProblem, causes: CauseHistory, now_ms: int) -> bool:
+    def observe(self, problem: OpenProblem, causes: CauseHistory, now_ms: int) -> bool:
         """Record an open incident's current failures, such as failed probes.
 
         Return whether one of them is new and needs a notification.
         """
         recent = [it for it in self.reported.items() if now_ms - it[1].seen_ms < FORGET_FAILURE_MS]
         self.reported = dict(recent[-MAX_CAUSES:])
-        if trouble.well_since_ms:
-            self._end_all_but(trouble.failures)
-        new = [it for it in trouble.failures if self._is_new(it, trouble, causes, now_ms)]
+        if problem.healthy_since_ms:
+            self._end_all_but(problem.failures)
+        new = [it for it in problem.failures if self._is_new(it, problem, causes, now_ms)]
         if new:
-            self.newest[trouble.key] = new[-1].text
+            self.newest[problem.key] = new[-1].text
         return bool(new)
 
     def keep_only(self, keys: Collection[str]) -> None:
@@ -205,29 +205,29 @@ class FailureHistory(msgspec.Struct, omit_defaults=True):
         for text in self.reported.keys() - {it.text for it in failures}:
             self.reported[text].has_ended = True
 
-    def named(self, trouble: OpenProblem) -> OpenProblem:
+    def named(self, problem: OpenProblem) -> OpenProblem:
         """Return the open incident with a title that starts with its newest failure.
 
         If no new failure was notified, or that failure has ended, the incident is returned unchanged.
         """
-        text = self.newest.get(trouble.key)
-        failure = next((it for it in trouble.failures if it.text == text), None)
+        text = self.newest.get(problem.key)
+        failure = next((it for it in problem.failures if it.text == text), None)
         if failure is None:
-            return trouble
+            return problem
         # While a confirmed cause lasts, further failures are most likely its effects.
-        is_explained = trouble.cause_status == "confirmed" and trouble.do
-        is_for_people = trouble.stage is NotificationStage.PEOPLE and failure.service
+        is_explained = problem.cause_status == "confirmed" and problem.do
+        is_for_people = problem.stage is NotificationStage.PEOPLE and failure.service
         if is_for_people and not is_explained:
             step = f"Check {failure.service} first"
-            trouble = msgspec.structs.replace(trouble, do=step, ends_with_command=False)
-        if failure.next_command and trouble.stage is NotificationStage.PEOPLE:
+            problem = msgspec.structs.replace(problem, do=step, ends_with_command=False)
+        if failure.next_command and problem.stage is NotificationStage.PEOPLE:
             step = f"{RUN_PREFIX}{failure.next_command}"
-            trouble = msgspec.structs.replace(trouble, do=step, ends_with_command=True)
-        title = f"New failure: {failure.statement or failure.text}{ALREADY_OPEN}{trouble.title}"
-        return msgspec.structs.replace(trouble, title=title)
+            problem = msgspec.structs.replace(problem, do=step, ends_with_command=True)
+        title = f"New failure: {failure.statement or failure.text}{ALREADY_OPEN}{problem.title}"
+        return msgspec.structs.replace(problem, title=title)
 
     def _is_new(
-        self, failure: Failure, trouble: OpenProblem, causes: CauseHistory, now_ms: int
+        self, failure: Failure, problem: OpenProblem, causes: CauseHistory, now_ms: int
     ) -> bool:
         known = self.reported.get(failure.text)
         if known is not None and failure.recovered_ms > known.seen_ms:
@@ -236,7 +236,7 @@ class FailureHistory(msgspec.Struct, omit_defaults=True):
         if known is not None and (failure.is_initial or not known.has_ended):
             known.seen_ms, known.has_ended = now_ms, False
             return False
-        if failure.is_initial and trouble.key not in causes.by_incident:
+        if failure.is_initial and problem.key not in causes.by_incident:
             return False  # Only the diagnosis will show whether the incident is a repeat.
         is_covered = failure.is_explained or (failure.is_initial and not causes.is_repeat)
         if not is_covered and not failure.is_confirmed:
@@ -246,10 +246,10 @@ class FailureHistory(msgspec.Struct, omit_defaults=True):
         return not is_covered and times <= MAX_RETURNS
 
 
-def _new_failures(trouble: OpenProblem) -> list[str]:
+def _new_failures(problem: OpenProblem) -> list[str]:
     return [
         it.text
-        for it in trouble.failures
+        for it in problem.failures
         if it.is_confirmed and not it.is_initial and not it.is_explained
     ]
 
@@ -263,15 +263,15 @@ class AlarmCauses(msgspec.Struct, omit_defaults=True):
     by_alarm: dict[str, list[str]] = {}
 
     def renamed(
-        self, alarms: Iterable[EscalationAlarm], troubles: Iterable[OpenProblem]
+        self, alarms: Iterable[EscalationAlarm], problems: Iterable[OpenProblem]
     ) -> list[EscalationAlarm]:
         """Return ``alarms``, giving a new id to each one whose incident has a new cause.
 
         The new id makes channels that send each alarm only once send it again.
         """
-        troubles = list(troubles)
-        failures = {it.key: _new_failures(it) for it in troubles}
-        diagnosed = {it.key: fault_of(it) for it in troubles if not it.is_undiagnosed}
+        problems = list(problems)
+        failures = {it.key: _new_failures(it) for it in problems}
+        diagnosed = {it.key: fault_of(it) for it in problems if not it.is_undiagnosed}
         before, self.by_alarm = self.by_alarm, {}
         found = []
         for alarm in alarms:

@@ -69,15 +69,15 @@ def _day(text: str) -> int:
     return [it if text == it else it[:3] for it in DAYS].index(text)
 
 
-def is_on_duty(when: str | Sequence[str], now: datetime) -> bool:
+def is_on_call(when: str | Sequence[str], now: datetime) -> bool:
     """Check whether a local time is within the given on-call shifts. No shifts means always on call."""
     minute = now.weekday() * DAY + now.hour * 60 + now.minute
     return not when or any(it.covers(minute) for it in parse_shifts(when))
 
 
-def schedule_gaps(rota: Iterable[str | Sequence[str]]) -> list[str]:
+def schedule_gaps(schedule: Iterable[str | Sequence[str]]) -> list[str]:
     """Return the times of the week at which nobody is on call, formatted for display."""
-    each = list(rota)
+    each = list(schedule)
     if not each or not all(each):
         return []
     spans = [span for when in each for span in parse_shifts(when)]

@@ -48,7 +48,7 @@ class NotificationResponse(msgspec.Struct, frozen=True):
     message: str
     """The name of the notification that the person responded to."""
     person: str
-    way: str
+    channel: str = msgspec.field(name="way")
     text: str = ""
     """The person's note, or empty for a plain acknowledgement."""
 
@@ -59,12 +59,12 @@ class PendingNotifierOperation(msgspec.Struct, omit_defaults=True):
     id: str
     incident: str
     person: str
-    way: str
+    channel: str = msgspec.field(name="way")
     text: str = ""
     until_ms: int = 0
     counter: int = 0
     """The counter of the last submission, or 0 if it has not been submitted."""
-    said_ms: int = 0
+    submitted_ms: int = msgspec.field(name="said_ms", default=0)
     called_ms: int = 0
     """For a page record, the time of the page. It is 0 for a person's response."""
 
@@ -76,17 +76,17 @@ class NotifierOutbox(msgspec.Struct, omit_defaults=True):
     """
 
     waiting: list[PendingNotifierOperation] = []
-    heard: list[str] = []
+    seen_ids: list[str] = msgspec.field(name="heard", default=[])
     """The ids of recently received responses, for deduplication."""
     counter: int = 0
 
     def is_new(self, answer: NotificationResponse) -> bool:
         """Record the id of a person's acknowledgement or note, and return whether that id is new."""
-        is_new = answer.id not in self.heard
+        is_new = answer.id not in self.seen_ids
         # Move a repeated id to the end, because a polled channel returns the same response again
         # and again.
-        others = [it for it in self.heard if it != answer.id]
-        self.heard = [*others[1 - MAX_PENDING :], answer.id]
+        others = [it for it in self.seen_ids if it != answer.id]
+        self.seen_ids = [*others[1 - MAX_PENDING :], answer.id]
         return is_new
 
     def add(self, answer: NotificationResponse, incidents: Iterable[str], until_ms: int) -> None:
@@ -96,18 +96,22 @@ class NotifierOutbox(msgspec.Struct, omit_defaults=True):
         for key in incidents:
             name = f"{answer.id} {key}"
             self.waiting.append(
-                PendingNotifierOperation(name, key, person, answer.way, text, until_ms)
+                PendingNotifierOperation(name, key, person, answer.channel, text, until_ms)
             )
         del self.waiting[:-MAX_PENDING]
 
-    def call(self, way: str, incidents: Iterable[str], now_ms: int) -> None:
+    def call(self, channel: str, incidents: Iterable[str], now_ms: int) -> None:
         """Queue a ledger record, for each incident, that people were paged on the given channel."""
         for key in incidents:
             if sum(bool(it.called_ms) for it in self.waiting) < MAX_PENDING_PAGE_RECORDS:
-                name = f"called {way} {now_ms} {key}"
-                self.waiting.append(PendingNotifierOperation(name, key, "", way, called_ms=now_ms))
+                name = f"called {channel} {now_ms} {key}"
+                self.waiting.append(
+                    PendingNotifierOperation(name, key, "", channel, called_ms=now_ms)
+                )
 
-    def say(self, situation: EngineStatusReport, signer: Signer, now_ms: int) -> tuple[bytes, ...]:
+    def due_submissions(
+        self, situation: EngineStatusReport, signer: Signer, now_ms: int
+    ) -> tuple[bytes, ...]:
         """Sign and return the queued ledger operations that must be submitted or resubmitted now.
 
         Return none if the notifier is not authorized to write to the ledger.
@@ -115,14 +119,14 @@ class NotifierOutbox(msgspec.Struct, omit_defaults=True):
         if situation.speaker != signer.public_key.hex():
             return ()
         # Drop acknowledgements of closed incidents, so that a late one reopens nothing.
-        open_keys = {trouble.key for trouble in situation.troubles if not trouble.is_own}
+        open_keys = {problem.key for problem in situation.problems if not problem.is_own}
         self.waiting = [
             it
             for it in self.waiting
             if it.counter not in situation.ordered
             and (it.text or it.called_ms or it.incident in open_keys)
         ]
-        due = [it for it in self.waiting if now_ms - it.said_ms >= RESUBMIT_MS]
+        due = [it for it in self.waiting if now_ms - it.submitted_ms >= RESUBMIT_MS]
         return tuple(self._signed(it, situation, signer, now_ms) for it in due)
 
     def _signed(
@@ -134,7 +138,7 @@ class NotifierOutbox(msgspec.Struct, omit_defaults=True):
     ) -> bytes:
         # Using the wall clock keeps the counter increasing even if the notifier's files are lost.
         self.counter = it.counter = max(self.counter + 1, now_ms)
-        it.said_ms = now_ms
+        it.submitted_ms = now_ms
         submission = Submission(
             Digest(bytes.fromhex(situation.cluster)),
             situation.epoch,
@@ -155,9 +159,9 @@ def operation_of(
     """
     if it.called_ms:
         return FactsRecorded(
-            CALLED, it.called_ms, IncidentKey(it.incident), (RecordedFact("way", it.way),)
+            CALLED, it.called_ms, IncidentKey(it.incident), (RecordedFact("way", it.channel),)
         )
     command, incident = CommandId(it.id[-MAX_TEXT:]), IncidentKey(it.incident)
     if it.text:
-        return ExternalNoteAdded(command, incident, it.text, it.person, it.way)
-    return IncidentAcknowledged(command, incident, it.until_ms, it.person, it.way)
+        return ExternalNoteAdded(command, incident, it.text, it.person, it.channel)
+    return IncidentAcknowledged(command, incident, it.until_ms, it.person, it.channel)

@@ -54,14 +54,14 @@ def needed_secrets(channel: str, notify: NotifyConfig) -> list[str]:
 
 def required_secrets(notify: NotifyConfig) -> list[str]:
     """Return the names of the secrets that the configured channels and the heartbeat need."""
-    channels = NotifierProcessConfig(notify).ways
+    channels = NotifierProcessConfig(notify).channel_names
     names = [name for it in channels for name in needed_secrets(it, notify)]
     return [*names, "heartbeat-url"] if notify.heartbeat else names
 
 
 def used_secrets(notify: NotifyConfig) -> list[str]:
     """Return the names of the required and the optional secrets of ``notify``."""
-    channels = NotifierProcessConfig(notify).ways
+    channels = NotifierProcessConfig(notify).channel_names
     optional = ("slack-app-token", "pagerduty-api-token", "webhook-secret", "ntfy-token")
     return [*required_secrets(notify), *(it for it in optional if it.split("-")[0] in channels)]
 
@@ -88,10 +88,10 @@ class Secrets:
     aws_profile = ""
     """The profile for channels that use AWS credentials. Empty for the standard chain."""
 
-    def __init__(self, folder: str = "", environment: Mapping[str, str] = os.environ) -> None:
+    def __init__(self, directory: str = "", environment: Mapping[str, str] = os.environ) -> None:
         """Read secrets from the given directory, by default the user's config directory."""
         own = platformdirs.user_config_path("incident-commander")
-        self.folder = Path(folder).expanduser() if folder else own
+        self.directory = Path(directory).expanduser() if directory else own
         self._environment = environment
 
     def find(self, name: str) -> str:
@@ -102,7 +102,7 @@ class Secrets:
         """
         if found := self._environment.get(variable_of(name), "").strip():
             return found
-        return read_secret_file(self.folder / name, "secret", may_be_missing=True)
+        return read_secret_file(self.directory / name, "secret", may_be_missing=True)
 
     def is_configured(self, name: str) -> bool:
         """Check whether the optional secret ``name`` is meant to be used. Raises like ``find``."""
@@ -128,7 +128,7 @@ class Secrets:
         """Return what the missing secret ``name`` is, and where to put it."""
         return Limitation(
             f"the secret {name} is missing ({SECRETS[name]})",
-            f"write it to {self.folder / name} with mode 0600, or set ${variable_of(name)}",
+            f"write it to {self.directory / name} with mode 0600, or set ${variable_of(name)}",
         )
 
 

@@ -64,26 +64,26 @@ class LowDiskAlarm:
     """Raises one alarm each time the data directory runs low on disk space."""
 
     def __init__(
-        self, patience_ms: int = DISK_ALARM_RESET_MS, alarm: EscalationAlarm | None = None
+        self, timeout_ms: int = DISK_ALARM_RESET_MS, alarm: EscalationAlarm | None = None
     ) -> None:
         """Start without an alarm, or resume with a previously raised ``alarm``."""
-        self._patience_ms = patience_ms
+        self._timeout_ms = timeout_ms
         self._alarm = alarm
         self._low_ms = 0
 
-    def step(self, now_ms: int, trouble: str, remedy: str) -> EscalationAlarm | None:
+    def step(self, now_ms: int, problem: str, remedy: str) -> EscalationAlarm | None:
         """Return the disk space alarm that is active at Unix time ``now_ms``, or None.
 
         The caller passes a description of the shortage of disk space, which is empty if there is none.
         """
-        if not trouble:
-            if self._alarm is not None and now_ms - self._low_ms >= self._patience_ms:
+        if not problem:
+            if self._alarm is not None and now_ms - self._low_ms >= self._timeout_ms:
                 self._alarm = None
             return None
         self._low_ms = now_ms
         if self._alarm is None:
             self._alarm = EscalationAlarm(
-                id=f"disk-{now_ms}", kind="disk", why=trouble, remedy=remedy
+                id=f"disk-{now_ms}", kind="disk", why=problem, remedy=remedy
             )
         return self._alarm
 
@@ -91,34 +91,38 @@ class LowDiskAlarm:
 class DeadManAlarm:
     """Raises one alarm each time the swarm stays unhealthy for too long."""
 
-    def __init__(self, patience_ms: int = DEAD_MAN_MS) -> None:
+    def __init__(self, timeout_ms: int = DEAD_MAN_MS) -> None:
         """Start disarmed until the swarm is first healthy, so that startup raises no alarm."""
-        self._patience_ms = patience_ms
-        self._well_ms: int | None = None
-        self._told = False
+        self._timeout_ms = timeout_ms
+        self._last_healthy_ms: int | None = None
+        self._has_fired = False
 
-    def step(self, now_ms: int, *, well: bool, why: str) -> EscalationAlarm | None:
+    def step(self, now_ms: int, *, is_healthy: bool, why: str) -> EscalationAlarm | None:
         """Return an alarm when the swarm has been unhealthy for too long, once per outage; else None.
 
         ``now_ms`` is a time on a monotonic clock.
         """
-        if well:
-            self._well_ms, self._told = now_ms, False
-        if self._told or self._well_ms is None or now_ms - self._well_ms < self._patience_ms:
+        if is_healthy:
+            self._last_healthy_ms, self._has_fired = now_ms, False
+        if (
+            self._has_fired
+            or self._last_healthy_ms is None
+            or now_ms - self._last_healthy_ms < self._timeout_ms
+        ):
             return None
-        self._told = True
-        return EscalationAlarm(id=f"dead-man-{self._well_ms}", kind="dead-man", why=why)
+        self._has_fired = True
+        return EscalationAlarm(id=f"dead-man-{self._last_healthy_ms}", kind="dead-man", why=why)
 
 
 class SelfMonitor:
     """Tracker of all active alarms about the swarm's own health."""
 
-    def __init__(self, standing: Iterable[EscalationAlarm] = ()) -> None:
+    def __init__(self, active_alarms: Iterable[EscalationAlarm] = ()) -> None:
         """Start with the alarms that were active before the notifier restarted.
 
         A restart therefore does not resolve any alarm.
         """
-        alarms = list(standing)
+        alarms = list(active_alarms)
         self._away = [it for it in alarms if it.id.startswith("away-")]
         by_kind = {it.kind: it for it in alarms if it not in self._away}
         self._dead_man, self._low_disk = DeadManAlarm(), LowDiskAlarm(alarm=by_kind.get("disk"))
@@ -167,7 +171,9 @@ class SelfMonitor:
         failing = [it for it in unreported if now_ms - self._failing_ms[it.name] >= FAILING_MS]
         why = _why_unhealthy(situation, silent_ms, observed.fault, failing)
         # The swarm is known to be healthy only as of the engine's last report.
-        raised = self._dead_man.step(now_ms if why else now_ms - silent_ms, well=not why, why=why)
+        raised = self._dead_man.step(
+            now_ms if why else now_ms - silent_ms, is_healthy=not why, why=why
+        )
         if self._began_ms is None or not why:
             self._began_ms = now_ms
         if not why and not observed.restart_loop:
@@ -198,7 +204,7 @@ def _without_page(
 ) -> list[FailingService]:
     """Return the failing services for which no incident has paged."""
     paged = set[str]()
-    for incident in situation.troubles:
+    for incident in situation.problems:
         if incident.stage.is_urgent or incident.is_planned:
             paged |= {incident.subject, incident.cause.service if incident.cause else ""}
     return [it for it in failing if it.name not in paged]
@@ -245,11 +251,11 @@ def _unreachable_node_alarm(away: UnreachableNode) -> EscalationAlarm:
     more = len(away.services) - MAX_LISTED_SERVICES
     what = f"{named}{f' and {more} more' if more > 0 else ''}"
     return EscalationAlarm(
-        f"away-{away.place}-{away.since_ms}",
+        f"away-{away.node}-{away.since_ms}",
         "dead-man",
-        f"node {away.place} is unreachable, so nothing monitors {what} there",
+        f"node {away.node} is unreachable, so nothing monitors {what} there",
         remedy=(
-            f"check that {away.place} is up and its network works, then run {COMMAND} node "
+            f"check that {away.node} is up and its network works, then run {COMMAND} node "
             "join there"
         ),
     )

@@ -36,9 +36,9 @@ from engine.outputs.notify.journal import DeliveryIntent, DeliveryJournal
 from engine.outputs.notify.message import NotificationMessage, to_plain_line
 from engine.outputs.notify.page_text import for_page
 
-FIRST_PAUSE_S = 1.0
-MAX_PAUSE_S = 60.0
-MAX_PAGE_PAUSE_S = 5.0
+FIRST_BACKOFF_S = 1.0
+MAX_BACKOFF_S = 60.0
+MAX_PAGE_BACKOFF_S = 5.0
 """Maximum delay between attempts to deliver a page, so that it arrives within ten seconds after the channel recovers."""
 POLL_INTERVAL_S = 0.5
 REPLIES = "/replies"
@@ -72,14 +72,16 @@ class DeliveryBackoff(NamedTuple):
 
     began_ms: int
     failures: int
-    asked_s: float
+    retry_after_s: float
     """The retry delay that the error specified, or 0 for exponential backoff."""
 
     def is_over(self, now_ms: int, *, is_page: bool) -> bool:
         """Check whether the retry delay has passed."""
-        most_s = MAX_PAGE_PAUSE_S if is_page else MAX_PAUSE_S
-        pause_s = self.asked_s or min(most_s, FIRST_PAUSE_S * 2 ** min(self.failures - 1, 10))
-        return now_ms - self.began_ms >= int(1_000 * min(pause_s, PERMANENT_ERROR_RETRY_S))
+        max_backoff_s = MAX_PAGE_BACKOFF_S if is_page else MAX_BACKOFF_S
+        backoff_s = self.retry_after_s or min(
+            max_backoff_s, FIRST_BACKOFF_S * 2 ** min(self.failures - 1, 10)
+        )
+        return now_ms - self.began_ms >= int(1_000 * min(backoff_s, PERMANENT_ERROR_RETRY_S))
 
 
 class Sender:
@@ -88,11 +90,11 @@ class Sender:
     def __init__(
         self,
         name: str,
-        way: Channel,
+        channel: Channel,
         journal: DeliveryJournal,
         clock: Clock,
         gap_s: float = 0.0,
-        called: Callable[[str, NotificationMessage], None] = lambda _way, _message: None,
+        called: Callable[[str, NotificationMessage], None] = lambda _channel, _message: None,
     ) -> None:
         """Set up the sender for one notification channel.
 
@@ -100,7 +102,7 @@ class Sender:
         time a delivery has paged someone.
         """
         self.name = name
-        self._way = way
+        self._channel = channel
         self._journal = journal
         self._clock = clock
         self._gap_s = gap_s
@@ -122,17 +124,19 @@ class Sender:
 
         Pages from before the paging escalation last restarted do not count.
         """
-        told, _ = self._journal.letter(self.name, message.name)
+        delivered, _ = self._journal.delivery_state(self.name, message.name)
         rounds = [it.listener.round for it in self._wanted if it.message.name == message.name]
-        has_it = told is not None and told.stands and told.stage.is_urgent
-        return has_it and told is not None and told.round >= max(rounds, default=0)
+        has_it = delivered is not None and delivered.is_open and delivered.stage.is_urgent
+        return has_it and delivered is not None and delivered.round >= max(rounds, default=0)
 
     def page_state(self, message: NotificationMessage) -> PageState:
         """Return how far this channel has got with the page about ``message``."""
-        told, _ = self._journal.letter(self.name, message.name)
-        if told is None or not self.has(message):
+        delivered, _ = self._journal.delivery_state(self.name, message.name)
+        if delivered is None or not self.has(message):
             return PageState.UNDELIVERED
-        return PageState.UNCONFIRMED if UNCONFIRMED_KEY in told.receipt else PageState.DELIVERED
+        return (
+            PageState.UNCONFIRMED if UNCONFIRMED_KEY in delivered.receipt else PageState.DELIVERED
+        )
 
     @property
     def is_page_stuck(self) -> bool:
@@ -159,38 +163,44 @@ class Sender:
 
     def _urgency(self, due: DueDelivery) -> tuple[int, int]:
         """Return a sort key by urgency. At equal urgency, deliveries that keep failing go last."""
-        pause = self._pauses.get(due.slot)
-        return due.message.stage.rank, -pause.failures if pause else 0
+        backoff = self._pauses.get(due.slot)
+        return due.message.stage.rank, -backoff.failures if backoff else 0
 
     def _pauses_now(self, due: DueDelivery) -> bool:
         now_ms = self._clock.monotonic_ns() // 1_000_000
         # Retry ``[handover]`` slowly, because its receiver may page someone on each failed attempt.
-        is_page = due.message.is_open_page and due.wanted.listener.habit is not DeliveryMode.ONCE
+        is_page = (
+            due.message.is_open_page and due.wanted.listener.delivery_mode is not DeliveryMode.ONCE
+        )
         pauses = [self._pauses[it] for it in ("", due.slot) if it in self._pauses]
         return not all(it.is_over(now_ms, is_page=is_page) for it in pauses)
 
     def _due(self, wanted: DesiredNotification, now_ms: int) -> list[DueDelivery]:
         message, listener = wanted
-        told, intent = self._journal.letter(self.name, message.name)
+        delivered, intent = self._journal.delivery_state(self.name, message.name)
         unsure = intent is not None and intent.may_have_arrived
-        if listener.habit is DeliveryMode.IN_PLACE:
+        if listener.delivery_mode is DeliveryMode.IN_PLACE:
             # Send the reply first: in a storm the message is edited constantly, and edits alert
             # nobody.
             slot = message.name + REPLIES
-            reply, _ = self._journal.letter(self.name, slot)
-            if reply_due(message, told, reply, listener, now_ms):
+            reply, _ = self._journal.delivery_state(self.name, slot)
+            if reply_due(message, delivered, reply, listener, now_ms):
                 return [DueDelivery(DeliveryAction.REPLY, slot, wanted)]
-            if is_note_due(message, told, reply):
+            if is_note_due(message, delivered, reply):
                 return [DueDelivery(DeliveryAction.REPLY, slot, _as_note(wanted))]
-        act = next_delivery_action(message, told, listener, now_ms, unsure=unsure)
+        act = next_delivery_action(message, delivered, listener, now_ms, unsure=unsure)
         # An alert gets no event for a note, which would reopen it if somebody had resolved it.
-        if act is None and listener.habit is DeliveryMode.POST and is_note_due(message, told):
+        if (
+            act is None
+            and listener.delivery_mode is DeliveryMode.POST
+            and is_note_due(message, delivered)
+        ):
             return [DueDelivery(DeliveryAction.CHANGE, message.name, _as_note(wanted))]
         return [] if act is None else [DueDelivery(act, message.name, wanted)]
 
     async def _send(self, due: DueDelivery, now_ms: int) -> bool:
-        told, before = self._journal.letter(self.name, due.slot)
-        number = told.number if told is not None else 0
+        delivered, before = self._journal.delivery_state(self.name, due.slot)
+        number = delivered.number if delivered is not None else 0
         repeats = False
         if before is not None:
             # Changed content needs a new id, or the receiver would discard it as a duplicate.
@@ -200,16 +210,16 @@ class Sender:
         due_ms = before.due_ms if before is not None and repeats else now_ms
         intent = DeliveryIntent(due.act, number + 1, due.message.digest, due_ms=due_ms)
         self._journal.intend(self.name, due.slot, intent)
-        letter = Notification(
+        notification = Notification(
             due.act,
             for_page(due.message),
             f"{due.slot.replace('/', '-')}-{intent.number}",
             repeats=maybe and (repeats or due.act is DeliveryAction.OPEN),
-            receipt=self._receipt(due, told),
+            receipt=self._receipt(due, delivered),
             due_ms=due_ms,
         )
         try:
-            receipt = await self._way.send(letter)
+            receipt = await self._channel.send(notification)
         except (DeliveryError, Malformed) as error:
             self._failed(due, intent, maybe=maybe, error=error, now_ms=now_ms)
             return False
@@ -222,7 +232,7 @@ class Sender:
         # Record the page before the receipt. After the receipt it is not resent, so a crash would
         # lose the record.
         is_silent = (
-            due.wanted.listener.habit is DeliveryMode.IN_PLACE
+            due.wanted.listener.delivery_mode is DeliveryMode.IN_PLACE
             and due.act is not DeliveryAction.REPLY
         )
         if due.message.is_open_page and not is_silent and not due.message.announces_note:
@@ -230,10 +240,10 @@ class Sender:
         taken = delivered_state_after(
             due.message, due.wanted.listener, intent.number, now_ms, receipt
         )
-        if due.message.announces_note and told is not None:
+        if due.message.announces_note and delivered is not None:
             # The note's headline replaces the usual one, so nothing else counts as delivered.
             taken = msgspec.structs.replace(
-                told, number=taken.number, receipt=receipt, note_entry=taken.note_entry
+                delivered, number=taken.number, receipt=receipt, note_entry=taken.note_entry
             )
         self._journal.receive(self.name, due.slot, taken)
         self._pauses.pop(due.slot, None)
@@ -242,11 +252,11 @@ class Sender:
         log.info("told", way=self.name, act=due.act, message=due.message.name)
         return True
 
-    def _receipt(self, due: DueDelivery, told: DeliveredState | None) -> dict[str, str]:
+    def _receipt(self, due: DueDelivery, delivered: DeliveredState | None) -> dict[str, str]:
         """Return the channel's ids for the message, or for the thread's root if this is a reply."""
         if due.act is DeliveryAction.REPLY:
-            told, _ = self._journal.letter(self.name, due.message.name)
-        return told.receipt if told is not None else {}
+            delivered, _ = self._journal.delivery_state(self.name, due.message.name)
+        return delivered.receipt if delivered is not None else {}
 
     def _failed(
         self,
@@ -258,15 +268,15 @@ class Sender:
         now_ms: int,
     ) -> None:
         if isinstance(error, DeliveryError):
-            maybe, asked_s = maybe or error.may_have_arrived, error.again_s
+            maybe, retry_after_s = maybe or error.may_have_arrived, error.again_s
             scope = due.slot if error.only_this else ""
         else:
-            asked_s, scope = 0.0, ""
+            retry_after_s, scope = 0.0, ""
         tried = msgspec.structs.replace(intent, may_have_arrived=maybe)
         self._journal.intend(self.name, due.slot, tried)
         failures = self._pauses[scope].failures if scope in self._pauses else 0
         began_ms = self._clock.monotonic_ns() // 1_000_000
-        self._pauses[scope] = DeliveryBackoff(began_ms, failures + 1, asked_s)
+        self._pauses[scope] = DeliveryBackoff(began_ms, failures + 1, retry_after_s)
         self.why, self.stuck_ms = to_plain_line(str(error)), self.stuck_ms or now_ms
         log.warning("not_told", way=self.name, act=due.act, message=due.message.name, why=self.why)
 

@@ -15,7 +15,7 @@ import msgspec
 from engine.consensus.cluster.policy import EscalationConfig
 from engine.core.codec import Malformed
 from engine.migrations.settings import read_aliased_toml
-from engine.outputs.notify.oncall_schedule import is_on_duty, parse_shifts
+from engine.outputs.notify.oncall_schedule import is_on_call, parse_shifts
 
 PAGING_CHANNELS = ("pagerduty", "ntfy", "command", "apprise", "mail", "sns")
 """The channels that can page someone, most reliable first. This is the default paging order."""
@@ -278,22 +278,22 @@ class NotifyConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         named = () if isinstance(self.page, str) else self.page
         return len(named) - len(self.steps) if named else 0
 
-    def on_duty(self, now_ms: int) -> set[int]:
+    def on_call_steps(self, now_ms: int) -> set[int]:
         """Return the indexes of the paging steps whose on-call hours include ``now_ms``.
 
         If nobody is on call then, return all indexes.
         """
         now = datetime.fromtimestamp(now_ms / 1_000, ZoneInfo(self.zone) if self.zone else None)
         steps = self.steps
-        found = {number for number, it in enumerate(steps) if is_on_duty(it.when, now)}
+        found = {number for number, it in enumerate(steps) if is_on_call(it.when, now)}
         return found or set(range(len(steps)))
 
-    def has(self, way: str) -> bool:
+    def has(self, channel: str) -> bool:
         """Check whether the named channel has a setting of its own, such as ``slack = "#ops"``.
 
         A channel that is only listed in the ``page`` setting does not count.
         """
-        return bool(getattr(self, way, False))
+        return bool(getattr(self, channel, False))
 
     def is_quiet(self, now_ms: int) -> bool:
         """Check whether ``now_ms`` is within the quiet hours.
@@ -323,16 +323,16 @@ class NotifyConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class NotifierProcessConfig(msgspec.Struct, frozen=True):
     """The configuration that the engine passes to the notifier in a file in the notifier's directory."""
 
-    tell: NotifyConfig | None = None
+    notify: NotifyConfig | None = msgspec.field(name="tell", default=None)
     handover: EscalationConfig = EscalationConfig()
 
     @property
-    def ways(self) -> list[str]:
+    def channel_names(self) -> list[str]:
         """The names of the configured channels, as accepted by ``notify test``."""
-        tell = self.tell or NotifyConfig()
-        called = {step.by for step in tell.steps}
-        ways = [way for way in CHANNELS if tell.has(way) or way in called]
-        return [*ways, HANDOVER] if self.handover.command or self.handover.webhook else ways
+        notify = self.notify or NotifyConfig()
+        called = {step.by for step in notify.steps}
+        channels = [channel for channel in CHANNELS if notify.has(channel) or channel in called]
+        return [*channels, HANDOVER] if self.handover.command or self.handover.webhook else channels
 
 
 def read_notify_config(path: Path) -> NotifyConfig | None:

@@ -91,7 +91,7 @@ class StartupCheck:
         channel, delay_s = self._channels[record.channel], FIRST_RETRY_S
         while record.is_open or (record.is_due and name in self._current):
             opening, *_, closing = sample_notifications(
-                channel.member.habit, "test", self._clock.unix_ms(), name
+                channel.member.delivery_mode, "test", self._clock.unix_ms(), name
             )
             if record.is_open:
                 error = await self._resolve(channel, closing, record)
@@ -108,7 +108,7 @@ class StartupCheck:
     ) -> DeliveryError | None:
         # A program may open an alert too, but a person needs no second message.
         is_program = record.channel.startswith(("webhook", "command"))
-        record.is_open = is_program or channel.member.habit is DeliveryMode.ALERT
+        record.is_open = is_program or channel.member.delivery_mode is DeliveryMode.ALERT
         if not record.is_open:
             notice = replace(opening.message, stage=NotificationStage.WARNING, is_notice=True)
             opening = replace(opening, message=notice)
@@ -128,7 +128,11 @@ class StartupCheck:
     ) -> DeliveryError | None:
         error = await _send(channel, closing)
         # A failing command or webhook may page somebody with every attempt.
-        if error and error.may_have_arrived and channel.member.habit is not DeliveryMode.ALERT:
+        if (
+            error
+            and error.may_have_arrived
+            and channel.member.delivery_mode is not DeliveryMode.ALERT
+        ):
             record.unconfirmed_resolutions += 1
         record.is_open = error is not None and record.unconfirmed_resolutions < MAX_UNCONFIRMED
         if record.delivered_ms:
@@ -158,7 +162,7 @@ def _read_records(file: Path) -> dict[str, _TestRecord]:
 
 async def _send(channel: ConfiguredChannel, notification: Notification) -> DeliveryError | None:
     try:
-        await channel.way.send(notification)
+        await channel.channel.send(notification)
     except NoRecipientError:
         return None  # A new subscription takes time, and a deployment checks it separately.
     except DeliveryError as error:

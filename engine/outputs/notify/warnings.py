@@ -70,7 +70,7 @@ class WarningGrouper(msgspec.Struct, omit_defaults=True):
     """When the newest notification was opened."""
 
     def step(
-        self, situation: EngineStatusReport, now_ms: int, standing: Collection[str] = ()
+        self, situation: EngineStatusReport, now_ms: int, open_names: Collection[str] = ()
     ) -> list[NotificationMessage]:
         """Regroup the warnings from the engine's status, and return their notifications, oldest first.
 
@@ -80,7 +80,7 @@ class WarningGrouper(msgspec.Struct, omit_defaults=True):
         if not (situation.entries_missing or situation.blind):
             self._clear({*active, *self._not_known_to_end(situation)}, now_ms)
         self._open(active, situation.cluster, now_ms)
-        self.groups = [it for it in self.groups if _is_kept(it, now_ms, standing)]
+        self.groups = [it for it in self.groups if _is_kept(it, now_ms, open_names)]
         return [_message(it, situation.fleet) for it in self.groups]
 
     def _not_known_to_end(self, situation: EngineStatusReport) -> Iterator[str]:
@@ -145,8 +145,8 @@ class WarningGrouper(msgspec.Struct, omit_defaults=True):
         self.waiting, self.opened_ms = {}, now_ms
 
 
-def _is_kept(group: _WarningGroup, now_ms: int, standing: Collection[str]) -> bool:
-    kept_ms = REMEMBER_MS + MAX_UNDELIVERED_MS if group.name in standing else REGROUP_WINDOW_MS
+def _is_kept(group: _WarningGroup, now_ms: int, open_names: Collection[str]) -> bool:
+    kept_ms = REMEMBER_MS + MAX_UNDELIVERED_MS if group.name in open_names else REGROUP_WINDOW_MS
     return not group.ended_ms or now_ms - group.ended_ms < kept_ms
 
 

@@ -37,22 +37,22 @@ SAME_EVENT_MS = 60_000
 
 def _related_changes(
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine | None,
+    state_machine: IncidentStateMachine | None,
     from_ms: int,
     to_ms: int,
     what: Container[ServiceChangeKind] = CHANGE_PHRASES,
 ) -> list[ServiceChangeObserved]:
     """Return the changes in a time range to services that may have caused ``incident``."""
-    if council is None or not council.lives:
+    if state_machine is None or not state_machine.lives:
         return []
     diagnosis = incident.last_conclusive_diagnosis
     suspected = diagnosis.hypotheses if diagnosis is not None else ()
     shown = {incident.subject, *(it.signal.service for it in incident.anomalies)}
     near = {*shown, *(it.service for it in suspected)}
-    callers_of = council.manifest.callers_of
+    callers_of = state_machine.manifest.callers_of
     found = [
         it
-        for life in council.lives.values()
+        for life in state_machine.lives.values()
         for it in life
         if from_ms <= it.at_ms and (not to_ms or it.at_ms < to_ms) and it.what in what
         # A dependency of an affected service may be the cause.
@@ -63,7 +63,7 @@ def _related_changes(
 
 def changes_before(
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine | None,
+    state_machine: IncidentStateMachine | None,
     since_ms: int,
     commits: Iterable[CommitRange] = (),
     logged: WhatChanged | None = None,
@@ -87,8 +87,10 @@ def changes_before(
         )
     if not since_ms:
         return
-    told = {*CHANGE_PHRASES, ServiceChangeKind.ENDED}
-    before = _related_changes(incident, council, since_ms - CHANGE_LOOKBACK_MS, since_ms, told)
+    reported_kinds = {*CHANGE_PHRASES, ServiceChangeKind.ENDED}
+    before = _related_changes(
+        incident, state_machine, since_ms - CHANGE_LOOKBACK_MS, since_ms, reported_kinds
+    )
     before = [it for it in before if logged is None or it.service not in logged.excluded]
     if logged is not None and logged.omitted and others:
         # An earlier restart may belong to one of the logged changes that are not listed.
@@ -100,9 +102,9 @@ def changes_before(
         ):
             continue
         values = f" ({it.old or '?'} → {it.new})" if it.new else ""
-        text = f"{label(council, it.service)} exited by itself"
+        text = f"{label(state_machine, it.service)} exited by itself"
         if it.what in CHANGE_PHRASES:
-            phrase = CHANGE_PHRASES[it.what].format(label(council, it.service))
+            phrase = CHANGE_PHRASES[it.what].format(label(state_machine, it.service))
             text = f"{_ACTOR_NAMES[it.by]} {phrase}{values}"
         is_release = it.what is ServiceChangeKind.RELEASED
         between = known.get((it.service, it.old, it.new)) if is_release else None
@@ -155,7 +157,7 @@ def refused_undos(attempt: Attempt) -> tuple[Repair, ...]:
 
 def actions_taken(
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine | None,
+    state_machine: IncidentStateMachine | None,
     since_ms: int,
     ended_ms: int,
     taken_over_by: str = "",
@@ -166,16 +168,18 @@ def actions_taken(
     """
     others = []
     if since_ms:
-        for it in _related_changes(incident, council, since_ms, ended_ms):
+        for it in _related_changes(incident, state_machine, since_ms, ended_ms):
             if it.by is not ChangeInitiator.SWARM:
-                text = CHANGE_PHRASES[it.what].format(label(council, it.service))
+                text = CHANGE_PHRASES[it.what].format(label(state_machine, it.service))
                 taken = IncidentAction(it.by, it.service, text, it.at_ms)
-                others.append(replace(taken, is_coincident=not _may_fix(it, incident, council)))
+                others.append(
+                    replace(taken, is_coincident=not _may_fix(it, incident, state_machine))
+                )
     for attempt in incident.attempts:
         if incident.is_copied(attempt):
-            yield from _undo_actions(attempt, council)
+            yield from _undo_actions(attempt, state_machine)
             continue
-        helped, why = judge_attempt(incident, attempt, council)
+        helped, why = judge_attempt(incident, attempt, state_machine)
         if (helped and (others or taken_over_by)) or why == FixEffect.OTHER_CHANGES.reason:
             helped, why = FixEffect.OTHER_CHANGES.value
             if taken_over_by:
@@ -184,7 +188,7 @@ def actions_taken(
             yield IncidentAction(
                 ChangeInitiator.SWARM,
                 action.service,
-                describe_action(labelled(council, action)),
+                describe_action(labelled(state_machine, action)),
                 0,
                 helped,
                 why,
@@ -192,7 +196,7 @@ def actions_taken(
                 kind=str(action.__struct_config__.tag),
             )
         for action in failed_actions(attempt):
-            text = f"tried to {describe_action(labelled(council, action), over=False)}"
+            text = f"tried to {describe_action(labelled(state_machine, action), over=False)}"
             why = attempt.why_not if helped is False and attempt.why_not else why
             was_refused = not attempt.may_have_acted
             yield IncidentAction(
@@ -208,38 +212,38 @@ def actions_taken(
 def _may_fix(
     change: ServiceChangeObserved,
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine | None,
+    state_machine: IncidentStateMachine | None,
 ) -> bool:
     """Check whether a change fits the incident's cause.
 
     A stop can only remove a service that does harm. A confirmed cause is fixed in its own service
     or, unless a check has found it there, in one that this service calls.
     """
-    cause = incident_cause(council, incident) if council is not None else None
+    cause = incident_cause(state_machine, incident) if state_machine is not None else None
     if change.what is ServiceChangeKind.STOPPED:
         is_down = cause is not None and cause.fault is FaultKind.CRASH
         return cause is not None and cause.service == change.service and not is_down
-    if council is None or cause is None or cause.status is not CauseStatus.CONFIRMED:
+    if state_machine is None or cause is None or cause.status is not CauseStatus.CONFIRMED:
         return True
-    callers = council.manifest.callers_of(change.service) if cause.finding is None else ()
+    callers = state_machine.manifest.callers_of(change.service) if cause.finding is None else ()
     return not cause.service or cause.service in (change.service, *callers)
 
 
 def _undo_actions(
-    attempt: Attempt, council: IncidentStateMachine | None
+    attempt: Attempt, state_machine: IncidentStateMachine | None
 ) -> Iterator[IncidentAction]:
     """Yield the undo of an earlier incident's actions, once the undo has a result."""
     verb = "undid" if attempt.is_undone else "tried to undo"
     for action in completed_actions(attempt) if attempt.undo_outcomes else ():
-        text = f"{verb} the earlier action that {describe_action(labelled(council, action))}"
+        text = f"{verb} the earlier action that {describe_action(labelled(state_machine, action))}"
         yield IncidentAction(
             ChangeInitiator.SWARM, action.service, text, 0, None, "", attempt.number
         )
 
 
 def judge_attempt(
-    incident: IncidentLifecycleState, attempt: Attempt, council: IncidentStateMachine | None
+    incident: IncidentLifecycleState, attempt: Attempt, state_machine: IncidentStateMachine | None
 ) -> tuple[bool | None, str]:
     """Return whether ``attempt`` resolved the incident (None if unknown), and the reason."""
-    effect = fix_effect(incident, attempt, council)
+    effect = fix_effect(incident, attempt, state_machine)
     return effect.helped, effect.reason

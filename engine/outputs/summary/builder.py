@@ -87,24 +87,24 @@ class SummaryContext(msgspec.Struct, frozen=True):
     since_ms: int = 0
     """Earliest known start of the impact."""
     ended_ms: int = 0
-    felt: UserImpact = UserImpact()
-    signs: Sequence[Anomaly] | None = None
+    user_impact: UserImpact = msgspec.field(name="felt", default=UserImpact())
+    anomalies: Sequence[Anomaly] | None = msgspec.field(name="signs", default=None)
     """The anomalies to report, or None to report all anomalies of the incident."""
     alerts: tuple[ExternalAlert, ...] = ()
-    said: tuple[ResponderNote, ...] = ()
+    notes: tuple[ResponderNote, ...] = msgspec.field(name="said", default=())
     called: tuple[PagingEvent, ...] = ()
     commits: tuple[CommitRange, ...] = ()
     """The commits between releases, including releases of other incidents."""
     approved_by: str = ""
     taken_over_by: str = ""
-    was_handed_over: bool = False
+    was_escalated: bool = msgspec.field(name="was_handed_over", default=False)
     noticed_ms: int = 0
     """Time when the agents first reported the incident, or 0 if that is ``since_ms``.
 
     Earlier changes do not count as responses to it.
     """
     frozen_ms: int = 0
-    thawed_by: str = ""
+    unfrozen_by: str = msgspec.field(name="thawed_by", default="")
     findings: Sequence[ShownFinding] = ()
     """The incident's findings with their texts. Empty if the summary may go to an LLM."""
     what_changed: WhatChanged | None = None
@@ -130,13 +130,13 @@ def recorded_classifier(beside: OffLedgerDetails) -> EvidenceClassifier:
     The function prefers the causes that the engine found in the original log lines, which are among
     the given incident details.
     """
-    heard = dict(beside.lines)
-    return lambda it: heard.get(it.template) or classify_template(it)
+    cause_ids = dict(beside.lines)
+    return lambda it: cause_ids.get(it.template) or classify_template(it)
 
 
 def build_summary(
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine | None,
+    state_machine: IncidentStateMachine | None,
     seen: SummaryContext = EMPTY_CONTEXT,
     reads: EvidenceClassifier = classify_template,
 ) -> IncidentSummary:
@@ -147,91 +147,114 @@ def build_summary(
     and orchestrators.
     """
     is_over = incident.status.is_closed
-    signs = incident.anomalies if seen.signs is None else seen.signs
-    signs = sorted(signs, key=lambda it: -it.likelihood_permille)
-    anomalies = tuple(anomaly_texts(labelled_anomaly(council, it), over=is_over) for it in signs)
+    ranked_anomalies = incident.anomalies if seen.anomalies is None else seen.anomalies
+    ranked_anomalies = sorted(ranked_anomalies, key=lambda it: -it.likelihood_permille)
+    anomalies = tuple(
+        anomaly_texts(labelled_anomaly(state_machine, it), over=is_over) for it in ranked_anomalies
+    )
     anomalies = anomalies or tuple(
         AnomalyTexts(it, it, it) for it in _slowness(incident, over=is_over)
     )
     ended = incident.ended
-    is_postponed = council is not None and has_recovery_status(
-        council, incident.key, RecoveryStatus.POSTPONED
+    is_postponed = state_machine is not None and has_recovery_status(
+        state_machine, incident.key, RecoveryStatus.POSTPONED
     )
     texts = [as_past(it) for it in seen.findings] if is_over or is_postponed else seen.findings
     noticed_ms = seen.noticed_ms or seen.since_ms
-    deeds = tuple(actions_taken(incident, council, noticed_ms, seen.ended_ms, seen.taken_over_by))
-    in_vain = {it.service for it in deeds if it.by is ChangeInitiator.SWARM and it.helped is False}
-    declaration = council.declaration_of(incident.key) if council is not None else None
-    suspects = tuple(
-        replace(it, is_sure=False) if _is_in_doubt(it, in_vain) else it
-        for it in suspects_of(incident, council, reads, texts)
+    actions = tuple(
+        actions_taken(incident, state_machine, noticed_ms, seen.ended_ms, seen.taken_over_by)
     )
-    findings = findings_of(incident, council, texts)
-    if council is not None and suspects and suspects[0].is_sure and suspects[0].finding is None:
+    unfixed_services = {
+        it.service for it in actions if it.by is ChangeInitiator.SWARM and it.helped is False
+    }
+    declaration = state_machine.declaration_of(incident.key) if state_machine is not None else None
+    suspects = tuple(
+        replace(it, is_sure=False) if _is_in_doubt(it, unfixed_services) else it
+        for it in suspects_of(incident, state_machine, reads, texts)
+    )
+    findings = findings_of(incident, state_machine, texts)
+    if (
+        state_machine is not None
+        and suspects
+        and suspects[0].is_sure
+        and suspects[0].finding is None
+    ):
         blamed = suspects[0].service
-        findings = tuple(it for it in findings if not _is_other_site(it, blamed, council.manifest))
+        findings = tuple(
+            it for it in findings if not _is_other_site(it, blamed, state_machine.manifest)
+        )
         if suspects[0].is_confirmed:
-            moved = {it.hex() for it in moved_findings(incident, council)}
+            moved = {it.hex() for it in moved_findings(incident, state_machine)}
             kept = (it for it in findings if it.id not in moved)
-            findings = _related_first(kept, blamed, council.manifest)
-    if suspects and not _is_in_doubt(suspects[0], in_vain):
+            findings = _related_first(kept, blamed, state_machine.manifest)
+    if suspects and not _is_in_doubt(suspects[0], unfixed_services):
         suspects = (with_walked_cause(suspects[0], findings), *suspects[1:])
     # The successes of one site say nothing about another.
-    felt = UserImpact() if seen.felt.is_kept and failing_sites(findings) else seen.felt
-    current = findings_of(incident, council) if felt.well_since_ms and not is_over else ()
+    impact = (
+        UserImpact() if seen.user_impact.is_kept and failing_sites(findings) else seen.user_impact
+    )
+    current = (
+        findings_of(incident, state_machine) if impact.healthy_since_ms and not is_over else ()
+    )
     if failing_sites(current):
-        felt = UserImpact()
-    if sites_with_error_page(findings) and (felt.is_counted or felt.permille):
-        felt = replace(felt, is_lower_bound=True)
+        impact = UserImpact()
+    if sites_with_error_page(findings) and (impact.is_counted or impact.permille):
+        impact = replace(impact, is_lower_bound=True)
     is_unverified = (
         is_over
-        and council is not None
-        and has_recovery_status(council, incident.key, RecoveryStatus.UNVERIFIED)
+        and state_machine is not None
+        and has_recovery_status(state_machine, incident.key, RecoveryStatus.UNVERIFIED)
     )
     outages = clipped(seen.site_outages, seen.since_ms, seen.ended_ms) if seen.ended_ms else ()
     sites_down_ms = total_ms(outages, seen.ended_ms)
-    if _probe_missed_outage(felt, sites_down_ms):
-        felt = UserImpact()
+    if _probe_missed_outage(impact, sites_down_ms):
+        impact = UserImpact()
     return IncidentSummary(
         incident=incident.key,
         status=incident.status,
         subject=incident.subject,
-        subject_label=_instance_label(council, incident.subject),
+        subject_label=_instance_label(state_machine, incident.subject),
         is_over=is_over,
         since_ms=seen.since_ms,
         ended_ms=seen.ended_ms,
-        felt=felt,
+        user_impact=impact,
         signs=tuple(it.full for it in anomalies),
         anomalies=anomalies,
-        anomalous_services=tuple(dict.fromkeys(label(council, it.signal.service) for it in signs)),
+        anomalous_services=tuple(
+            dict.fromkeys(label(state_machine, it.signal.service) for it in ranked_anomalies)
+        ),
         alerts=seen.alerts,
-        suspects=tuple(with_recorded_exit(it, council, noticed_ms) for it in suspects),
+        suspects=tuple(with_recorded_exit(it, state_machine, noticed_ms) for it in suspects),
         changes=tuple(
-            changes_before(incident, council, noticed_ms, seen.commits, seen.what_changed)
+            changes_before(incident, state_machine, noticed_ms, seen.commits, seen.what_changed)
         ),
         called=seen.called,
-        deeds=deeds,
-        said=seen.said,
+        actions=actions,
+        notes=seen.notes,
         approved_by=_approver(incident, seen),
-        looked_after_by=_responders(incident, seen),
+        responders=_responders(incident, seen),
         ended_as=str(ended.how) if ended is not None else "",
-        was_handed_over=seen.was_handed_over,
-        has_calls=council is None or bool(amendments_of(council.genesis).speakers),
-        is_frozen=council is not None and is_held_by_freeze(incident, council),
+        was_escalated=seen.was_escalated,
+        has_calls=state_machine is None or bool(amendments_of(state_machine.genesis).speakers),
+        is_frozen=state_machine is not None and is_held_by_freeze(incident, state_machine),
         frozen_ms=seen.frozen_ms,
-        thawed_by=seen.thawed_by,
+        unfrozen_by=seen.unfrozen_by,
         findings=findings,
         failover=tuple(filter(is_failover, texts)),
         what_changed=seen.what_changed,
-        severity=council.severity_of(incident.key) if council is not None else 0,
+        severity=state_machine.severity_of(incident.key) if state_machine is not None else 0,
         declared_by=declaration.operator if declaration is not None else "",
         declared_title=declaration.title if declaration is not None else "",
-        closes_itself=council is not None and council.closes_itself(incident.key),
-        is_removed=is_over and council is not None and was_closed_by_removal(council, incident),
+        closes_itself=state_machine is not None and state_machine.closes_itself(incident.key),
+        is_removed=is_over
+        and state_machine is not None
+        and was_closed_by_removal(state_machine, incident),
         is_unverified=is_unverified,
         served_ms=0 if is_unverified or seen.served_ms <= seen.since_ms else seen.served_ms,
         sites_down_ms=sites_down_ms,
-        action_result=manual_action_result(incident, council) if council is not None else "",
+        action_result=manual_action_result(incident, state_machine)
+        if state_machine is not None
+        else "",
     )
 
 
@@ -245,8 +268,8 @@ def _probe_missed_outage(impact: UserImpact, sites_down_ms: int) -> bool:
     return is_probed and missed_ms > max(SAME_END_MS, sites_down_ms // 3)
 
 
-def _instance_label(machine: IncidentStateMachine | None, entry: str) -> str:
-    return "" if (name := label(machine, entry)) == entry else name
+def _instance_label(state_machine: IncidentStateMachine | None, entry: str) -> str:
+    return "" if (name := label(state_machine, entry)) == entry else name
 
 
 def _is_other_site(finding: ShownFinding, blamed: str, manifest: Manifest) -> bool:
@@ -270,21 +293,25 @@ def _related_first(
     )
 
 
-def is_held_by_freeze(incident: IncidentLifecycleState, council: IncidentStateMachine) -> bool:
+def is_held_by_freeze(
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
+) -> bool:
     """Check whether a freeze of automation blocks a fix that the swarm would otherwise apply."""
     live = incident.attempt.live
-    only_observes = live is not None and council.mode(live.plan) is Policy.OBSERVE
-    return is_stopped_by_freeze(incident, council) and not only_observes
+    only_observes = live is not None and state_machine.mode(live.plan) is Policy.OBSERVE
+    return is_stopped_by_freeze(incident, state_machine) and not only_observes
 
 
-def is_stopped_by_freeze(incident: IncidentLifecycleState, council: IncidentStateMachine) -> bool:
+def is_stopped_by_freeze(
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
+) -> bool:
     """Check whether automation is frozen while the swarm is still to plan or apply a fix for ``incident``.
 
     This also holds if a plan is already approved.
     """
     status = incident.status
     is_ours = status.is_automatic and status not in (IncidentStatus.CLAIMED, IncidentStatus.ACTED)
-    return council.frozen and is_ours
+    return state_machine.frozen and is_ours
 
 
 def notes_in(timeline: Iterable[TimelineEntry]) -> tuple[ResponderNote, ...]:
@@ -314,14 +341,14 @@ def unfrozen_by_in(timeline: Iterable[TimelineEntry]) -> str:
     the unfreeze.
     """
     found = newest = ""
-    is_frozen, thaw = False, None
+    is_frozen, unfreeze = False, None
     for it in timeline:
         if it.kind == "frozen":
             is_frozen = True
         elif it.kind == "thawed":
-            newest, is_frozen, thaw = it.who if is_frozen else newest, False, it
-        elif it.kind == "decided" and thaw and thaw.sequence_number == it.sequence_number:
-            newest = thaw.who
+            newest, is_frozen, unfreeze = it.who if is_frozen else newest, False, it
+        elif it.kind == "decided" and unfreeze and unfreeze.sequence_number == it.sequence_number:
+            newest = unfreeze.who
         elif it.kind == "acted":
             found = newest
     return found
@@ -355,30 +382,30 @@ def _responders(incident: IncidentLifecycleState, seen: SummaryContext) -> tuple
 
 def suspects_of(
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine | None,
+    state_machine: IncidentStateMachine | None,
     reads: EvidenceClassifier = classify_template,
     texts: Sequence[ShownFinding] = (),
 ) -> Iterator[SuspectedCause]:
     """Yield the confirmed cause, or else the fleet's top suspects in the last conclusive diagnosis."""
-    if (confirmed := confirmed_cause(incident, council, reads, texts)) is not None:
+    if (confirmed := confirmed_cause(incident, state_machine, reads, texts)) is not None:
         yield confirmed
         return
     diagnosis = incident.last_conclusive_diagnosis
     hypotheses = diagnosis.hypotheses if diagnosis is not None else ()
     for rank, it in enumerate(hypotheses[:MAX_SUSPECTS]):
-        if council is None or council.manifest.spec(it.service) is not None:
-            found = describe_hypothesis(it, council, reads)
+        if state_machine is None or state_machine.manifest.spec(it.service) is not None:
+            found = describe_hypothesis(it, state_machine, reads)
             # An orchestrator's finding says what is wrong, so only the service has to be certain.
             permille = sum(
                 one.probability_permille for one in hypotheses if one.service == it.service
             )
-            is_named = rank == 0 and found.complaint and permille >= SURE_PERMILLE
+            is_named = rank == 0 and found.orchestrator_finding and permille >= SURE_PERMILLE
             yield replace(found, is_sure=True) if is_named else found
 
 
 def confirmed_cause(
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine | None,
+    state_machine: IncidentStateMachine | None,
     reads: EvidenceClassifier = classify_template,
     texts: Sequence[ShownFinding] = (),
 ) -> SuspectedCause | None:
@@ -386,14 +413,14 @@ def confirmed_cause(
 
     ``texts`` holds the incident's findings as the engine received them.
     """
-    cause = incident_cause(council, incident) if council is not None else None
+    cause = incident_cause(state_machine, incident) if state_machine is not None else None
     if cause is None or cause.status is not CauseStatus.CONFIRMED or cause.fault is None:
         return None
     found = SuspectedCause(
-        cause.service, cause.fault, 1_000, label=_instance_label(council, cause.service)
+        cause.service, cause.fault, 1_000, label=_instance_label(state_machine, cause.service)
     )
-    if (hypothesis := _standing_stop(incident, cause) or cause.hypothesis) is not None:
-        found = describe_hypothesis(hypothesis, council, reads)
+    if (hypothesis := _confirmed_stop_diagnosis(incident, cause) or cause.hypothesis) is not None:
+        found = describe_hypothesis(hypothesis, state_machine, reads)
     found = replace(found, kind=cause.fault, is_sure=True, is_confirmed=True)
     if cause.finding is None:
         return found
@@ -401,12 +428,14 @@ def confirmed_cause(
     return replace(
         found,
         service=found.service or machine_subject(cause.finding.object.node),
-        told=check.cause if check is not None else "",
-        finding=findings_of(incident, council, texts)[0],
+        cause_id=check.cause if check is not None else "",
+        finding=findings_of(incident, state_machine, texts)[0],
     )
 
 
-def _standing_stop(incident: IncidentLifecycleState, cause: IncidentCause) -> Hypothesis | None:
+def _confirmed_stop_diagnosis(
+    incident: IncidentLifecycleState, cause: IncidentCause
+) -> Hypothesis | None:
     """Return the diagnosis of a confirmed stop, which a diagnosis after the next start must not reword.
 
     The exception is a new fault of that service, such as a failed start, that still needs a fix.
@@ -424,7 +453,7 @@ def _standing_stop(incident: IncidentLifecycleState, cause: IncidentCause) -> Hy
 
 def describe_hypothesis(
     it: Hypothesis,
-    council: IncidentStateMachine | None,
+    state_machine: IncidentStateMachine | None,
     reads: EvidenceClassifier = classify_template,
 ) -> SuspectedCause:
     """Convert an agent's hypothesis to a suspected cause for the incident summary.
@@ -442,30 +471,30 @@ def describe_hypothesis(
         for one in quoted
         if not (cited_id(one, CitationKind.CHECK) or cited_id(one, CitationKind.PROBE))
     ]
-    believed = [(one, said) for one in quoted if (said := reads(one)) is not None]
+    believed = [(one, line_cause_id) for one in quoted if (line_cause_id := reads(one)) is not None]
     lines = [(one.template, s) for one, s in believed if one.signal.kind is not SignalKind.EVENTS]
     # Prefer the first line with a known cause; otherwise use the first line.
-    line, told = next((it for it in lines if it[1]), lines[0] if lines else ("", ""))
+    line, cause_id = next((it for it in lines if it[1]), lines[0] if lines else ("", ""))
     event = next((one for one, _ in believed if one.signal.kind is SignalKind.EVENTS), None)
     cited = citation_of(event) if event is not None else None
     reason = cited_id(probe, CitationKind.PROBE) if probe is not None else ""
-    spec = council.manifest.spec(it.service) if council is not None else None
+    spec = state_machine.manifest.spec(it.service) if state_machine is not None else None
     return SuspectedCause(
         service=it.service,
-        label=_instance_label(council, it.service),
+        label=_instance_label(state_machine, it.service),
         kind=it.kind,
         permille=it.probability_permille,
-        is_sure=_is_sure(it, council),
-        told=(direct and direct.cause) or TLS_CAUSES.get(reason, told),
+        is_sure=_is_sure(it, state_machine),
+        cause_id=(direct and direct.cause) or TLS_CAUSES.get(reason, cause_id),
         check=probe.template if probe is not None else "",
         line=line,
-        complaint=event.template if event is not None else "",
-        complaint_kind=(cited.id or cited.kind.value) if cited is not None else "",
-        complaint_object=cited.object if cited is not None else "",
-        change_kind=_blamed_kind(it, council),
-        is_requested_undo=_is_requested_undo(it, council),
+        orchestrator_finding=event.template if event is not None else "",
+        finding_kind=(cited.id or cited.kind.value) if cited is not None else "",
+        finding_object=cited.object if cited is not None else "",
+        change_kind=_blamed_kind(it, state_machine),
+        is_requested_undo=_is_requested_undo(it, state_machine),
         is_stateful=spec is not None and spec.stateful,
-        is_left_behind=council is not None and _is_left_behind(it, council),
+        is_left_behind=state_machine is not None and _is_left_behind(it, state_machine),
         resource=_leaked_resource(it),
     )
 
@@ -476,52 +505,63 @@ def _leaked_resource(hypothesis: Hypothesis) -> SignalKind | None:
     return kinds.pop() if hypothesis.kind is FaultKind.LEAK and len(kinds) == 1 else None
 
 
-def _is_requested_undo(hypothesis: Hypothesis, council: IncidentStateMachine | None) -> bool:
-    found = (find_change(council, it) for it in blamed_changes(hypothesis) if council is not None)
+def _is_requested_undo(hypothesis: Hypothesis, state_machine: IncidentStateMachine | None) -> bool:
+    found = (
+        find_change(state_machine, it)
+        for it in blamed_changes(hypothesis)
+        if state_machine is not None
+    )
     changes = [it for it in found if it is not None]
     return any(it.revert_requested_by is not None for it in changes) and not any(
         it.verdict is ChangeVerdict.UNHEALTHY for it in changes
     )
 
 
-def _is_left_behind(hypothesis: Hypothesis, machine: IncidentStateMachine) -> bool:
+def _is_left_behind(hypothesis: Hypothesis, state_machine: IncidentStateMachine) -> bool:
     """Check whether a release is blamed only because it was unhealthy in another service."""
-    own = [it for key in blamed_changes(hypothesis) if (it := find_change(machine, key))]
+    own = [it for key in blamed_changes(hypothesis) if (it := find_change(state_machine, key))]
     if not own or any(it.verdict is ChangeVerdict.UNHEALTHY for it in own):
         return False
     return any(
         it.verdict is ChangeVerdict.UNHEALTHY and it.reverted_by
-        for service, changes in machine.service_changes.items()
+        for service, changes in state_machine.service_changes.items()
         for it in changes
         if service != hypothesis.service
         and abs(it.record.at_ms - own[0].record.at_ms) <= SAME_RELEASE_MS
     )
 
 
-def _blamed_kind(hypothesis: Hypothesis, council: IncidentStateMachine | None) -> str:
-    found = (find_change(council, it) for it in blamed_changes(hypothesis) if council is not None)
+def _blamed_kind(hypothesis: Hypothesis, state_machine: IncidentStateMachine | None) -> str:
+    found = (
+        find_change(state_machine, it)
+        for it in blamed_changes(hypothesis)
+        if state_machine is not None
+    )
     return next((it.record.kind.value for it in found if it is not None), "")
 
 
-def _is_sure(it: Hypothesis, council: IncidentStateMachine | None) -> bool:
+def _is_sure(it: Hypothesis, state_machine: IncidentStateMachine | None) -> bool:
     if it.probability_permille >= SURE_PERMILLE:
         return True
-    if it.probability_permille < KNOWN_CAUSE_PERMILLE or council is None:
+    if it.probability_permille < KNOWN_CAUSE_PERMILLE or state_machine is None:
         return False
     return any(
         (old.service, old.fault) == (it.service, it.kind)
         and any(helped for *_, helped in old.repairs)
-        for old in council.memory
+        for old in state_machine.memory
     )
 
 
-def _is_in_doubt(it: SuspectedCause, in_vain: Collection[str]) -> bool:
+def _is_in_doubt(it: SuspectedCause, unfixed_services: Collection[str]) -> bool:
     """Check whether a suspected cause has become doubtful because fixing its service did not help.
 
     A crash, or a cause that a log line or the orchestrator confirms, is never doubtful.
     """
-    is_told = bool(it.is_confirmed or it.told or it.complaint) or it.kind is FaultKind.CRASH
-    return it.service in in_vain and not is_told
+    has_evidence = (
+        bool(it.is_confirmed or it.cause_id or it.orchestrator_finding)
+        or it.kind is FaultKind.CRASH
+    )
+    return it.service in unfixed_services and not has_evidence
 
 
 _DATABASE = re.compile(
@@ -531,8 +571,8 @@ _DATABASE = re.compile(
 
 def is_about_database(cause: SuspectedCause) -> bool:
     """Check whether the cause is a refused database login, judging by its log line."""
-    is_login = cause.told == "credential-refused" or (
-        not cause.told and cause.kind is FaultKind.REFUSED
+    is_login = cause.cause_id == "credential-refused" or (
+        not cause.cause_id and cause.kind is FaultKind.REFUSED
     )
     return is_login and bool(_DATABASE.search(cause.line))
 

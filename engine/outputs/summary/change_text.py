@@ -174,8 +174,13 @@ def shared_edits(changes: Iterable[ShownChange]) -> list[list[ShownChange]]:
 
 def as_one_change(edit: Sequence[ShownChange]) -> ShownChange:
     """Return the change of a shared edit that has the worst verdict, named after all of its services."""
-    order = (ChangeVerdict.UNHEALTHY, PENDING, ChangeVerdict.INCONCLUSIVE, ChangeVerdict.HEALTHY)
-    worst = min(edit, key=lambda it: order.index(it.verdict))
+    worst_first = (
+        ChangeVerdict.UNHEALTHY,
+        PENDING,
+        ChangeVerdict.INCONCLUSIVE,
+        ChangeVerdict.HEALTHY,
+    )
+    worst = min(edit, key=lambda it: worst_first.index(it.verdict))
     if not edit[1:]:
         return worst
     services = dict.fromkeys(it.label for it in (worst, *edit))

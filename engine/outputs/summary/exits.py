@@ -23,12 +23,12 @@ def is_crash(how: str) -> bool:
 
 
 def with_recorded_exit(
-    cause: SuspectedCause, council: IncidentStateMachine | None, opened_ms: int
+    cause: SuspectedCause, state_machine: IncidentStateMachine | None, opened_ms: int
 ) -> SuspectedCause:
     """Return ``cause`` as not running if the ledger has a clean end just before ``opened_ms``."""
-    if council is None or cause.kind is not FaultKind.CRASH:
+    if state_machine is None or cause.kind is not FaultKind.CRASH:
         return cause
-    events = council.lives.get(ServiceName(cause.service), ())
+    events = state_machine.lives.get(ServiceName(cause.service), ())
     recent = [it for it in events if 0 <= opened_ms - it.at_ms <= STOP_LOOKBACK_MS]
     is_clean = bool(recent) and recent[-1].what in _CLEAN_ENDS
     return replace(cause, exit_kind=ExitKind.NOT_RUNNING) if is_clean else cause
@@ -47,7 +47,7 @@ def with_observed_exits(
 
     def completed(cause: SuspectedCause) -> SuspectedCause:
         known = {it.exit_kind for it in (cause, *earlier) if it.service == cause.service}
-        if window is not None and not cause.complaint:
+        if window is not None and not cause.orchestrator_finding:
             known.add(_observed_exit(window, ServiceName(cause.service)))
         if cause.kind is FaultKind.BAD_DEPLOY:
             known &= {ExitKind.CRASHED}  # Every deployment stops the service.

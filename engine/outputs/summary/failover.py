@@ -18,26 +18,27 @@ MAX_REPLICAS = 3
 
 def failover_findings(
     incident: IncidentLifecycleState,
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     reports: Collection[CheckReport],
 ) -> list[ShownFinding]:
     """Return the findings of the replicas whose lost primary, or its host, is the incident's cause."""
-    cause = incident_cause(machine, incident)
+    cause = incident_cause(state_machine, incident)
     blamed: set[str] = {cause.service or incident.subject}
     hosts: set[str] = set()
     if (found := cause.finding) is not None and found.object.kind == "host":
-        is_node = any(it.place == found.object.name for it in machine.manifest.service)
+        is_node = any(it.node == found.object.name for it in state_machine.manifest.service)
         hosts = {found.object.name if is_node else found.object.node}
     elif found is not None and not found.service:
         hosts = {found.object.node}
-    blamed |= {it.name for it in machine.manifest.service if it.place in hosts}
+    blamed |= {it.name for it in state_machine.manifest.service if it.node in hosts}
     hosts |= {
-        it.place
-        for it in machine.manifest.service
+        it.node
+        for it in state_machine.manifest.service
         if it.name == cause.service and PRIMARY_LOST in (INTEGRATION_CHECKS.of(it.kind) or ())
     }
     return [
-        labelled_finding(machine.manifest, it) for it in orphaned_replicas(blamed, hosts, reports)
+        labelled_finding(state_machine.manifest, it)
+        for it in orphaned_replicas(blamed, hosts, reports)
     ]
 
 

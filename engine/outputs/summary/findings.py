@@ -157,12 +157,12 @@ def is_symptom(finding: ShownFinding) -> bool:
 
 
 def ledger_findings(
-    incident: IncidentLifecycleState, council: IncidentStateMachine
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
 ) -> Iterator[Finding]:
     """Yield the confirmed cause of ``incident``, then the active findings that f + 1 agents cite for it."""
-    if (cause := incident_cause(council, incident).finding) is not None:
+    if (cause := incident_cause(state_machine, incident).finding) is not None:
         yield cause
-    cited, active = _cited(incident, council), active_findings(council)
+    cited, active = _cited(incident, state_machine), active_findings(state_machine)
     yield from (active[it] for it in cited if it in active)
     if not cited and incident.status is IncidentStatus.OPEN:
         # The first notification can be sent before the agents cite what opened the incident.
@@ -170,25 +170,27 @@ def ledger_findings(
         # Of several sites that fail together, only the first is sure to stay in this incident.
         visited = [it.signal.service for it in incident.anomalies if is_visitors(it.signal.caller)]
         opened_by -= {*visited} - {*visited[:1]}
-        taken = {it for other in council.open_incidents for it in _cited(other, council)}
+        taken = {
+            it for other in state_machine.open_incidents for it in _cited(other, state_machine)
+        }
         for it in (it for digest, it in active.items() if digest not in taken):
             subject = it.service or machine_subject(it.object.node)
             if it.severity == FindingSeverity.CRITICAL and subject in opened_by:
                 yield it
 
 
-def _cited(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> list[Digest]:
-    case = machine.cases.get(incident.key)
+def _cited(incident: IncidentLifecycleState, state_machine: IncidentStateMachine) -> list[Digest]:
+    case = state_machine.cases.get(incident.key)
     return [
         Digest(source.digest)
         for source, agents in (case.sources.items() if case is not None else ())
-        if source.kind is SourceKind.CHECK and machine.says_enough(agents)
+        if source.kind is SourceKind.CHECK and state_machine.includes_honest_agent(agents)
     ]
 
 
 def findings_of(
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine | None,
+    state_machine: IncidentStateMachine | None,
     texts: Sequence[ShownFinding] = (),
 ) -> tuple[ShownFinding, ...]:
     """Return the findings of ``incident``, with its confirmed cause first.
@@ -196,10 +198,14 @@ def findings_of(
     ``texts`` holds the incident's findings as the engine received them. Any other finding is
     described from the registry.
     """
-    recorded = ledger_findings(incident, council) if council is not None else ()
+    recorded = ledger_findings(incident, state_machine) if state_machine is not None else ()
     found = {it.id: it for it in map(registry_finding, recorded)} | {it.id: it for it in texts}
     kept = tuple(it for it in found.values() if not is_failover(it))[:MAX_FINDINGS_PER_INCIDENT]
-    return kept if council is None else tuple(labelled_finding(council.manifest, it) for it in kept)
+    return (
+        kept
+        if state_machine is None
+        else tuple(labelled_finding(state_machine.manifest, it) for it in kept)
+    )
 
 
 def is_failover(finding: ShownFinding) -> bool:

@@ -59,35 +59,38 @@ class _FailureCounter:
 
     def __init__(self) -> None:
         self.is_measured = False
-        self.asked = self.failed = 0.0
+        self.requests = self.failed = 0.0
         self.now = 0.0
         """The current failure rate, or the last one if the failures have stopped."""
         self.last_ms = 0
         """Time of the last failure, or 0 if there was none."""
         self.good_ms = 0
         """How long requests have been measured to succeed since the last failure."""
-        self._paused = (0.0, 0.0)
+        self._since_last_failure = (0.0, 0.0)
         self._newest = (0.0, 0.0)
 
-    def add(self, at_ms: int, passed_ms: int, asked: float, failed: float) -> None:
+    def add(self, at_ms: int, passed_ms: int, requests: float, failed: float) -> None:
         self.is_measured = True
-        paused = (self._paused[0] + asked, self._paused[1] + failed)
-        if not failed or 1_000 * failed < MIN_IMPACT_PERMILLE * asked:
-            self._paused = paused
-            self.good_ms += passed_ms if asked else 0
+        since_last_failure = (
+            self._since_last_failure[0] + requests,
+            self._since_last_failure[1] + failed,
+        )
+        if not failed or 1_000 * failed < MIN_IMPACT_PERMILLE * requests:
+            self._since_last_failure = since_last_failure
+            self.good_ms += passed_ms if requests else 0
             return
         goes_on = 0 <= at_ms - self.last_ms < RECOVERY_MS
-        more = paused if goes_on else (asked, failed)
+        more = since_last_failure if goes_on else (requests, failed)
         fades = exp(-passed_ms / ERROR_RATE_WINDOW_MS) if goes_on else 0.0
-        self.asked, self.failed = self.asked + more[0], self.failed + more[1]
+        self.requests, self.failed = self.requests + more[0], self.failed + more[1]
         self._newest = (self._newest[0] * fades + more[0], self._newest[1] * fades + more[1])
         self.now = self._newest[1] / self._newest[0]
-        self._paused, self.last_ms, self.good_ms = (0.0, 0.0), at_ms, 0
+        self._since_last_failure, self.last_ms, self.good_ms = (0.0, 0.0), at_ms, 0
 
     @property
     def share(self) -> float:
         """The fraction of requests that failed during the outage."""
-        return self.failed / self.asked if self.asked else 0.0
+        return self.failed / self.requests if self.requests else 0.0
 
 
 class _DowntimeCounter:
@@ -101,13 +104,13 @@ class _DowntimeCounter:
         self._bad_ms = self._before_ms = 0
 
     def add(self, pages: Iterable[LinkRow]) -> None:
-        asked = [it for it in pages if it.health not in (None, Health.UNKNOWN)]
-        bad = [it.since_ms for it in asked if it.health is Health.BROKEN]
+        checked = [it for it in pages if it.health not in (None, Health.UNKNOWN)]
+        bad = [it.since_ms for it in checked if it.health is Health.BROKEN]
         if bad:
             self._bad_ms, self.until_ms = min(bad), 0
             self.since_ms = self.since_ms or self._bad_ms
-        elif asked and self._bad_ms:
-            self.until_ms = max(it.since_ms for it in asked)
+        elif checked and self._bad_ms:
+            self.until_ms = max(it.since_ms for it in checked)
             self._before_ms = self.lasted_ms(self.until_ms)
             self._bad_ms = 0
 
@@ -125,7 +128,7 @@ class ImpactMeter:
         """
         self._is_whole = is_whole
         self._at_ms = 0
-        self._promise = _FailureCounter()
+        self._probe_results = _FailureCounter()
         """Probe results, weighted by time because the probe runs continuously."""
         self._requests = _FailureCounter()
         self._unserved = _DowntimeCounter()
@@ -167,32 +170,32 @@ class ImpactMeter:
             self._slo_served_ms = self._slo_served_ms or state.at_ms - state.slo.held_ms
         if not 0 < passed_ms <= MAX_GAP_MS:
             return
-        outside = [it for it in state.links.values() if it.caller not in state.services]
-        bad = _probe_errors(outside)
+        external_links = [it for it in state.links.values() if it.caller not in state.services]
+        bad = _probe_errors(external_links)
         if state.slo is not None and state.slo.history:
             bad = [1 - state.slo.history[-1] / 1_000]
         if bad:
-            self._promise.add(state.at_ms, passed_ms, passed_ms, passed_ms * max(bad))
-        if users := [it for it in outside if it.caller != PROBE_CALLER]:
-            asked = sum(it.rate for it in users) * passed_ms / 1_000
+            self._probe_results.add(state.at_ms, passed_ms, passed_ms, passed_ms * max(bad))
+        if users := [it for it in external_links if it.caller != PROBE_CALLER]:
+            requests = sum(it.rate for it in users) * passed_ms / 1_000
             failed = sum(it.rate * it.errors for it in users) * passed_ms / 1_000
-            self._requests.add(state.at_ms, passed_ms, asked, failed)
+            self._requests.add(state.at_ms, passed_ms, requests, failed)
 
-    def felt(self, subject: str, lasted_ms: int = 0, *, is_over: bool = True) -> UserImpact:
+    def user_impact(self, subject: str, lasted_ms: int = 0, *, is_over: bool = True) -> UserImpact:
         """Return the measured user impact on the named feature.
 
         If the outage is over, the failure rate covers all of it. Otherwise it is the current rate.
         """
-        is_promised = self._promise.is_measured
-        best = self._promise if is_promised else self._requests
-        is_well = best.last_ms and best.good_ms >= RECOVERY_MS
+        has_probe_results = self._probe_results.is_measured
+        best = self._probe_results if has_probe_results else self._requests
+        is_healthy = best.last_ms and best.good_ms >= RECOVERY_MS
         return UserImpact(
             subject,
             round(1_000 * (best.share if is_over else best.now)),
             round(self._requests.failed) if self._is_whole else 0,
-            round(self._requests.asked) if self._is_whole and not is_promised else 0,
+            round(self._requests.requests) if self._is_whole and not has_probe_results else 0,
             lasted_ms or (self._unserved.lasted_ms(self._at_ms) if is_over else 0),
-            well_since_ms=best.last_ms if is_well else 0,
+            healthy_since_ms=best.last_ms if is_healthy else 0,
             since_ms=self._unserved.since_ms or self._slo_failed_ms,
         )
 
@@ -202,7 +205,7 @@ def estimate_logged_requests(states: Iterable[ScreenState]) -> tuple[int, int]:
 
     The row of a probed service has the rate of its access log if that exceeds the rate on its links.
     """
-    failed = asked = 0.0
+    failed = total_requests = 0.0
     logged: dict[str, tuple[int, ServiceRow]] = {}
     for before, state in pairwise(states):
         links = before.links.values()
@@ -214,8 +217,8 @@ def estimate_logged_requests(states: Iterable[ScreenState]) -> tuple[int, int]:
         for at_ms, row in logged.values():
             if at_ms <= before.at_ms < state.at_ms <= at_ms + MAX_GAP_MS:
                 requests = row.rate * (state.at_ms - before.at_ms) / 1_000
-                asked, failed = asked + requests, failed + requests * row.errors
-    return round(failed), round(asked)
+                total_requests, failed = total_requests + requests, failed + requests * row.errors
+    return round(failed), round(total_requests)
 
 
 def failing_now(state: ScreenState) -> int | None:
@@ -225,9 +228,11 @@ def failing_now(state: ScreenState) -> int | None:
     links = state.links.values()
     if ours := _probe_errors(links):
         return round(1_000 * max(ours))
-    outside = [it for it in links if it.caller not in state.services and it.caller != PROBE_CALLER]
-    rate = sum(it.rate for it in outside)
-    return round(1_000 * sum(it.rate * it.errors for it in outside) / rate) if rate else None
+    external_links = [
+        it for it in links if it.caller not in state.services and it.caller != PROBE_CALLER
+    ]
+    rate = sum(it.rate for it in external_links)
+    return round(1_000 * sum(it.rate * it.errors for it in external_links) / rate) if rate else None
 
 
 class ImpactTracker:
@@ -239,7 +244,7 @@ class ImpactTracker:
         self._recent: deque[ScreenState] = deque(maxlen=MAX_RECENT_STATES)
         self.over: dict[str, UserImpact] = dict(over or {})
         """The final user impact of each closed incident. It is computed only once."""
-        self.told: dict[str, IncidentSummary] = {}
+        self.last_summaries: dict[str, IncidentSummary] = {}
         """The last summary of each incident while it was open, with alert names and log lines that are not in the ledger."""
         self.began: dict[str, int] = {}
         """When each incident began, or 0 if no failure preceded its detection."""
@@ -247,7 +252,7 @@ class ImpactTracker:
         """When the users of each closed incident were served again, or 0 if that is unknown."""
         self._probed: dict[str, tuple[Periods, bool]] = {}
         self.commits: tuple[CommitRange, ...] = ()
-        """The commits between the releases that the summaries in ``told`` mention."""
+        """The commits between the releases that the summaries in ``last_summaries`` mention."""
         self.change_history: ChangeHistory | None = None
         """The recent part of the change log, or None if no changes are observed."""
         self.findings: FindingsByIncident = {}
@@ -283,7 +288,9 @@ class ImpactTracker:
         self._open = frozenset(open_ones)
         last_ms = self._recent[-1].at_ms if self._recent else 0
         if last_ms and is_discontinuous(state.at_ms - last_ms):
-            self.told = {key: replace(it, since_ms=0) for key, it in self.told.items()}
+            self.last_summaries = {
+                key: replace(it, since_ms=0) for key, it in self.last_summaries.items()
+            }
         for key in open_ones:
             feeling = self._by_incident.pop(key, None) or self._begun(state.at_ms)
             feeling.see(state)
@@ -291,7 +298,7 @@ class ImpactTracker:
         self._recent.append(state)
         for key in list(self._by_incident)[:-MAX_TRACKED_INCIDENTS]:
             del self._by_incident[key]
-            self.told.pop(key, None)
+            self.last_summaries.pop(key, None)
             self.traffic.pop(key, None)
         for by_incident in (self.over, self.began, self.served, self._probed):
             for key in list(by_incident)[:-MAX_TRACKED_INCIDENTS]:
@@ -316,10 +323,10 @@ class ImpactTracker:
         feeling = self._by_incident.get(incident)
         if feeling is None:
             return UserImpact(subject)
-        return self._marked(feeling.felt(subject, is_over=False))
+        return self._marked(feeling.user_impact(subject, is_over=False))
 
-    def _marked(self, felt: UserImpact) -> UserImpact:
-        return replace(felt, is_probe_only=self.has_access_log and not felt.failed)
+    def _marked(self, impact: UserImpact) -> UserImpact:
+        return replace(impact, is_probe_only=self.has_access_log and not impact.failed)
 
     def end(self, incident: str, subject: str, *, is_shared: bool) -> UserImpact:
         """Return the total user impact of a closed incident. It is computed once and then reused.
@@ -329,10 +336,10 @@ class ImpactTracker:
         """
         feeling = self._by_incident.get(incident)
         if incident not in self.over and feeling is not None:
-            felt = self._marked(feeling.felt(subject))
-            is_its_own = felt.permille >= MIN_IMPACT_PERMILLE and not is_shared
-            self.over[incident] = felt if is_its_own else UserImpact()
-            if feeling.is_slo_kept and not (is_its_own or felt.failed):
+            impact = self._marked(feeling.user_impact(subject))
+            is_its_own = impact.permille >= MIN_IMPACT_PERMILLE and not is_shared
+            self.over[incident] = impact if is_its_own else UserImpact()
+            if feeling.is_slo_kept and not (is_its_own or impact.failed):
                 self.over[incident] = UserImpact(subject, is_kept=True, evidence=SLO_KEPT)
             self._probed[incident] = (feeling.probed, is_shared)
         return self.over.get(incident, UserImpact())
@@ -347,12 +354,12 @@ class ImpactTracker:
         return {
             key: OffLedgerDetails(
                 it.alerts,
-                tuple((one.line, one.told) for one in it.suspects if one.told),
+                tuple((one.line, one.cause_id) for one in it.suspects if one.cause_id),
                 tuple(one.commits for one in it.changes if one.commits is not None),
                 self.over.get(key),
                 it.what_changed,
                 self.began.get(key, 0),
                 self.served.get(key, 0),
             )
-            for key, it in self.told.items()
+            for key, it in self.last_summaries.items()
         }

@@ -24,19 +24,19 @@ class UserImpact(SummaryStruct, frozen=True):
     """Share of requests, in per mille, that fail now or that failed during the outage."""
     failed: int = 0
     """Approximate number of failed user requests."""
-    asked: int = 0
+    requests: int = msgspec.field(name="asked", default=0)
     """Total number of user requests, or 0 if ``permille`` was not measured by counting requests."""
     lasted_ms: int = 0
     is_kept: bool = False
     """Whether measurements show that users were unaffected for the whole incident."""
-    well_since_ms: int = 0
+    healthy_since_ms: int = msgspec.field(name="well_since_ms", default=0)
     """Time since which user requests succeed again, or 0 if they still fail."""
     since_ms: int = 0
     """Time of the first failed probe, if a probe is configured."""
     evidence: str = ""
     """If ``is_kept`` is set, the measurements that show no impact, such as ``3 probes succeeded``."""
     is_counted: bool = False
-    """Whether ``failed`` and ``asked`` were counted in access logs. Without ``asked``, ``failed`` is a lower bound."""
+    """Whether ``failed`` and ``requests`` were counted in access logs. Without ``requests``, ``failed`` is a lower bound."""
     is_lower_bound: bool = False
     """Whether ``permille`` is from access logs and may be too low, because probes failed more often or on an error page."""
     is_probe_only: bool = False
@@ -60,11 +60,11 @@ class SuspectedCause(SummaryStruct, frozen=True):
     permille: int = 0
     is_sure: bool = False
     """Whether the cause is certain enough to be reported as a fact."""
-    told: str = msgspec.field(default="", name="cause_id")
+    cause_id: str = msgspec.field(default="", name="cause_id")
     """The cause that a log line indicates, as an id in ``engine.observe.telemetry.known_causes``."""
     line: str = ""
     """The log line that indicates or supports the cause, with placeholders for variable parts."""
-    complaint: str = ""
+    orchestrator_finding: str = msgspec.field(name="complaint", default="")
     """The problem that the service's orchestrator reports."""
     check: str = ""
     """The failing check and its reason, such as ``health check: HTTP status 503``."""
@@ -78,9 +78,9 @@ class SuspectedCause(SummaryStruct, frozen=True):
     """Whether an operator asked to undo the cited change, which is not known to be unhealthy."""
     is_stateful: bool = False
     """Whether the service stores data, so that a login in its log is that of a client."""
-    complaint_kind: str = ""
-    """The kind of the orchestrator's finding in ``complaint``, or ``stop`` for a stopped service."""
-    complaint_object: str = ""
+    finding_kind: str = msgspec.field(name="complaint_kind", default="")
+    """The kind of the orchestrator's finding in ``orchestrator_finding``, or ``stop`` for a stopped service."""
+    finding_object: str = msgspec.field(name="complaint_object", default="")
     """The object of that finding, such as ``Secret orders-key``."""
     exit_kind: ExitKind | None = None
     """How the service went down, after a crash or a bad release, if known. It affects only the wording."""
@@ -141,7 +141,7 @@ class OffLedgerDetails(SummaryStruct, frozen=True):
     lines: tuple[tuple[str, str], ...] = ()
     """Pairs of a log template and the cause it indicates, as an id in ``known_causes``."""
     commits: tuple[CommitRange, ...] = ()
-    felt: UserImpact | None = None
+    user_impact: UserImpact | None = msgspec.field(name="felt", default=None)
     """The total user impact. None while the incident is open, or if no engine measured it."""
     what_changed: WhatChanged | None = None
     began_ms: int = 0
@@ -206,7 +206,7 @@ class PagingEvent(SummaryStruct, frozen=True):
     """A record that a person was paged or acknowledged a page."""
 
     at_ms: int
-    way: str
+    channel: str = msgspec.field(name="way")
     person: str = ""
     answered: bool = False
 
@@ -221,7 +221,7 @@ class IncidentSummary(SummaryStruct, frozen=True):
     is_over: bool = False
     since_ms: int = 0
     ended_ms: int = 0
-    felt: UserImpact = msgspec.field(default=UserImpact(), name="user_impact")
+    user_impact: UserImpact = msgspec.field(default=UserImpact(), name="user_impact")
     signs: tuple[str, ...] = ()
     """Descriptions of the anomalies that the agents detected, most certain first."""
     alerts: tuple[ExternalAlert, ...] = ()
@@ -229,14 +229,14 @@ class IncidentSummary(SummaryStruct, frozen=True):
     """The suspected causes, most likely first."""
     changes: tuple[PrecedingChange, ...] = ()
     called: tuple[PagingEvent, ...] = ()
-    deeds: tuple[IncidentAction, ...] = msgspec.field(default=(), name="actions")
-    said: tuple[ResponderNote, ...] = ()
+    actions: tuple[IncidentAction, ...] = msgspec.field(default=(), name="actions")
+    notes: tuple[ResponderNote, ...] = msgspec.field(name="said", default=())
     approved_by: str = ""
-    looked_after_by: tuple[str, ...] = ()
+    responders: tuple[str, ...] = msgspec.field(name="looked_after_by", default=())
     """The people who acknowledged or took over the incident, whether or not they acted."""
     ended_as: str = ""
     """The resolution that a person gave when closing the incident manually, if any."""
-    was_handed_over: bool = False
+    was_escalated: bool = msgspec.field(name="was_handed_over", default=False)
     """Whether the swarm escalated the incident at any time."""
     has_calls: bool = True
     """Whether pages are recorded in the ledger, which requires operators to authorize the notifier."""
@@ -244,7 +244,7 @@ class IncidentSummary(SummaryStruct, frozen=True):
     """Whether a freeze currently prevents the swarm from fixing the incident."""
     frozen_ms: int = 0
     """How long a freeze delayed the fix."""
-    thawed_by: str = ""
+    unfrozen_by: str = msgspec.field(name="thawed_by", default="")
     """The person who lifted the freeze."""
     findings: tuple[ShownFinding, ...] = ()
     """The findings of direct checks that belong to the incident, with the confirmed cause first."""

@@ -39,9 +39,9 @@ from engine.stream.changes import ShownChange, WhatChanged
 from engine.stream.findings import ShownFinding
 
 
-def label(machine: IncidentStateMachine | None, entry: str) -> str:
+def label(state_machine: IncidentStateMachine | None, entry: str) -> str:
     """Return the name under which people read about ``entry``."""
-    return entry if machine is None else label_of(machine.manifest, entry)
+    return entry if state_machine is None else label_of(state_machine.manifest, entry)
 
 
 def shared_name(fleet: Manifest, entry: str) -> str:
@@ -52,9 +52,9 @@ def shared_name(fleet: Manifest, entry: str) -> str:
 def with_node(fleet: Manifest, entry: str) -> str:
     """Return ``shop on app1`` for an instance, and ``redis on node db`` for another service of a node."""
     spec = fleet.spec(entry)
-    if spec is None or not spec.place or shared_name(fleet, entry):
+    if spec is None or not spec.node or shared_name(fleet, entry):
         return label_of(fleet, entry)
-    return f"{entry} on node {spec.place}"
+    return f"{entry} on node {spec.node}"
 
 
 def command_name(fleet: Manifest, entry: str) -> str:
@@ -62,53 +62,57 @@ def command_name(fleet: Manifest, entry: str) -> str:
     spec, shared = fleet.spec(entry), shared_name(fleet, entry)
     if spec is None or not shared:
         return entry
-    name = f"{shared}-{spec.place or ENGINE_NODE}"
+    name = f"{shared}-{spec.node or ENGINE_NODE}"
     return name if entry_named(fleet, name) == spec else entry
 
 
 def labelled[About: Repair | Hypothesis](
-    machine: IncidentStateMachine | None, about: About
+    state_machine: IncidentStateMachine | None, about: About
 ) -> About:
     """Return an action or a hypothesis whose service is its label."""
-    name = label(machine, about.service)
+    name = label(state_machine, about.service)
     return about if name == about.service else replace(about, service=name)
 
 
-def labelled_plan(machine: IncidentStateMachine | None, plan: RemediationPlan) -> RemediationPlan:
+def labelled_plan(
+    state_machine: IncidentStateMachine | None, plan: RemediationPlan
+) -> RemediationPlan:
     """Return a plan whose actions and affected services have labels."""
-    radius, reached = plan.blast_radius, tuple(label(machine, it) for it in plan.reached)
+    radius, reached = plan.blast_radius, tuple(label(state_machine, it) for it in plan.reached)
     return replace(
         plan,
-        actions=tuple(labelled(machine, it) for it in plan.actions),
-        undo=tuple(labelled(machine, it) for it in plan.undo),
+        actions=tuple(labelled(state_machine, it) for it in plan.actions),
+        undo=tuple(labelled(state_machine, it) for it in plan.undo),
         blast_radius=replace(radius, first=reached)
         if isinstance(radius, TruncatedBlastRadius)
         else reached,
     )
 
 
-def labelled_operation(machine: IncidentStateMachine, operation: Operation) -> Operation:
+def labelled_operation(state_machine: IncidentStateMachine, operation: Operation) -> Operation:
     """Return an operation whose anomalies, hypotheses, plan or services have labels."""
 
     def with_evidence(it: Hypothesis) -> Hypothesis:
-        cited = (replace(one, signal=labelled_signal(machine, one.signal)) for one in it.evidence)
-        return replace(labelled(machine, it), evidence=tuple(cited))
+        cited = (
+            replace(one, signal=labelled_signal(state_machine, one.signal)) for one in it.evidence
+        )
+        return replace(labelled(state_machine, it), evidence=tuple(cited))
 
     match operation:
         case IncidentOpened() | IncidentCorroborated():
-            anomalies = (labelled_anomaly(machine, it) for it in operation.anomalies)
+            anomalies = (labelled_anomaly(state_machine, it) for it in operation.anomalies)
             return replace(operation, anomalies=tuple(anomalies))
         case IncidentDiagnosed():
             return replace(
                 operation,
                 hypotheses=tuple(map(with_evidence, operation.hypotheses)),
-                ruled_out=tuple(labelled(machine, it) for it in operation.ruled_out),
+                ruled_out=tuple(labelled(state_machine, it) for it in operation.ruled_out),
             )
         case PlanProposed() | PlanRequested():
-            return replace(operation, plan=labelled_plan(machine, operation.plan))
+            return replace(operation, plan=labelled_plan(state_machine, operation.plan))
         case MaintenanceStarted() | MaintenanceEnded():
             return replace(
-                operation, services=tuple(label(machine, it) for it in operation.services)
+                operation, services=tuple(label(state_machine, it) for it in operation.services)
             )
         case _:
             return operation
@@ -117,7 +121,7 @@ def labelled_operation(machine: IncidentStateMachine, operation: Operation) -> O
 def labelled_change(fleet: Manifest, change: ShownChange) -> ShownChange:
     """Return ``change`` with what its ``label`` needs. A change that a person recorded has no node."""
     spec, shared = fleet.spec(change.service), shared_name(fleet, change.service)
-    node = change.node or (spec.place if spec and shared else "")
+    node = change.node or (spec.node if spec and shared else "")
     return replace(change, shared_name=shared, node=node)
 
 
@@ -130,14 +134,14 @@ def labelled_changes(fleet: Manifest, found: WhatChanged) -> WhatChanged:
     return replace(found, blamed=blamed, others=others)
 
 
-def labelled_anomaly(machine: IncidentStateMachine | None, anomaly: Anomaly) -> Anomaly:
+def labelled_anomaly(state_machine: IncidentStateMachine | None, anomaly: Anomaly) -> Anomaly:
     """Return an anomaly whose service and caller are their labels."""
-    return replace(anomaly, signal=labelled_signal(machine, anomaly.signal))
+    return replace(anomaly, signal=labelled_signal(state_machine, anomaly.signal))
 
 
-def labelled_signal(machine: IncidentStateMachine | None, signal: SignalId) -> SignalId:
+def labelled_signal(state_machine: IncidentStateMachine | None, signal: SignalId) -> SignalId:
     """Return a signal whose service and caller are their labels."""
-    service, caller = label(machine, signal.service), label(machine, signal.caller)
+    service, caller = label(state_machine, signal.service), label(state_machine, signal.caller)
     return replace(signal, service=service, caller=caller)
 
 
@@ -178,14 +182,14 @@ def _with_label(fleet: Manifest, entry: str, text: str) -> str:
     spec, name = fleet.spec(entry), label_of(fleet, entry)
     if spec is None or name == entry or name in text:
         return text
-    place = re.match(
+    name_match = re.match(
         r"((?:[^“\"'`]*?[ (](?:of|to|from|for|by|in|service) )??)"
         rf"{re.escape(entry)}(?=[,:;.)]?(?: |$))(?! on )",
         text,
     )
-    if place is None:
-        return text.replace(f" {entry} on {spec.place} ", f" {name} ", 1)
-    return f"{place[1]}{name}{text[place.end() :]}"
+    if name_match is None:
+        return text.replace(f" {entry} on {spec.node} ", f" {name} ", 1)
+    return f"{name_match[1]}{name}{text[name_match.end() :]}"
 
 
 def _with_shared_names(fleet: Manifest, node: str, text: str) -> str:
@@ -193,5 +197,5 @@ def _with_shared_names(fleet: Manifest, node: str, text: str) -> str:
     if not node or f"-{node}" not in text or COMMAND in text:
         return text
     word = rf"“.*”|(?<![\w./@-])[\w-]+-{re.escape(node)}(?![\w/@-]|\.\w)"
-    own = {str(it.name) for it in fleet.service if it.place == node}
+    own = {str(it.name) for it in fleet.service if it.node == node}
     return re.sub(word, lambda it: service_name(fleet, it[0]) if it[0] in own else it[0], text)

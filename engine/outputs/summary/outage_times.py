@@ -25,15 +25,18 @@ SAME_END_MS = 10_000
 
 
 def follow_site_outages(
-    periods: Periods, incident: IncidentLifecycleState, machine: IncidentStateMachine, at_ms: int
+    periods: Periods,
+    incident: IncidentLifecycleState,
+    state_machine: IncidentStateMachine,
+    at_ms: int,
 ) -> Periods:
     """Return the ``periods`` in which a site of the open ``incident`` was down, after one more ledger entry."""
     down = [
         it
-        for it in ledger_findings(incident, machine)
+        for it in ledger_findings(incident, state_machine)
         if it.check == SITE_DOWN.id and it.severity == FindingSeverity.CRITICAL
     ]
-    moved = moved_findings(incident, machine) if down else ()
+    moved = moved_findings(incident, state_machine) if down else ()
     onsets_ms = [it.since_ms or at_ms for it in down if finding_digest(it) not in moved]
     since_ms, end_ms = periods[-1] if periods else (0, 0)
     if periods and not end_ms:
@@ -45,11 +48,13 @@ def follow_site_outages(
     return (*periods, (max(end_ms, min(at_ms, *onsets_ms)), 0))
 
 
-def has_failing_visits(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> bool:
+def has_failing_visits(
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
+) -> bool:
     """Check whether an access log has a critical finding for the open ``incident``."""
     return any(
         it.check.startswith(TRAFFIC_PREFIX) and it.severity == FindingSeverity.CRITICAL
-        for it in ledger_findings(incident, machine)
+        for it in ledger_findings(incident, state_machine)
     )
 
 

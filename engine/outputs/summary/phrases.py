@@ -53,7 +53,7 @@ LEAK_PHRASES: dict[SignalKind | None, str] = {
 _RESOURCE_NAMES = {
     SignalKind.FILES: "file descriptors",
     SignalKind.POOL: "connection pool",
-    SignalKind.PROCESSOR: "CPU limit",
+    SignalKind.CPU: "CPU limit",
 }
 CAUSE_PHRASES = {
     "disk-full": "the disk of {} [is|was] full",
@@ -112,7 +112,7 @@ def in_tense(phrase: str, *, over: bool) -> str:
 
 def resolution_name(how: str) -> str:
     """Return the display name of the stored resolution with which an operator closed an incident."""
-    return "fixed" if how == ManualResolution.MENDED else how
+    return "fixed" if how == ManualResolution.FIXED else how
 
 
 def join_with_and(words: Sequence[str]) -> str:
@@ -132,8 +132,13 @@ def _action_phrase(action: Repair) -> tuple[str, ...]:
     match action:
         case RestartService(service):
             return "[restart|restarted] {}", service
-        case RollBack(service, generation, to_release):
-            return "[roll|rolled] {} back from {} to {}", service, generation.release, to_release
+        case RollBack(service, process_instance, to_release):
+            return (
+                "[roll|rolled] {} back from {} to {}",
+                service,
+                process_instance.release,
+                to_release,
+            )
         case RedeployRelease(service, to_release):
             return "[deploy|deployed] release {} of {}", to_release, service
         case SetParameter(service, RuntimeParameterKind.ROUTE, _, new, about):
@@ -144,8 +149,8 @@ def _action_phrase(action: Repair) -> tuple[str, ...]:
             return "[take|took] instance {} of {} out of rotation", about, service
         case SetParameter(service, RuntimeParameterKind.INSTANCE, _, _, about):
             return "put instance {} of {} back into rotation", about, service
-        case SetParameter(service, knob, old, new):
-            return "set {} of {} from {} to {}", knob, service, old, new
+        case SetParameter(service, parameter_kind, old, new):
+            return "set {} of {} from {} to {}", parameter_kind, service, old, new
         case EndSession(service, session) if not session.isdecimal():
             return "[end|ended] all sessions of {} on {}", session, service
         case EndSession(service):
@@ -195,7 +200,7 @@ def _finding_phrase(anomaly: Anomaly) -> str:
 
 def _anomaly_phrase(anomaly: Anomaly, *, has_usual: bool = True, has_share: bool = True) -> str:
     signal, seen, usual = anomaly.signal, anomaly.observed_permille, anomaly.expected_permille
-    asked = f"from {signal.caller} to {signal.service}" if signal.caller else f"to {signal.service}"
+    route = f"from {signal.caller} to {signal.service}" if signal.caller else f"to {signal.service}"
     where = f"{signal.caller}→{signal.service}" if signal.caller else signal.service
     share = f"{seen / 10:.0f}% of " if has_share else ""
     usually = f" (usually {usual / 10:.0f}%)" if has_usual else ""
@@ -216,11 +221,11 @@ def _anomaly_phrase(anomaly: Anomaly, *, has_usual: bool = True, has_share: bool
         case _ if not seen and not usual:
             return f"{where} {signal.kind} [is|was] outside the normal range"  # There are no values to report.
         case SignalKind.ERRORS:
-            return f"{share}requests {asked} [fail|failed]{usually}"
+            return f"{share}requests {route} [fail|failed]{usually}"
         case SignalKind.LATENCY:
-            return f"{share}requests {asked} [are|were] slow{usually}"
+            return f"{share}requests {route} [are|were] slow{usually}"
         case SignalKind.TRAFFIC:
-            return f"traffic {asked} [is|was] at {seen / max(1, usual):.0%} of the usual rate"
+            return f"traffic {route} [is|was] at {seen / max(1, usual):.0%} of the usual rate"
         case kind if kind.is_bounded:
             resource = _RESOURCE_NAMES.get(kind, kind)
             return f"{signal.service} [has|had] used {seen / 10:.0f}% of its {resource}{usually}"

@@ -41,21 +41,23 @@ class RequestProgress(msgspec.Struct, frozen=True):
     message: str
 
 
-def request_progress(request: PlanRequest, machine: IncidentStateMachine) -> RequestProgress:
+def request_progress(request: PlanRequest, state_machine: IncidentStateMachine) -> RequestProgress:
     """Return what has become of a requested plan."""
-    return RequestProgress(request.incident, *_progress(request, machine))
+    return RequestProgress(request.incident, *_progress(request, state_machine))
 
 
-def _progress(request: PlanRequest, machine: IncidentStateMachine) -> tuple[RequestStage, str]:
-    incident = machine.incidents[request.incident]
+def _progress(
+    request: PlanRequest, state_machine: IncidentStateMachine
+) -> tuple[RequestStage, str]:
+    incident = state_machine.incidents[request.incident]
     attempt = next((it for it in incident.attempts if it.number == request.attempt), None)
     if attempt is None or not request.attempt:
-        if request in machine.pending_requests:
+        if request in state_machine.pending_requests:
             return RequestStage.WAITING, "the request waits until the incident is escalated"
         return RequestStage.NOT_DONE, "the request became invalid before the vote"
     status = incident.status if attempt is incident.acting_attempt else None
     if status is not None and status in _IN_PROGRESS:
-        blocked = attempt.why_not or ("automation is frozen" if machine.frozen else "")
+        blocked = attempt.why_not or ("automation is frozen" if state_machine.frozen else "")
         return RequestStage.WAITING, f"waiting: {blocked}" if blocked else _IN_PROGRESS[status]
     if status is IncidentStatus.ACTED:
         return RequestStage.CHECKING, "the action is done, and the agents are checking the service"
@@ -63,7 +65,7 @@ def _progress(request: PlanRequest, machine: IncidentStateMachine) -> tuple[Requ
     if outcomes.count(OutcomeKind.DONE) == len(request.plan.actions):
         if attempt.undo_from is not None:
             return RequestStage.UNHEALTHY, _undo_result(attempt)
-        if len(attempt.recovered) >= machine.genesis.quorum - machine.genesis.f:
+        if len(attempt.recovered) >= state_machine.genesis.quorum - state_machine.genesis.f:
             return RequestStage.HEALTHY, "the action is done, and the service is healthy"
         return RequestStage.UNHEALTHY, "the action is done, but the agents saw no recovery"
     if attempt.certificate is not None:
@@ -77,7 +79,9 @@ def _progress(request: PlanRequest, machine: IncidentStateMachine) -> tuple[Requ
         if vote.verdict is not AssessmentVerdict.ACCEPT and agent in request.reasons
     )
     # A reason that f+1 agents give cannot be the invention of faulty ones.
-    agreed = [reason for reason, count in objections.most_common(1) if count > machine.genesis.f]
+    agreed = [
+        reason for reason, count in objections.most_common(1) if count > state_machine.genesis.f
+    ]
     return RequestStage.NOT_DONE, ": ".join(["the requested action was not accepted", *agreed])
 
 
@@ -128,14 +132,14 @@ class ProposalOrigin(NamedTuple):
 def proposal_origin(
     incident: IncidentLifecycleState,
     attempt: int,
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     texts: Mapping[bytes, str],
 ) -> ProposalOrigin | None:
     """Return the origin of an attempt's plan, or None unless an API client proposed it.
 
     ``texts`` holds the proposers' texts by digest.
     """
-    request = machine.handling_of(incident.key).request_in(attempt)
+    request = state_machine.handling_of(incident.key).request_in(attempt)
     if request is None or request.is_from_operator:
         return None
     text = texts.get(request.operation.rationale, "")
@@ -146,19 +150,25 @@ def proposal_origin(
     )
 
 
-def manual_action_result(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> str:
+def manual_action_result(
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
+) -> str:
     """Return the result of the manual action for which a closed incident was declared, or "".
 
     The result is also empty if the agents confirmed a failure, because that is then the subject.
     """
-    is_only_action = machine.closes_itself(incident.key) and not machine.says_enough(
-        incident.witnesses
-    )
+    is_only_action = state_machine.closes_itself(
+        incident.key
+    ) and not state_machine.includes_honest_agent(incident.witnesses)
     if not is_only_action or not incident.status.is_closed:
         return ""
-    if (request := machine.current_request(incident)) is not None:
-        asked = join_with_and([describe_action(it, over=False) for it in request.plan.actions])
-        return f"{request.author} requested to {asked}: {_progress(request, machine)[1]}"
+    if (request := state_machine.current_request(incident)) is not None:
+        actions_text = join_with_and(
+            [describe_action(it, over=False) for it in request.plan.actions]
+        )
+        return (
+            f"{request.author} requested to {actions_text}: {_progress(request, state_machine)[1]}"
+        )
     return _undo_result(incident.attempt) if incident.attempt.undo_from is not None else ""
 
 

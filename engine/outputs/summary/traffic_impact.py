@@ -50,7 +50,7 @@ def current_traffic_impact(
     if newest_ms and newest_ms - max(last_ms, since_ms) >= RECOVERY_MS:
         if before is None:
             return None  # Any failures ended before the incident opened.
-        return replace(before, well_since_ms=before.well_since_ms or last_ms or newest_ms)
+        return replace(before, healthy_since_ms=before.healthy_since_ms or last_ms or newest_ms)
     failed = sum(it.failed for it in failing)
     if failed < MIN_FAILED:
         return before
@@ -114,34 +114,34 @@ class MeasuredTraffic:
             return probed
         return ((first_ms if is_earlier else since_ms, last_ms if is_later else end_ms),)
 
-    def with_logged_duration(self, felt: UserImpact, closed_ms: int, f: int) -> UserImpact:
-        """Return ``felt`` with the start and duration of the outage extended by the access logs."""
-        if not (felt.since_ms and felt.lasted_ms):
-            return felt
-        probed = ((felt.since_ms, felt.since_ms + felt.lasted_ms),)
+    def with_logged_duration(self, impact: UserImpact, closed_ms: int, f: int) -> UserImpact:
+        """Return ``impact`` with the start and duration of the outage extended by the access logs."""
+        if not (impact.since_ms and impact.lasted_ms):
+            return impact
+        probed = ((impact.since_ms, impact.since_ms + impact.lasted_ms),)
         ((since_ms, end_ms),) = self.extended(probed, closed_ms, f)
-        return replace(felt, since_ms=since_ms, lasted_ms=end_ms - since_ms)
+        return replace(impact, since_ms=since_ms, lasted_ms=end_ms - since_ms)
 
-    def applied_to(self, felt: UserImpact, subject: str, f: int) -> UserImpact:
+    def applied_to(self, impact: UserImpact, subject: str, f: int) -> UserImpact:
         """Return the given user impact with counted requests in place of estimates, if any request failed.
 
         If probes failed at a higher rate, the result is marked as a lower bound.
         """
         failed, requests = self.totals(f) or (0, 0)
-        has_probe_failed = not felt.is_kept and bool(felt.permille or felt.lasted_ms)
+        has_probe_failed = not impact.is_kept and bool(impact.permille or impact.lasted_ms)
         if failed < (MIN_FAILED if has_probe_failed else 1):
-            is_probe_only = has_probe_failed and requests > 0 and not felt.failed
-            return replace(felt, is_probe_only=True) if is_probe_only else felt
+            is_probe_only = has_probe_failed and requests > 0 and not impact.failed
+            return replace(impact, is_probe_only=True) if is_probe_only else impact
         permille = round(1_000 * failed / max(requests, failed))
-        is_lower_bound = has_probe_failed and permille < felt.permille
-        if is_lower_bound and failed <= felt.failed:
-            return felt  # Request metrics counted more failures than the log.
+        is_lower_bound = has_probe_failed and permille < impact.permille
+        if is_lower_bound and failed <= impact.failed:
+            return impact  # Request metrics counted more failures than the log.
         return replace(
-            felt if not felt.is_kept else UserImpact(),
+            impact if not impact.is_kept else UserImpact(),
             subject=subject,
             permille=permille,
             failed=failed,
-            asked=max(requests, failed),
+            requests=max(requests, failed),
             is_counted=True,
             is_lower_bound=is_lower_bound,
             is_probe_only=False,

@@ -55,7 +55,7 @@ def with_walked_cause(suspect: SuspectedCause, findings: Sequence[ShownFinding])
     found = walk.cause if walk is not None else None
     if found is None or found.check not in walk_causes.WALK_CAUSES.keys() - _WORDED_BY_MANAGER:
         return suspect
-    has_own = suspect.finding or suspect.change_kind or suspect.complaint
+    has_own = suspect.finding or suspect.change_kind or suspect.orchestrator_finding
     # Without a login, only the log of a caller shows what is wrong with a managed dependency.
     is_met = (
         suspect.service in found.services
@@ -65,7 +65,7 @@ def with_walked_cause(suspect: SuspectedCause, findings: Sequence[ShownFinding])
     if has_own or not (is_met or _is_about(found, suspect)):
         return suspect
     # The manager may confirm that the service is down, while the reason is only suspected.
-    is_vague = suspect.kind in _VAGUE_KINDS and not (suspect.told or suspect.is_confirmed)
+    is_vague = suspect.kind in _VAGUE_KINDS and not (suspect.cause_id or suspect.is_confirmed)
     if not (found.is_confirmed or is_vague):
         return suspect
     is_likely = bool(found.services) and (found.is_confirmed or suspect.permille >= WALKED_PERMILLE)

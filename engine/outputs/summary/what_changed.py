@@ -57,7 +57,7 @@ _COMPARED_NAMES: dict[str, str] = {
 
 def what_changed(
     incident: IncidentLifecycleState,
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     history: ChangeHistory,
     suspects: Sequence[SuspectedCause],
     since_ms: int,
@@ -66,9 +66,9 @@ def what_changed(
 
     ``suspects`` are the incident's suspected causes, most likely first.
     """
-    services = _related_services(incident, machine.manifest, suspects, history.groups)
-    cited = cited_changes(incident, machine.genesis.f)
-    nodes = {it.place for it in machine.manifest.service if it.name in services}
+    services = _related_services(incident, state_machine.manifest, suspects, history.groups)
+    cited = cited_changes(incident, state_machine.genesis.f)
+    nodes = {it.node for it in state_machine.manifest.service if it.name in services}
     related = [
         it
         for it in history.changes
@@ -109,7 +109,7 @@ def what_changed(
         excluded=tuple(it for it in history.groups if it not in services),
         omitted=max(0, len(others) - MAX_OTHERS),
         quiet_ms=quiet_ms,
-        unseen=tuple(_unseen(services, history, machine.manifest))[:MAX_UNSEEN],
+        unseen=tuple(_unseen(services, history, state_machine.manifest))[:MAX_UNSEEN],
         unrelated=sum(it.live_ms >= since_ms - quiet_ms for it in elsewhere) if quiet_ms else 0,
         reminders=undo_reminders(blamed, history.changes),
         compared=_compared(services, nodes, history, since_ms - quiet_ms) if quiet_ms else (),

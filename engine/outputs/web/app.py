@@ -207,13 +207,13 @@ class WebApp:
         if len(request.body) > MAX_FORM_BYTES:
             return WebResponse(413)
         query = urlencode(request.query).rstrip("=")
-        asked = IncidentPageRequest(
+        page_request = IncidentPageRequest(
             request.method, request.name, query, request.origin, request.body
         )
-        shown = site.respond(asked, request.now_ms, now_s)
+        shown = site.respond(page_request, request.now_ms, now_s)
         if shown.status != 200:
             return WebResponse(shown.status, shown.html, headers=shown.headers)
-        current = partial(self._linked_page, site, request, asked, site.new_nonce())
+        current = partial(self._linked_page, site, request, page_request, site.new_nonce())
         if request.is_stream:
             return WebResponse(200, updates=current, has_session=request.session is not None)
         content = await current()
@@ -221,11 +221,11 @@ class WebApp:
         return WebResponse(200, html)
 
     async def _linked_page(
-        self, site: Site, request: WebRequest, asked: IncidentPageRequest, nonce: str
+        self, site: Site, request: WebRequest, page_request: IncidentPageRequest, nonce: str
     ) -> Page | None:
         """Return the page behind a link, with the engine's view of its incident if there is one."""
         view = None
-        number, buttons = site.incident_of(asked.link, self.clock.unix_ms()), ""
+        number, buttons = site.incident_of(page_request.link, self.clock.unix_ms()), ""
         session = request.session and self._session_of(request)
         if number and (state := await self.feed.state()) is not None and not self.feed.warning:
             with suppress(QueryFailed):
@@ -234,7 +234,7 @@ class WebApp:
                 buttons = controls.incident_controls(session, view.row, state)
         if view is not None and session is None:
             view = view._replace(services=())
-        content = site.page(asked, self.clock.unix_ms(), nonce, view, buttons)
+        content = site.page(page_request, self.clock.unix_ms(), nonce, view, buttons)
         return content and content._replace(has_navigation=session is not None)
 
 

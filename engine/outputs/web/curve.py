@@ -37,14 +37,14 @@ class FailureRateCurve(msgspec.Struct, frozen=True, omit_defaults=True):
         # clock catches up.
         if not self.failing or at_ms < self.begins_ms:
             return FailureRateCurve(at_ms - at_ms % STEP_MS, STEP_MS, (permille,))
-        place = (at_ms - self.begins_ms) // self.step_ms
-        if place < len(self.failing) - 1:
+        index = (at_ms - self.begins_ms) // self.step_ms
+        if index < len(self.failing) - 1:
             return self  # The clock was set back slightly.
-        if place >= 2 * MAX_POINTS:
+        if index >= 2 * MAX_POINTS:
             return self._coarser().after(at_ms, permille)
-        gap = (UNKNOWN,) * (place - len(self.failing))
+        gap = (UNKNOWN,) * (index - len(self.failing))
         grown = FailureRateCurve(
-            self.begins_ms, self.step_ms, (*self.failing[:place], *gap, permille)
+            self.begins_ms, self.step_ms, (*self.failing[:index], *gap, permille)
         )
         return grown if len(grown.failing) <= MAX_POINTS else grown._coarser()
 
@@ -62,13 +62,13 @@ class FailureRateCurve(msgspec.Struct, frozen=True, omit_defaults=True):
     def stretches(self) -> Iterator[tuple[int, tuple[int, ...]]]:
         """Yield the start index and values of each contiguous measured segment."""
         begins, found = 0, list[int]()
-        for place, permille in enumerate((*self.failing, UNKNOWN)):
+        for index, permille in enumerate((*self.failing, UNKNOWN)):
             if permille != UNKNOWN:
                 found.append(permille)
                 continue
             if found:
                 yield begins, tuple(found)
-            begins, found = place + 1, []
+            begins, found = index + 1, []
 
 
 def _mean_of_known(pair: tuple[int, ...]) -> int:

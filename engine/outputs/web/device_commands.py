@@ -56,7 +56,7 @@ def read_device_command(
 def role_objection(command: DeviceCommand, submission: Submission, config: Genesis) -> str:
     """Return why the role of the device's operator does not allow ``command``, or ""."""
     amendments = amendments_of(config)
-    role = amendments.duties.get(amendments.operator_of(submission.author))
+    role = amendments.roles.get(amendments.operator_of(submission.author))
     if role is OperatorRole.ANSWER and not isinstance(command, IncidentAcknowledged):
         return "This needs the role responder, but your role is observer."
     return ""

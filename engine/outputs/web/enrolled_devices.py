@@ -27,7 +27,7 @@ class EnrolledDevices:
     def config(self) -> Genesis | None:
         """Return the newest epoch configuration, or None if there is no valid one after the genesis."""
         try:
-            found = self._paths.charters.stat()
+            found = self._paths.epoch_configs.stat()
         except OSError:
             return None
         version = (found.st_ino, found.st_mtime_ns, found.st_size)
@@ -35,7 +35,9 @@ class EnrolledDevices:
             self._version, self._config = version, None
             try:
                 genesis = read_genesis(self._paths.genesis)
-                self._config = read_epoch_configs(self._paths.charters, genesis, self._verifier)[-1]
+                self._config = read_epoch_configs(
+                    self._paths.epoch_configs, genesis, self._verifier
+                )[-1]
             except Malformed as error:
                 log.warning("devices_not_readable", why=str(error))
         return self._config

@@ -30,7 +30,7 @@ class AnswerPendingError(QueryFailed):
 class _CachedAnswer(NamedTuple):
     newest: asyncio.Task[Any]
     previous: asyncio.Task[Any] | None
-    asked_s: float
+    requested_s: float
 
 
 class EngineFeed:
@@ -101,14 +101,14 @@ class EngineFeed:
         cached, now_s = self._answers.pop(query, None), self._now_s()
         if cached is None or _is_due(cached, now_s, max_age_s):
             # An answer that nobody has renewed for long must not be shown as current.
-            is_recent = cached is not None and now_s - cached.asked_s < max_age_s + LINGER_S
+            is_recent = cached is not None and now_s - cached.requested_s < max_age_s + LINGER_S
             previous = cached.newest if cached is not None and is_recent else None
             cached = _CachedAnswer(asyncio.create_task(answer()), previous, now_s)
         self._answers[query] = cached
         if len(self._answers) > MAX_CACHED_ANSWERS:
             self._answers.pop(next(iter(self._answers)))
         wait_s = FIRST_ANSWER_TIMEOUT_S if cached.previous is None else 0.2
-        await asyncio.wait([cached.newest], timeout=max(0.0, cached.asked_s + wait_s - now_s))
+        await asyncio.wait([cached.newest], timeout=max(0.0, cached.requested_s + wait_s - now_s))
         finished = cached.newest if cached.newest.done() else cached.previous
         if finished is None:
             raise AnswerPendingError("the engine has not answered yet")
@@ -177,4 +177,4 @@ def _is_due(cached: _CachedAnswer, now_s: float, max_age_s: float) -> bool:
     if not cached.newest.done():
         return False
     has_failed = isinstance(cached.newest.result(), QueryFailed)
-    return now_s - cached.asked_s >= (min(1.0, max_age_s) if has_failed else max_age_s)
+    return now_s - cached.requested_s >= (min(1.0, max_age_s) if has_failed else max_age_s)

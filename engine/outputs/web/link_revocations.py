@@ -37,7 +37,7 @@ class LinkRevocations:
     def count(self, person: str) -> int | None:
         """Return how often the person's links were revoked, or None if that cannot be read."""
         try:
-            version = (_version_of(self._file), _version_of(self._paths.charters))
+            version = (_version_of(self._file), _version_of(self._paths.epoch_configs))
             if version != self._version:
                 self._counts = self._revoked_by_name() + self._revoked_operators()
                 self._version = version
@@ -62,10 +62,10 @@ class LinkRevocations:
             raise Malformed(f"{self._file} is damaged; {_REPAIR}") from None
 
     def _revoked_operators(self) -> Counter[str]:
-        if not self._paths.charters.exists():
+        if not self._paths.epoch_configs.exists():
             return Counter()
         genesis = read_genesis(self._paths.genesis)
-        epochs = read_epoch_configs(self._paths.charters, genesis, Ed25519Verifier())
+        epochs = read_epoch_configs(self._paths.epoch_configs, genesis, Ed25519Verifier())
         return Counter(
             name.casefold()
             for before, after in pairwise(epochs)

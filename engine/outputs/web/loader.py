@@ -145,10 +145,10 @@ class PageLoader:
 
     async def history(self, request: WebRequest) -> Page:
         """Return the history page for the period ``days``."""
-        feed, asked = self._feed, request.query.get("days")
+        feed, requested_days = self._feed, request.query.get("days")
         if await feed.state() is None:
             return self._without_engine("history")
-        days = next((it for it in PERIODS if str(it) == asked), DEFAULT_PERIOD)
+        days = next((it for it in PERIODS if str(it) == requested_days), DEFAULT_PERIOD)
         try:
             history = await feed.ask(feed.queries.history, HistoryQuery(days), 30)
         except AnswerPendingError:

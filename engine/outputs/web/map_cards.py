@@ -35,24 +35,25 @@ def sites_card(state: ScreenState) -> str:
     count = min(MAX_UNFOLDED, max(UNFOLDED, sum(it.health is Health.BROKEN for it in sites)))
     rows = [_site(state, it) for it in sites]
     label = f"More sites: {state_counts(it.health for it in sites[count:])}"
-    return card("Sites", _folded(rows, count, "sites", label))
+    return card("Sites", _collapsible_list(rows, count, "sites", label))
 
 
 def work_card(state: ScreenState) -> str:
     """Render the workers, queues and jobs, failing ones first, or nothing if there are none."""
     rows = [_work(it, state.at_ms) for it in work_in_order(state)]
     return card(
-        "Background work", _folded(rows, MAX_UNFOLDED, "sites", f"{len(rows) - MAX_UNFOLDED} more")
+        "Background work",
+        _collapsible_list(rows, MAX_UNFOLDED, "sites", f"{len(rows) - MAX_UNFOLDED} more"),
     )
 
 
 def map_card(state: ScreenState) -> str:
     """Render the map as trees, or nothing if the fleet has no sites."""
     trees = [_tree(state, it) for it in trees_in_order(state)] if state.sites else []
-    return card("Map", _folded(trees, UNFOLDED, "tree", f"{len(trees) - UNFOLDED} more"))
+    return card("Map", _collapsible_list(trees, UNFOLDED, "tree", f"{len(trees) - UNFOLDED} more"))
 
 
-def _folded(entries: Sequence[str], count: int, css_class: str, label: str) -> str:
+def _collapsible_list(entries: Sequence[str], count: int, css_class: str, label: str) -> str:
     first, rest = (items(it, f"rows {css_class}") for it in (entries[:count], entries[count:]))
     return first + (rest and f"<details><summary>{label}</summary>{rest}</details>")
 

@@ -33,7 +33,7 @@ class IncidentPageData(msgspec.Struct, frozen=True, omit_defaults=True):
     """The name of the user-facing function that the curve measures."""
     curve: FailureRateCurve = FailureRateCurve()
     called: tuple[PagingEvent, ...] = ()
-    said: tuple[ResponderNote, ...] = ()
+    notes: tuple[ResponderNote, ...] = msgspec.field(name="said", default=())
     known_ms: int = 0
     """Time of the engine's last status report while the notification was current."""
 
@@ -54,7 +54,7 @@ class IncidentPageStore:
         That function returns empty bytes if nothing is saved.
         """
         self._read = read
-        self._standing: dict[str, IncidentPageData] = {}
+        self._open_pages: dict[str, IncidentPageData] = {}
         self._kept: dict[str, SavedPageData] = {}
         self._recent = FailureRateCurve()
         self.known_ms = 0
@@ -62,8 +62,8 @@ class IncidentPageStore:
 
     def find(self, name: str) -> IncidentPageData | None:
         """Return the page data of the notification ``name``, or None if it is not stored."""
-        if name in self._standing:
-            return self._standing[name]
+        if name in self._open_pages:
+            return self._open_pages[name]
         try:
             data = self._read(name)
             return msgspec.json.decode(data, type=IncidentPageData) if data else None
@@ -73,14 +73,14 @@ class IncidentPageStore:
     @property
     def open_ones(self) -> list[IncidentPageData]:
         """The pages of all open notifications, most urgent first."""
-        found = [it for it in self._standing.values() if not it.message.is_over]
+        found = [it for it in self._open_pages.values() if not it.message.is_over]
         return sorted(found, key=lambda it: -it.message.stage.rank)
 
     def step(
         self, messages: Iterable[NotificationMessage], situation: EngineStatusReport, now_ms: int
     ) -> None:
         """Update the pages from the current notifications and the engine's status."""
-        users, standing = situation.users, dict[str, IncidentPageData]()
+        users, open_pages = situation.users, dict[str, IncidentPageData]()
         if users is not None:
             self._recent = self._recent.after(situation.at_ms, users.failing).last(BEFORE_POINTS)
         for message in messages:
@@ -96,50 +96,50 @@ class IncidentPageStore:
                 )
             if message.acknowledged and message.acknowledged != sheet.message.acknowledged:
                 sheet = _with_acknowledgement(sheet, message.acknowledged, "", now_ms)
-            standing[message.name] = replace(sheet, message=message, known_ms=situation.at_ms)
+            open_pages[message.name] = replace(sheet, message=message, known_ms=situation.at_ms)
         # Assign last, so that the previous state is kept if reading from disk fails.
-        self._standing, self.known_ms = standing, situation.at_ms
+        self._open_pages, self.known_ms = open_pages, situation.at_ms
 
-    def call(self, way: str, name: str, now_ms: int, person: str = "") -> None:
+    def call(self, channel: str, name: str, now_ms: int, person: str = "") -> None:
         """Record on a notification's web page that someone was paged, on which channel and, if known, who."""
-        if (sheet := self._standing.get(name)) is not None:
-            called = (*sheet.called, PagingEvent(now_ms, way, person))[-MAX_LIST_ENTRIES:]
-            self._standing[name] = replace(sheet, called=called)
+        if (sheet := self._open_pages.get(name)) is not None:
+            called = (*sheet.called, PagingEvent(now_ms, channel, person))[-MAX_LIST_ENTRIES:]
+            self._open_pages[name] = replace(sheet, called=called)
 
     def answer(self, answer: NotificationResponse, now_ms: int) -> None:
         """Record a person's note or acknowledgement on the notification's web page."""
-        sheet = self._standing.get(answer.message)
+        sheet = self._open_pages.get(answer.message)
         if sheet is None:
             return
         if answer.text:
-            said = (*sheet.said, ResponderNote(f"{answer.person}: {answer.text}", now_ms))[
+            notes = (*sheet.notes, ResponderNote(f"{answer.person}: {answer.text}", now_ms))[
                 -MAX_LIST_ENTRIES:
             ]
-            sheet = replace(sheet, said=said)
+            sheet = replace(sheet, notes=notes)
         else:
-            sheet = _with_acknowledgement(sheet, answer.person, answer.way, now_ms)
-        self._standing[answer.message] = sheet
+            sheet = _with_acknowledgement(sheet, answer.person, answer.channel, now_ms)
+        self._open_pages[answer.message] = sheet
 
     def due(self, now_ms: int) -> Iterator[tuple[str, bytes]]:
         """Yield the name and encoded data of each page that should be saved now."""
-        for name in self._kept.keys() - self._standing.keys():
+        for name in self._kept.keys() - self._open_pages.keys():
             del self._kept[name]
-        for name, sheet in self._standing.items():
+        for name, sheet in self._open_pages.items():
             kept = self._kept.get(name)
-            if kept is None or _is_worth_writing(sheet, kept, now_ms):
+            if kept is None or _needs_writing(sheet, kept, now_ms):
                 self._kept[name] = SavedPageData(sheet, now_ms)
                 yield name, msgspec.json.encode(sheet)
 
 
 def _with_acknowledgement(
-    sheet: IncidentPageData, person: str, way: str, now_ms: int
+    sheet: IncidentPageData, person: str, channel: str, now_ms: int
 ) -> IncidentPageData:
     """Add an acknowledgement to a web page's data, unless it already arrived through another channel."""
     # An acknowledgement that follows a new page counts as a new one.
     last = sheet.called[-1] if sheet.called else PagingEvent(0, "")
     if last.answered and last.person == person and last.at_ms >= sheet.message.since_ms:
         return sheet
-    answered = PagingEvent(now_ms, way, person, answered=True)
+    answered = PagingEvent(now_ms, channel, person, answered=True)
     return replace(sheet, called=(*sheet.called, answered)[-MAX_LIST_ENTRIES:])
 
 
@@ -147,7 +147,7 @@ def _should_extend_curve(message: NotificationMessage, at_ms: int) -> bool:
     return not message.ended_ms or at_ms - message.ended_ms < AFTERWARDS_MS
 
 
-def _is_worth_writing(sheet: IncidentPageData, kept: SavedPageData, now_ms: int) -> bool:
+def _needs_writing(sheet: IncidentPageData, kept: SavedPageData, now_ms: int) -> bool:
     if _essential_fields(sheet) != _essential_fields(kept.sheet):
         return True
     is_due = now_ms - kept.at_ms >= SAVE_INTERVAL_MS
@@ -157,4 +157,4 @@ def _is_worth_writing(sheet: IncidentPageData, kept: SavedPageData, now_ms: int)
 def _essential_fields(sheet: IncidentPageData) -> tuple[object, ...]:
     """Return the fields whose changes must be saved immediately."""
     message = sheet.message
-    return message.stage, message.keys, message.acknowledged, sheet.called, sheet.said
+    return message.stage, message.keys, message.acknowledged, sheet.called, sheet.notes

@@ -32,7 +32,7 @@ class IncidentWebPages:
 
     def __init__(
         self,
-        tell: NotifyConfig,
+        notify: NotifyConfig,
         key: Path,
         journal: DeliveryJournal,
         take: Callable[[NotificationResponse], None],
@@ -48,14 +48,14 @@ class IncidentWebPages:
         self._sheets = IncidentPageStore(journal.sheet)
         revocations = LinkRevocations(paths).count if paths is not None else None
         self._links = PageLinkSigner(
-            tell.public_url, lambda: load_or_create_link_key(key), revocations
+            notify.public_url, lambda: load_or_create_link_key(key), revocations
         )
-        site = Site(tell.public_url, self._links, self._sheets, take, token_hex, zone_of(tell))
+        site = Site(notify.public_url, self._links, self._sheets, take, token_hex, zone_of(notify))
         self.site = site
-        host, _, port = tell.listen.rpartition(":")
+        host, _, port = notify.listen.rpartition(":")
         app = None
         if paths is not None:
-            app = WebApp(paths, clock, tell.public_url, zone_of(tell), site)
+            app = WebApp(paths, clock, notify.public_url, zone_of(notify), site)
             device_routes.install(app)
         self.server = PageServer(app or site, clock, host.strip("[]"), int(port))
 
@@ -77,9 +77,9 @@ class IncidentWebPages:
         """
         return replace(message, url=self._links.of(message, person, self._clock.unix_ms()))
 
-    def call(self, way: str, message: NotificationMessage, person: str = "") -> None:
+    def call(self, channel: str, message: NotificationMessage, person: str = "") -> None:
         """Record on a notification's web page that someone was paged, on which channel and, if known, who."""
-        self._sheets.call(way, message.name, self._clock.unix_ms(), person)
+        self._sheets.call(channel, message.name, self._clock.unix_ms(), person)
 
     def answer(self, answer: NotificationResponse) -> None:
         """Record a person's response on the web page, whichever channel it came from."""

@@ -70,7 +70,7 @@ def notification_page(
     """Return the page of one notification. ``live`` is the engine's current view of its incident."""
     message = sheet.message
     known = [it.text for it in live.brief.notes] if live is not None else []
-    notes = [it for it in sheet.said if not any(it.text.endswith(note) for note in known)]
+    notes = [it for it in sheet.notes if not any(it.text.endswith(note) for note in known)]
     extras = PageExtras(
         controls,
         _response_forms(message, reader) + ("" if live else _approval_hint(message, zone)),
@@ -191,9 +191,11 @@ def _impact_figure(sheet: IncidentPageData, zone: tzinfo | None) -> str:
     requests = request_name(sheet.subject)
     step = format_time_span(curve.step_ms)
     caption = f"{format_user_share(curve.worst)} of {requests} failed in the worst {step}"
-    told = capitalize_first(to_plain_line(caption if curve.worst else f"no {requests} failed"))
-    picture = render_curve_svg(curve, message.since_ms, message.ended_ms, told, zone)
-    return f"<figure><figcaption>{text(told)}</figcaption>{picture}</figure>"
+    description = capitalize_first(
+        to_plain_line(caption if curve.worst else f"no {requests} failed")
+    )
+    picture = render_curve_svg(curve, message.since_ms, message.ended_ms, description, zone)
+    return f"<figure><figcaption>{text(description)}</figcaption>{picture}</figure>"
 
 
 def _facts(message: NotificationMessage, zone: tzinfo | None) -> str:

@@ -37,7 +37,7 @@ from engine.outputs.web.layout import (
 )
 from engine.outputs.web.overview_page import change_list, incident_card, traffic_figures
 from engine.stream.findings import ShownFinding
-from engine.stream.log_repeats import folded
+from engine.stream.log_repeats import collapse_repeats
 from engine.stream.queries import LogEntry, LogPage, ServiceDetails
 from engine.stream.service_names import service_label
 from engine.stream.state import ChangeRow, LinkRow, ScreenState, ServiceRow
@@ -71,9 +71,9 @@ def service_page(
         row.worked_on or row.note,
         *(f"{label} {it}" for label, it in traffic_figures(state, row) if it != NOT_MEASURED),
         row.release and f"release {row.release}",
-        row.mended_by and f"managed by {row.mended_by}",
+        row.managed_by and f"managed by {row.managed_by}",
         row.role,
-        f"on node {row.place}" if row.place and not row.service else "",
+        f"on node {row.node_name}" if row.node_name and not row.service else "",
     )
     incidents = (
         incident_card(it, state, zone)
@@ -157,7 +157,7 @@ def _log(view: ServiceView, zone: tzinfo | None) -> str:
     empty = view.log.empty_reason or ("No line matches." if view.log_filter else "No lines yet.")
     # Lines that match a filter need not be adjacent in the log.
     entries = view.log.lines if view.log_filter else tuple(_with_traceback_levels(view.log.lines))
-    lines = "".join(_log_line(it, zone) for _, it in folded(entries))
+    lines = "".join(_log_line(it, zone) for _, it in collapse_repeats(entries))
     lines = lines or paragraph(empty, "hint")
     return (
         '<form class="filter" role="search" action="service#log">'

@@ -105,30 +105,30 @@ class Site:
         self._fresh = fresh
         self._zone = zone
         # Separate rate limits keep requests with invalid links from locking out valid ones.
-        self._strangers = TokenBucket(5, 20, 0)
+        self._invalid_link_limiter = TokenBucket(5, 20, 0)
         self._readers = TokenBucket(20, 100, 0)
         self._answers = TokenBucket(0.5, 20, 0)
 
     def respond(
-        self, asked: IncidentPageRequest, now_ms: int, monotonic_s: float
+        self, page_request: IncidentPageRequest, now_ms: int, monotonic_s: float
     ) -> IncidentPageResponse:
         """Return the response to a request. Only a POST can change anything."""
-        opened = self._links.read(asked.link, now_ms)
+        opened = self._links.read(page_request.link, now_ms)
         if opened is None:
             return (
                 NOT_FOUND_RESPONSE
-                if self._strangers.take(monotonic_s)
+                if self._invalid_link_limiter.take(monotonic_s)
                 else IncidentPageResponse(429)
             )
-        bucket = self._answers if asked.method == "POST" else self._readers
+        bucket = self._answers if page_request.method == "POST" else self._readers
         if not bucket.take(monotonic_s):
             html = render_notice_page("Too many requests", "Try again in a few seconds.")
             return IncidentPageResponse(429, html, {"Retry-After": "5"})
-        if asked.method == "POST":
-            return self._answer(opened, asked, now_ms)
-        if asked.method not in ("GET", "HEAD"):
+        if page_request.method == "POST":
+            return self._answer(opened, page_request, now_ms)
+        if page_request.method not in ("GET", "HEAD"):
             return IncidentPageResponse(405, "", {"Allow": "GET, HEAD, POST"})
-        if (content := self.page(asked, now_ms, self._fresh())) is not None:
+        if (content := self.page(page_request, now_ms, self._fresh())) is not None:
             return IncidentPageResponse(200, render_page(content))
         return _EXPIRED_RESPONSE if opened.message == ALL else _GONE_RESPONSE
 
@@ -144,7 +144,7 @@ class Site:
 
     def page(
         self,
-        asked: IncidentPageRequest,
+        page_request: IncidentPageRequest,
         now_ms: int,
         nonce: str,
         live: IncidentView | None = None,
@@ -154,7 +154,7 @@ class Site:
 
         ``live`` is the engine's view of the incident that ``incident_of`` names.
         """
-        if (opened := self._links.read(asked.link, now_ms)) is None:
+        if (opened := self._links.read(page_request.link, now_ms)) is None:
             return None
         if opened.message == ALL:
             return self._all(opened, now_ms) if opened.person else None
@@ -163,7 +163,7 @@ class Site:
         message = sheet.message
         if live is not None and 0 < message.ended_ms < live.opened_ms:
             live, controls = None, ""  # A new ledger has reused the number.
-        writes = asked.query == "note" and bool(opened.person) and not message.is_over
+        writes = page_request.query == "note" and bool(opened.person) and not message.is_over
         reader = PageViewer(opened.person, opened.is_late, nonce, writes)
         return notification_page(sheet, reader, now_ms, self._zone, live, controls)
 
@@ -186,7 +186,7 @@ class Site:
     # --- form submissions -------------------------------------------------------------------------
 
     def _answer(
-        self, opened: VerifiedLink, asked: IncidentPageRequest, now_ms: int
+        self, opened: VerifiedLink, page_request: IncidentPageRequest, now_ms: int
     ) -> IncidentPageResponse:
         if not opened.person or opened.message == ALL:
             why = (
@@ -194,7 +194,7 @@ class Site:
                 "notify link NAME"
             )
             return IncidentPageResponse(403, render_notice_page("Nothing was changed", why))
-        if asked.origin.lower() != self._origin:
+        if page_request.origin.lower() != self._origin:
             why = f"Respond on the incident page itself, at {self._origin}"
             return IncidentPageResponse(403, render_notice_page("Nothing was changed", why))
         sheet = self._sheets.find(opened.message)
@@ -202,13 +202,13 @@ class Site:
             return IncidentPageResponse(
                 409, render_notice_page("Nothing was changed", "The incident is already closed.")
             )
-        answer = _parse_response_form(asked.form, opened)
+        answer = _parse_response_form(page_request.form, opened)
         if answer is None:
             return IncidentPageResponse(
                 400, render_notice_page("Nothing was changed", "Go back and write a note.")
             )
         self._take(answer)
-        return IncidentPageResponse(303, "", {"Location": asked.link})
+        return IncidentPageResponse(303, "", {"Location": page_request.link})
 
 
 def _parse_response_form(form: bytes, opened: VerifiedLink) -> NotificationResponse | None:

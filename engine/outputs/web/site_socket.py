@@ -69,7 +69,7 @@ async def serve_site(path: Path, site: Site, clock: Clock) -> None:
     decoder: msgspec.json.Decoder[_Call] = msgspec.json.Decoder(_Call)
     slots = asyncio.Semaphore(MAX_CLIENTS)
 
-    async def attend(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def handle_connection(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         if slots.locked():
             return
         with suppress(OSError, ValueError, msgspec.DecodeError):
@@ -78,7 +78,7 @@ async def serve_site(path: Path, site: Site, clock: Clock) -> None:
                 writer.write(msgspec.json.encode(reply) + b"\n")
                 await writer.drain()
 
-    async with serve_socket(path, attend, MAX_MESSAGE_BYTES, shared=True):
+    async with serve_socket(path, handle_connection, MAX_MESSAGE_BYTES, shared=True):
         await asyncio.Event().wait()
 
 
@@ -89,10 +89,10 @@ class RemoteSite(Site):
         self._path = path
 
     def respond(
-        self, asked: IncidentPageRequest, now_ms: int, monotonic_s: float
+        self, page_request: IncidentPageRequest, now_ms: int, monotonic_s: float
     ) -> IncidentPageResponse:
         """Return the notifier's response to a request."""
-        return self._call(_Respond(asked)).response or _UNAVAILABLE
+        return self._call(_Respond(page_request)).response or _UNAVAILABLE
 
     def new_nonce(self) -> str:
         """Return a nonce for the forms of one page."""
@@ -104,14 +104,14 @@ class RemoteSite(Site):
 
     def page(
         self,
-        asked: IncidentPageRequest,
+        page_request: IncidentPageRequest,
         now_ms: int,
         nonce: str,
         live: IncidentView | None = None,
         controls: str = "",
     ) -> Page | None:
         """Return the current page behind a link, or None if there is none."""
-        return self._call(_Render(asked, nonce, live, controls)).page
+        return self._call(_Render(page_request, nonce, live, controls)).page
 
     def _call(self, call: _Call) -> _Reply:
         try:

@@ -73,7 +73,7 @@ class BlockClientHandler(ActionHandler[GenericAction]):
             else:
                 block = self._reported(action)
                 context.begin()
-                self._limit.record(_LIMIT_NAME, context.order)
+                self._limit.record(_LIMIT_NAME, context.action_id)
                 await firewall.block(block, block_seconds(action))
         except StateUnavailableError:
             return "the firewall rejected the change"  # The tool's message may have the address.

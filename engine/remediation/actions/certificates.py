@@ -44,7 +44,7 @@ class FreshReading(NamedTuple):
 
     target: ServiceTarget
     files: ServiceFiles
-    generation: InstanceId | None
+    process_instance: InstanceId | None
 
 
 class CertificateAccess(NamedTuple):
@@ -74,11 +74,11 @@ class CertificateAccess(NamedTuple):
         """Read the files again, and return the fix that they allow now, the reload and the process."""
         if service not in self.bindings:
             raise ActionRefusedError("no resource is configured for the service on this machine")
-        target, files, generation = await self.read(service)
+        target, files, process_instance = await self.read(service)
         remedy = await asyncio.to_thread(
             find_replacement, known.served, known.earlier, target, files, self.clock.unix_ms()
         )
-        return remedy, Reload(self.bindings[service], target, files), generation
+        return remedy, Reload(self.bindings[service], target, files), process_instance
 
     async def served(self, service: str) -> list[tuple[Certificate, ...]]:
         """Return the chain that each endpoint of ``service`` presents in a new handshake."""
@@ -121,9 +121,11 @@ class ReloadServiceHandler(ActionHandler[ReloadService]):
                 restore = _put_back(action.service, remedy, reload.files)
                 context.begin()
                 reversal.callback(restore.reverse)
-                restore.apply(directory_for_copies(access.directory / "replaced", context.order))
+                restore.apply(
+                    directory_for_copies(access.directory / "replaced", context.action_id)
+                )
             await reload.check()
-            self._log.record(_reloads(action), context.order)
+            self._log.record(_reloads(action), context.action_id)
             reversal.pop_all()
         context.begin()
         return await reload.apply(context)
@@ -144,8 +146,8 @@ class ReloadServiceHandler(ActionHandler[ReloadService]):
         for known in access.known(action.service):
             if known.fix.replacement != action.certificate:
                 continue
-            remedy, reload, generation = await access.confirm(action.service, known)
-            if generation != action.generation:
+            remedy, reload, process_instance = await access.confirm(action.service, known)
+            if process_instance != action.process_instance:
                 raise ActionRefusedError("the service has restarted since the plan was made")
             if remedy is not None and remedy.fix == known.fix:
                 return remedy, reload
@@ -174,7 +176,7 @@ class RenewCertificateHandler(ActionHandler[RenewCertificate]):
         async with self._one_renewal:
             known = await self._plan(action)
             # A failed attempt counts towards the authority's limits too.
-            if not self._log.record(_renewals(known), context.order):
+            if not self._log.record(_renewals(known), context.action_id):
                 raise ActionRefusedError("the renewal cannot be recorded. Free some disk space")
             context.begin()
             result = await tools.run(

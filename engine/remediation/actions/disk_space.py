@@ -112,7 +112,7 @@ class FreeDiskSpaceHandler(ActionHandler[FreeDiskSpace]):
         log.warning(
             "files_deleted", mount=listing.mount, what=pluralize(len(files), "file"), size=total
         )
-        if not self._log.record(_target(listing), context.order, files):
+        if not self._log.record(_target(listing), context.action_id, files):
             log.warning("deletion_not_recorded", files=[it for it, _ in files])
 
 

@@ -76,8 +76,8 @@ class ReplicaFinder:
             ActionRefusedError: A fresh reading does not show that.
         """
         container = await self.container(action)
-        status = await self._reader.look(action.service)
-        if status is None or status.generation != action.generation:
+        status = await self._reader.poll(action.service)
+        if status is None or status.process_instance != action.process_instance:
             raise ActionRefusedError("the process instance has changed since the plan was made")
         now_ms, report = self._clock.unix_ms(), self._report()
         is_current = report is not None and now_ms - report.at_ms < MAX_REPORT_AGE_MS
@@ -95,7 +95,7 @@ class ReplicaFinder:
 
     async def start_failure(self, action: _Action) -> str:
         """Return why the replica does not count as started again, or an empty string."""
-        status = await self._reader.look(action.service)
+        status = await self._reader.poll(action.service)
         if status is not None and status.alive and self.binding(action).replaces_replicas:
             is_there = any(it.name == action.replica.name for it in status.replicas)
             return "the replica was not replaced" if is_there else ""
@@ -107,7 +107,7 @@ class ReplicaFinder:
 
     async def drain_failure(self, action: _Action) -> str:
         """Return why the replica does not count as drained, or an empty string."""
-        status = await self._reader.look(action.service)
+        status = await self._reader.poll(action.service)
         health = {it.name: it.health for it in (status.replicas if status else ())}
         if health.get(action.replica.name) is not ReplicaHealth.DRAINED:
             return "the replica is not out of rotation"
@@ -136,7 +136,7 @@ class RestartReplicaHandler(ActionHandler[RestartReplica]):
     async def apply(self, action: RestartReplica, context: ActionContext) -> str:
         """Restart the container."""
         container = await self._finder.failing_container(action)
-        self._limit.record(action.service, context.order)
+        self._limit.record(action.service, context.action_id)
         return await replica_module(self._finder.binding(action)).restart_replica(
             container, context
         )

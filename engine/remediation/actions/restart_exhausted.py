@@ -42,15 +42,15 @@ class RestartExhaustedHandler(ActionHandler[GenericAction]):
     async def apply(self, action: GenericAction, context: ActionContext) -> str:
         """Restart the service."""
         restart = RestartService(action.service, await self._instance(action))
-        self._limit.record(action.service, context.order)
+        self._limit.record(action.service, context.action_id)
         return await restart_by_orchestrator(self._bindings[action.service], restart, context)
 
     async def verify(self, action: GenericAction) -> str:
         """Check that a new process is up. The agents verify that the failing routes recover."""
-        status = await self._reader.look(action.service)
-        if status is None or status.generation is None or not status.alive:
+        status = await self._reader.poll(action.service)
+        if status is None or status.process_instance is None or not status.alive:
             return "the service did not start"
-        is_same = instance_digest(status.generation) == action.precondition
+        is_same = instance_digest(status.process_instance) == action.precondition
         if is_same and self._reader.names_runs(action.service):
             return "the old process still runs"
         life = status.life
@@ -60,9 +60,9 @@ class RestartExhaustedHandler(ActionHandler[GenericAction]):
     async def _instance(self, action: GenericAction) -> InstanceId:
         if action.service not in self._bindings:
             raise ActionRefusedError("no resource is configured for the service on this machine")
-        status = await self._reader.look(action.service)
-        if status is None or status.generation is None:
+        status = await self._reader.poll(action.service)
+        if status is None or status.process_instance is None:
             raise ActionRefusedError("the service's state cannot be read")
-        if not status.alive or instance_digest(status.generation) != action.precondition:
+        if not status.alive or instance_digest(status.process_instance) != action.precondition:
             raise ActionRefusedError("the exhausted process no longer runs")
-        return status.generation
+        return status.process_instance

@@ -126,13 +126,13 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
         was_stopped = self._reader.is_stopped(action.service) and not self._is_reversal(action)
         async with self._one_undo:
             changes = await self._changes(action)
-            copies = directory_for_copies(self._copies_dir, context.order)
+            copies = directory_for_copies(self._copies_dir, context.action_id)
             try:
                 await _to_end(_plan, changes, plan := UndoPlan(copies))
             except ActionRefusedError, OSError:
                 shutil.rmtree(copies, ignore_errors=True)
                 raise
-            instance = (await self._status(action)).generation
+            instance = (await self._status(action)).process_instance
             journal = UndoJournal(
                 str(copies), plan.steps, SystemClock().unix_ms(), instance=instance
             )
@@ -149,7 +149,7 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
         if PATH_PERMISSIONS in action.risks:
             return await self.verify(action)
         async with self._one_undo:
-            journal = read_journal(self._copies_dir / context.order)
+            journal = read_journal(self._copies_dir / context.action_id)
             if journal is None or action.service not in self._bindings:
                 return "the undo was interrupted and has no journal, so it may be partly applied"
             if journal.phase is Phase.ACTIVATED:
@@ -170,7 +170,7 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
 
     def interrupted_state(self, context: ActionContext) -> str:
         """Describe how far an interrupted undo had come, according to its journal."""
-        journal = read_journal(self._copies_dir / context.order)
+        journal = read_journal(self._copies_dir / context.action_id)
         return _INTERRUPTED_STATES[journal.phase if journal else Phase.RESTORING]
 
     async def _remaining_changes(
@@ -204,7 +204,7 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
                 await _to_end(apply_steps, journal.steps)
                 binding = self._bindings.get(action.service)
                 await _to_end(validate, changes, parts, VALIDATION_TIMEOUT_S, binding)
-                await self._reader.look(action.service)
+                await self._reader.poll(action.service)
                 if self._reader.is_stopped(action.service) and not was_stopped:
                     raise ActionRefusedError("somebody has stopped the service, so the undo ended")
                 journal.enter(Phase.ACTIVATING)
@@ -251,8 +251,13 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
         if failed := await _to_end(reverse_steps, journal.steps):
             others = f" and {len(failed) - 1} more" if failed[1:] else ""
             return f"the undo was reversed except for {failed[0]}{others}: {journal.failure}"
-        status = await self._reader.look(action.service)
-        if journal.steps and status and status.alive and status.generation != journal.instance:
+        status = await self._reader.poll(action.service)
+        if (
+            journal.steps
+            and status
+            and status.alive
+            and status.process_instance != journal.instance
+        ):
             # The service has started in between, and may have loaded files of both states.
             files = [it for it in changes if not it.part.restore.keys().isdisjoint(_HOST_KEYS)]
             try:
@@ -351,7 +356,7 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
         return [(restorer, own) for restorer, own in found if own]
 
     async def _status(self, action: RevertChange) -> ServiceStatus:
-        status = await self._reader.look(action.service)
+        status = await self._reader.poll(action.service)
         if status is None:
             raise ActionRefusedError("the service's state cannot be read")
         return status

@@ -52,7 +52,7 @@ class RunCommandHandler(ActionHandler[RunCommand]):
         found = self._settings(action)
         context.begin()
         if not action.is_undo:
-            self._limit.record(found.name, context.order)
+            self._limit.record(found.name, context.action_id)
         argv = found.undo if action.is_undo else found.run
         return await user_commands.run_change_command(
             action.service, argv, found.timeout_s, context.begun

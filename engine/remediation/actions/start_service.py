@@ -45,7 +45,7 @@ class StartServiceHandler(ActionHandler[StartService]):
             raise ActionRefusedError("no resource is configured for the service on this machine")
         if self._limit.is_reached(_limit_name(action), MAX_STARTS_PER_HOUR):
             raise ActionRefusedError(f"it was started {MAX_STARTS_PER_HOUR} times within an hour")
-        status = await self._reader.look(action.service)
+        status = await self._reader.poll(action.service)
         if status is None or status.life is None:
             raise ActionRefusedError("the service's state cannot be read")
         if status.life.state is not ProcessLifecycleState.STOPPED:
@@ -59,7 +59,7 @@ class StartServiceHandler(ActionHandler[StartService]):
     async def apply(self, action: StartService, context: ActionContext) -> str:
         """Start the service. A Kubernetes workload is scaled from zero to one pod."""
         binding = self._bindings[action.service]
-        self._limit.record(_limit_name(action), context.order)
+        self._limit.record(_limit_name(action), context.action_id)
         # Every orchestrator's restart also starts a stopped service.
         restart = RestartService(action.service, InstanceId(0, 0, ""))
         if binding.is_stopped_by_scaling:
@@ -69,7 +69,7 @@ class StartServiceHandler(ActionHandler[StartService]):
 
     async def verify(self, action: StartService) -> str:
         """Check that the orchestrator reports the service as up."""
-        status = await self._reader.look(action.service)
+        status = await self._reader.poll(action.service)
         life = status.life if status is not None and status.alive else None
         is_up = life is not None and life.state in STARTING_STATES and life.up_ms
         return "" if is_up else "the service did not start"

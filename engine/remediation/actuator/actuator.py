@@ -158,16 +158,16 @@ class Actuator:
         clock: Clock,
         *,
         retry_s: float = RETRY_S,
-        place: str = "",
+        node: str = "",
     ) -> None:
         """Store the dependencies without opening anything.
 
-        If ``place`` names a node, the actuator acts only on the services of that node.
+        If ``node`` names a node, the actuator acts only on the services of that node.
         """
-        self._place = place
-        self._constitutions: list[Genesis] = [genesis]
+        self._node = node
+        self._epoch_configs: list[Genesis] = [genesis]
         self._initial_policy = initial_effective_policy(genesis, rules, manifest)
-        self._law = self._initial_policy
+        self._effective_policy = self._initial_policy
         """The automation rules, monitored services and action catalogue that apply now."""
         self._verifier = verifier
         self._journal = journal
@@ -201,20 +201,20 @@ class Actuator:
         """Saves evidence, given the incident and the action. It must end within ``EVIDENCE_TIMEOUT_S``."""
 
     @property
-    def constitutions(self) -> Sequence[Genesis]:
+    def epoch_configs(self) -> Sequence[Genesis]:
         """The cluster configurations that this actuator has verified and not pruned, oldest first."""
-        return self._constitutions
+        return self._epoch_configs
 
     @property
     def _genesis(self) -> Genesis:
         """The newest epoch configuration that this actuator has verified."""
-        return self._constitutions[-1]
+        return self._epoch_configs[-1]
 
     def _policy_in(self, epoch: int) -> EffectivePolicy:
         """Return the effective policy of a verified epoch, or the current one for any other number."""
-        config = keys_and_policy_in(self._constitutions, epoch)
+        config = keys_and_policy_in(self._epoch_configs, epoch)
         if config is None or config is self._genesis:
-            return self._law
+            return self._effective_policy
         if epoch == 0:
             return self._initial_policy
         return effective_policy_of(config, self._initial_policy)
@@ -236,7 +236,7 @@ class Actuator:
     @property
     def fleet(self) -> Manifest:
         """The manifest of the services that are currently monitored."""
-        return self._law.fleet
+        return self._effective_policy.fleet
 
     @property
     def records_evidence(self) -> bool:
@@ -244,35 +244,35 @@ class Actuator:
 
         A node is upgraded before its engine, so its actuator may write to an older format.
         """
-        return self._law.catalogue.allows(EvidenceSaved)
+        return self._effective_policy.catalogue.allows(EvidenceSaved)
 
-    def begin(self, charter: Genesis) -> None:
-        """Switch to a new epoch, whose cluster configuration is ``charter``.
+    def begin(self, epoch_config: Genesis) -> None:
+        """Switch to a new epoch, whose cluster configuration is ``epoch_config``.
 
         A quorum of the previous epoch's agents has signed that configuration.
         """
-        assert charter.epoch > self._genesis.epoch, "epochs begin in order"
-        log.warning("epoch_begins", epoch=charter.epoch)
-        if isinstance(charter, EpochConfig):
-            charter = share_with_previous(charter, self._genesis)
-        before = self._law
-        self.resume([charter])
-        if self._law.fleet.watched != before.fleet.watched:
+        assert epoch_config.epoch > self._genesis.epoch, "epochs begin in order"
+        log.warning("epoch_begins", epoch=epoch_config.epoch)
+        if isinstance(epoch_config, EpochConfig):
+            epoch_config = share_with_previous(epoch_config, self._genesis)
+        before = self._effective_policy
+        self.resume([epoch_config])
+        if self._effective_policy.fleet.watched != before.fleet.watched:
             self.another_fleet.set()
 
-    def resume(self, charters: Sequence[Genesis]) -> None:
+    def resume(self, epoch_configs: Sequence[Genesis]) -> None:
         """Continue after the given epochs, which were verified before the executors were opened."""
-        if charters:
-            for it in charters:
-                append_and_prune(self._constitutions, it)
-            self._law = effective_policy_of(self._genesis, self._initial_policy)
+        if epoch_configs:
+            for it in epoch_configs:
+                append_and_prune(self._epoch_configs, it)
+            self._effective_policy = effective_policy_of(self._genesis, self._initial_policy)
 
     async def settle(self) -> None:
         """Finish the remediation steps that a crash interrupted. Call this once, before any request."""
         for entry in self._journal.unsettled():
             if self._is_retiring:
                 return
-            with self._handle(entry.key), self._reserve(_services_of(entry.order)):
+            with self._handle(entry.key), self._reserve(_services_of(entry.request)):
                 await self._resume(entry)
 
     async def retire(self) -> None:
@@ -285,21 +285,21 @@ class Actuator:
         await self._idle.wait()
         self.retired.set()
 
-    async def obey(self, raw: bytes) -> None:
+    async def execute(self, raw: bytes) -> None:
         """Execute an encoded ``ActionRequest`` if its certificate is valid and nothing blocks it.
 
         Calls may overlap. A request for a service that is being changed is not queued, because the
         agents resend it.
         """
         try:
-            order = decode(raw, ActionRequest)
+            request = decode(raw, ActionRequest)
         except Malformed as error:
             log.warning("order_malformed", why=str(error))
             return
-        steps = steps_of(order)
+        steps = steps_of(request)
         if steps and steps[0][0] not in self._handling and not self._is_retiring:
             with self._handle(steps[0][0]):
-                await self._obey(order)
+                await self._execute_request(request)
 
     @contextmanager
     def _handle(self, key: ActionKey) -> Generator[None]:
@@ -320,82 +320,93 @@ class Actuator:
         finally:
             self._busy_services -= services
 
-    def _is_rolling(self, order: ActionRequest) -> bool:
-        return is_rolling(order.certificate.plan, self._law.fleet, self._law.catalogue)
+    def _is_rolling(self, request: ActionRequest) -> bool:
+        return is_rolling(
+            request.certificate.plan, self._effective_policy.fleet, self._effective_policy.catalogue
+        )
 
-    def _cleared_step(self, order: ActionRequest) -> int | None:
-        return cleared_step(order, self._constitutions, self._verifier, self._clock.unix_ms())
+    def _cleared_step(self, request: ActionRequest) -> int | None:
+        return cleared_step(request, self._epoch_configs, self._verifier, self._clock.unix_ms())
 
-    def _own_steps(self, order: ActionRequest) -> list[tuple[ActionKey, Repair]]:
+    def _own_steps(self, request: ActionRequest) -> list[tuple[ActionKey, Repair]]:
         """Return the steps of a request for which this actuator is responsible now."""
-        steps, fleet = steps_of(order), self._law.fleet
-        if self._is_rolling(order):
-            cleared = self._cleared_step(order)
+        steps, fleet = steps_of(request), self._effective_policy.fleet
+        if self._is_rolling(request):
+            cleared = self._cleared_step(request)
             steps = [it for it in steps if it[0].step == cleared]
-        elif spans_nodes(order.certificate.plan, fleet):
-            return [] if self._place else steps  # The engine's actuator refuses it for all.
-        return [it for it in steps if node_of(it[1], fleet) == self._place]
+        elif spans_nodes(request.certificate.plan, fleet):
+            return [] if self._node else steps  # The engine's actuator refuses it for all.
+        return [it for it in steps if node_of(it[1], fleet) == self._node]
 
-    async def _obey(self, order: ActionRequest) -> None:
-        steps = self._own_steps(order)
+    async def _execute_request(self, request: ActionRequest) -> None:
+        steps = self._own_steps(request)
         entries = [self._journal.entry(key) for key, _ in steps]
         if all(entry is not None and entry.progress is StepProgress.REPORTED for entry in entries):
             return
-        objection = self._authorization_objection(order)
+        objection = self._authorization_objection(request)
         if objection:
             self._refuse("order_refused", objection)
             return
         if reason := unrunnable_reason(
-            order.certificate.plan, self._law.fleet, self._law.catalogue
+            request.certificate.plan, self._effective_policy.fleet, self._effective_policy.catalogue
         ):
             self._refuse("order_refused", reason)
             await self._hold(steps[0][0], reason)
             return
-        services = _services_of(order)
+        services = _services_of(request)
         if busy := services & self._busy_services:
             await self._hold(steps[0][0], f"another fix is still running on {min(busy)}")
             return
         with self._reserve(services):
             for key, action in steps:
                 entry = self._journal.entry(key)
-                report = await (self._resume(entry) if entry else self._begin(key, action, order))
+                report = await (self._resume(entry) if entry else self._begin(key, action, request))
                 if report is None or report.outcome is not OutcomeKind.DONE:
                     return
 
-    def _authorization_objection(self, order: ActionRequest) -> str:
+    def _authorization_objection(self, request: ActionRequest) -> str:
         """Return why a request is not authorized. The discovery of other services voids no plan."""
-        law, epochs = self._law_for(order), self._constitutions
-        plan, epoch = order.certificate.plan, order.certificate.body.epoch
-        fleet, newest = law.fleet, self._genesis.epoch
-        if order.undo_orders and self._may_have_pruned_fleet(epoch):
-            return authorization_objection(order, epochs, None, self._verifier, law.catalogue)
-        if (fleet.host_watch or any(it.place for it in fleet.service)) and 0 <= epoch <= newest:
-            if not order.undo_orders and epoch in self._equivalent_epochs(newest, order):
+        effective_policy, epochs = self._effective_policy_for(request), self._epoch_configs
+        plan, epoch = request.certificate.plan, request.certificate.body.epoch
+        fleet, newest = effective_policy.fleet, self._genesis.epoch
+        if request.undo_orders and self._may_have_pruned_fleet(epoch):
+            return authorization_objection(
+                request, epochs, None, self._verifier, effective_policy.catalogue
+            )
+        if (fleet.host_watch or any(it.node for it in fleet.service)) and 0 <= epoch <= newest:
+            if not request.undo_orders and epoch in self._equivalent_epochs(newest, request):
                 epochs = [it for it in epochs if it.epoch <= epoch]
             # The plan's blast radius follows the calls that were known when it was proposed.
-            fleets = (self._policy_in(it).fleet for it in self._equivalent_epochs(epoch, order))
+            fleets = (self._policy_in(it).fleet for it in self._equivalent_epochs(epoch, request))
             fleet = next(
-                (it for it in fleets if not plan_rejection_reason(plan, it, law.catalogue)), fleet
+                (
+                    it
+                    for it in fleets
+                    if not plan_rejection_reason(plan, it, effective_policy.catalogue)
+                ),
+                fleet,
             )
-        return authorization_objection(order, epochs, fleet, self._verifier, law.catalogue)
+        return authorization_objection(
+            request, epochs, fleet, self._verifier, effective_policy.catalogue
+        )
 
     def _may_have_pruned_fleet(self, epoch: int) -> bool:
         """Check whether a plan that was certified in ``epoch`` may have been proposed in a pruned one."""
         earlier = range(max(0, epoch - VERIFIED_WORKLOAD_EPOCHS), epoch + 1)
         return epoch <= self._genesis.epoch and any(
-            find_epoch(self._constitutions, it) is None for it in earlier
+            find_epoch(self._epoch_configs, it) is None for it in earlier
         )
 
-    def _equivalent_epochs(self, newest: int, order: ActionRequest) -> Generator[int]:
+    def _equivalent_epochs(self, newest: int, request: ActionRequest) -> Generator[int]:
         """Yield ``newest``, then earlier epochs that differ only in workloads other than the plan's."""
 
         def targets(epoch: int) -> dict[str, str]:
-            specs, names = self._policy_in(epoch).fleet.service, _services_of(order)
+            specs, names = self._policy_in(epoch).fleet.service, _services_of(request)
             return {it.name: it.bound for it in specs if it.name in names}
 
         yield newest
         for epoch in reversed(range(max(0, newest - VERIFIED_WORKLOAD_EPOCHS), newest)):
-            old, new = (find_epoch(self._constitutions, it) for it in (epoch, epoch + 1))
+            old, new = (find_epoch(self._epoch_configs, it) for it in (epoch, epoch + 1))
             if old is None or new is None or not differ_only_in_workloads(old, new):
                 return
             if targets(epoch) != targets(newest):
@@ -403,25 +414,25 @@ class Actuator:
             yield epoch
 
     async def _begin(
-        self, key: ActionKey, action: Repair, order: ActionRequest
+        self, key: ActionKey, action: Repair, request: ActionRequest
     ) -> ExecutorReport | None:
         """Execute a plan step for the first time and return the executor's report.
 
         Return None if the step may not run now, for example because automation is frozen.
         """
-        if (skipped := self._skipped_undo(key, order)) is not None:
-            self._journal.intend(key, order, self._clock.unix_ms(), self._clock.monotonic_ns())
+        if (skipped := self._skipped_undo(key, request)) is not None:
+            self._journal.intend(key, request, self._clock.unix_ms(), self._clock.monotonic_ns())
             return await self._finish(key, skipped)
-        refusal = await self._prepare(action, order) or await self._unattended(action, order)
+        refusal = await self._prepare(action, request) or await self._unattended(action, request)
         # Checked after the snapshot, because a freeze may have arrived meanwhile.
-        conditions = self._conditions(order)
-        objection = self._objection_now(order, conditions) or self._unbound(action)
+        conditions = self._conditions(request)
+        objection = self._objection_now(request, conditions) or self._unbound(action)
         if objection:
             self._refuse("order_not_now", objection)
             await self._hold(key, objection)
             return None
-        self._journal.intend(key, order, conditions.now_ms, self._clock.monotonic_ns())
-        with self._reported_if_slow(key, order):
+        self._journal.intend(key, request, conditions.now_ms, self._clock.monotonic_ns())
+        with self._reported_if_slow(key, request):
             report = (
                 ExecutorReport(OutcomeKind.NOT_DONE, None, refusal)
                 if refusal
@@ -429,56 +440,58 @@ class Actuator:
             )
         return await self._finish(key, report)
 
-    def _skipped_undo(self, key: ActionKey, order: ActionRequest) -> ExecutorReport | None:
+    def _skipped_undo(self, key: ActionKey, request: ActionRequest) -> ExecutorReport | None:
         """Return the report for an undo step whose action never ran, or None for any other step.
 
         If other steps of the plan ran, the undo step counts as done, so that their undo follows.
         """
         if not key.undo:
             return None
-        acted = [self._journal.may_have_acted(it) for it in undone_steps(order.certificate)]
-        if acted[key.step] or self._conditions(order).begun_ms is None:
+        acted = [self._journal.may_have_acted(it) for it in undone_steps(request.certificate)]
+        if acted[key.step] or self._conditions(request).begun_ms is None:
             return None  # The undo of a plan that has not begun is held back, since it may yet run.
         if any(acted):
             return ExecutorReport(OutcomeKind.DONE)
         return ExecutorReport(OutcomeKind.NOT_DONE, None, NOTHING_TO_UNDO)
 
-    async def _unattended(self, action: Repair, order: ActionRequest) -> str:
+    async def _unattended(self, action: Repair, request: ActionRequest) -> str:
         """Return why the executor refuses an action that no person has approved, or an empty string."""
-        now = self._conditions(order)
-        is_approved = order.certificate.body.approval != NO_DIGEST or now.by_operator
-        if is_approved or self._objection_now(order, now):
+        now = self._conditions(request)
+        is_approved = request.certificate.body.approval != NO_DIGEST or now.by_operator
+        if is_approved or self._objection_now(request, now):
             return ""
         guard = self._executor
         return (
             await guard.unattended_objection(action) if isinstance(guard, UnattendedGuard) else ""
         )
 
-    async def _prepare(self, action: Repair, order: ActionRequest) -> str:
+    async def _prepare(self, action: Repair, request: ActionRequest) -> str:
         """Save evidence before an action. Return why the executor refuses the plan, or an empty string."""
-        may_run = not (self._objection_now(order, self._conditions(order)) or self._unbound(action))
+        may_run = not (
+            self._objection_now(request, self._conditions(request)) or self._unbound(action)
+        )
         if may_run and isinstance(self._executor, PlanGuard):
-            certificate = order.certificate
+            certificate = request.certificate
             refusal = await self._executor.prepare(certificate.body.incident, certificate.plan)
             if refusal is not None:
                 return refusal
-        await self._save_evidence(action, order)
+        await self._save_evidence(action, request)
         return ""
 
     @contextmanager
-    def _reported_if_slow(self, key: ActionKey, order: ActionRequest) -> Generator[None]:
+    def _reported_if_slow(self, key: ActionKey, request: ActionRequest) -> Generator[None]:
         """Tell the ledger that the step has started if it takes long. The step never waits for that."""
-        task = asyncio.create_task(self._report_start(key, order))
+        task = asyncio.create_task(self._report_start(key, request))
         try:
             yield
         finally:
             task.cancel()
 
-    async def _report_start(self, key: ActionKey, order: ActionRequest) -> None:
-        if not self._law.catalogue.allows(StepStarted):
+    async def _report_start(self, key: ActionKey, request: ActionRequest) -> None:
+        if not self._effective_policy.catalogue.allows(StepStarted):
             return  # A node is upgraded before its engine, which may not know this report.
         # The report should arrive before the plan expires, when the agents would give up.
-        expiry_ms = order.certificate.body.not_after_ms
+        expiry_ms = request.certificate.body.not_after_ms
         left_s = (expiry_ms - self._clock.unix_ms()) / 1_000
         is_urgent = not key.undo and left_s < 2 * self.slow_after_s
         await asyncio.sleep(0 if is_urgent else self.slow_after_s)
@@ -487,14 +500,14 @@ class Actuator:
             if self._clock.unix_ms() < expiry_ms:
                 self._slow_plans.append(key.certificate)
 
-    async def _save_evidence(self, action: Repair, order: ActionRequest) -> None:
+    async def _save_evidence(self, action: Repair, request: ActionRequest) -> None:
         """Save evidence if the action may run now, unless its plan could expire during the snapshot."""
         if self.before_action is None or self._unbound(action):
             return
-        now = self._conditions(order)
+        now = self._conditions(request)
         later = msgspec.structs.replace(now, now_ms=now.now_ms + round(2_000 * EVIDENCE_TIMEOUT_S))
-        if not self._objection_now(order, now) and not self._objection_now(order, later):
-            await self.before_action(order.certificate.body.incident, action)
+        if not self._objection_now(request, now) and not self._objection_now(request, later):
+            await self.before_action(request.certificate.body.incident, action)
 
     async def _resume(self, entry: JournalEntry) -> ExecutorReport:
         """Finish and report a plan step that the journal lists as started, and return its report."""
@@ -502,10 +515,10 @@ class Actuator:
             if entry.progress is StepProgress.FINISHED:
                 await self._report(entry.key, entry.report)
             return entry.report
-        if (skipped := self._skipped_undo(entry.key, entry.order)) is not None:
+        if (skipped := self._skipped_undo(entry.key, entry.request)) is not None:
             return await self._finish(entry.key, skipped)
-        action = dict(steps_of(entry.order))[entry.key]
-        with self._reported_if_slow(entry.key, entry.order):
+        action = dict(steps_of(entry.request))[entry.key]
+        with self._reported_if_slow(entry.key, entry.request):
             report = await self._observe(entry.key, action)
             if report.outcome is OutcomeKind.NOT_DONE and self._may_still(entry):
                 report = await self._perform(entry.key, action)
@@ -513,29 +526,29 @@ class Actuator:
 
     def _may_still(self, entry: JournalEntry) -> bool:
         """Check whether an interrupted plan step, which is known to have had no effect, may run now."""
-        if is_worker_restart(entry.order.certificate.plan):
+        if is_worker_restart(entry.request.certificate.plan):
             return False  # The worker may have recovered meanwhile.
         # The step already counted against the rate limit when its intent was recorded.
-        conditions = msgspec.structs.replace(self._conditions(entry.order), recent_actions=0)
-        return not self._objection_now(entry.order, conditions)
+        conditions = msgspec.structs.replace(self._conditions(entry.request), recent_actions=0)
+        return not self._objection_now(entry.request, conditions)
 
-    def _law_for(self, order: ActionRequest) -> EffectivePolicy:
-        """Return the policy of the epoch in which the action request ``order`` was signed.
+    def _effective_policy_for(self, request: ActionRequest) -> EffectivePolicy:
+        """Return the policy of the epoch in which the action request ``request`` was signed.
 
         If that epoch is unknown, return the current policy.
         """
-        epoch = order.certificate.body.epoch
+        epoch = request.certificate.body.epoch
         return self._policy_in(epoch)
 
-    def _objection_now(self, order: ActionRequest, conditions: ExecutionConditions) -> str:
-        if self._is_rolling(order) and self._cleared_step(order) is None:
+    def _objection_now(self, request: ActionRequest, conditions: ExecutionConditions) -> str:
+        if self._is_rolling(request) and self._cleared_step(request) is None:
             return NOT_CLEARED
-        mode = self._law.mode(order.certificate.plan)
-        if mode is Policy.AUTO and order.certificate.body.approval != NO_DIGEST:
+        mode = self._effective_policy.mode(request.certificate.plan)
+        if mode is Policy.AUTO and request.certificate.body.approval != NO_DIGEST:
             # The state machine required approval because this fix was new for the service. An
             # approved plan has a longer lifetime.
             mode = Policy.ASK
-        return execution_objection(order, self._law.rules, conditions, mode)
+        return execution_objection(request, self._effective_policy.rules, conditions, mode)
 
     def _unbound(self, action: Repair) -> str:
         """Return an error if the settings point the action's service at an unapproved resource.
@@ -544,7 +557,7 @@ class Actuator:
         empty string if it is.
         """
         service = executing_service(action)
-        spec = self._law.fleet.spec(service)
+        spec = self._effective_policy.fleet.spec(service)
         pinned = spec.bound if spec is not None else ""
         if pinned and self.bound.get(service, "") != pinned:
             return (
@@ -553,14 +566,14 @@ class Actuator:
             )
         return ""
 
-    def _conditions(self, order: ActionRequest) -> ExecutionConditions:
-        by_operator = bool(order.undo_orders) and is_operator_undo(
-            order, self._constitutions, self._verifier
+    def _conditions(self, request: ActionRequest) -> ExecutionConditions:
+        by_operator = bool(request.undo_orders) and is_operator_undo(
+            request, self._epoch_configs, self._verifier
         )
-        now = self._journal.conditions(order, self._clock.unix_ms(), by_operator=by_operator)
-        is_slow = certificate_digest(order.certificate.body) in self._slow_plans
-        cleared = self._cleared_step(order)
-        is_continued = cleared is not None and bool(cleared or order.undo_orders)
+        now = self._journal.conditions(request, self._clock.unix_ms(), by_operator=by_operator)
+        is_slow = certificate_digest(request.certificate.body) in self._slow_plans
+        cleared = self._cleared_step(request)
+        is_continued = cleared is not None and bool(cleared or request.undo_orders)
         return msgspec.structs.replace(
             now, extension_ms=SLOW_STEP_MS if is_slow else 0, is_continued=is_continued
         )
@@ -580,8 +593,8 @@ class Actuator:
         Each reason is recorded once, because agents resend requests. Expiry does not replace an
         earlier reason, which explains more.
         """
-        said = self._held.get(key)
-        if said == why or (said and why == PLAN_EXPIRED):
+        previous_reason = self._held.get(key)
+        if previous_reason == why or (previous_reason and why == PLAN_EXPIRED):
             return
         try:
             # Without a quorum the submission never completes, but actions that are already
@@ -623,7 +636,7 @@ class Actuator:
         if key.undo:
             operation = UndoStepExecuted(certificate, key.step, report.outcome)
         else:
-            operation = StepExecuted(certificate, key.step, report.outcome, report.generation)
+            operation = StepExecuted(certificate, key.step, report.outcome, report.process_instance)
         operations: list[Operation] = [operation]
         if report.reason and report.outcome is not OutcomeKind.DONE:
             # The reason goes first, so that the events that the report causes include it.
@@ -633,7 +646,7 @@ class Actuator:
 
     # --- Freeze: needs one operator's signature and no quorum -------------------------------------
 
-    def freeze_or_thaw(self, raw: bytes) -> str:
+    def freeze_or_unfreeze(self, raw: bytes) -> str:
         """Apply an operator's signed ``AutomationFrozen`` or ``AutomationUnfrozen`` command.
 
         Returns:
@@ -716,7 +729,7 @@ class Actuator:
         if [type(it) for it in submission.operations] != [AutomationFrozen]:
             raise Malformed("a node can pass on a freeze, but not an unfreeze")
         node = amendments_of(self._genesis).posts.get(submission.author)
-        if node is not None and node.post is EnrolledRole.HANDS:
+        if node is not None and node.post is EnrolledRole.EXECUTOR:
             self._require_signature(signed, submission, node.public_key)
         else:
             self._require_operator(signed, submission, self._genesis.epoch)
@@ -730,9 +743,9 @@ class Actuator:
         return min(max(submission.epoch, 0), self._genesis.epoch)
 
     def _require_operator(self, signed: Signed, submission: Submission, epoch: int) -> None:
-        constitution, operator = keys_and_policy_in(self._constitutions, epoch), submission.author
-        assert constitution is not None, "callers pass a known epoch"
-        key, amendments = constitution.operators.get(operator), amendments_of(constitution)
+        epoch_config, operator = keys_and_policy_in(self._epoch_configs, epoch), submission.author
+        assert epoch_config is not None, "callers pass a known epoch"
+        key, amendments = epoch_config.operators.get(operator), amendments_of(epoch_config)
         is_freeze = [type(it) for it in submission.operations] == [AutomationFrozen]
         if is_freeze and operator in amendments.devices:  # A device can never unfreeze.
             key, operator = amendments.devices[operator], amendments.operator_of(operator)
@@ -761,12 +774,12 @@ class Actuator:
     def _unfreeze(self, submission: Submission) -> None:
         if submission.counter > self._latest_counter():
             raise Malformed("your clock is ahead of the actuator's; correct it and unfreeze again")
-        if not self._journal.thaw(submission.counter):
+        if not self._journal.unfreeze(submission.counter):
             raise Malformed("the command is older than the latest freeze or unfreeze")
 
 
-def _services_of(order: ActionRequest) -> set[str]:
-    return {action.service for action in order.certificate.plan.actions}
+def _services_of(request: ActionRequest) -> set[str]:
+    return {action.service for action in request.certificate.plan.actions}
 
 
 def _build_explanation(key: ActionKey, why: str) -> StepFailureExplained:

@@ -47,7 +47,7 @@ def is_responder(author: AuthorId, epoch: Genesis) -> bool:
     """Check whether ``author`` is a responder, an admin or a device of one."""
     amendments = amendments_of(epoch)
     operator = amendments.operator_of(author)
-    is_observer = amendments.duties.get(operator) is OperatorRole.ANSWER
+    is_observer = amendments.roles.get(operator) is OperatorRole.ANSWER
     return operator in epoch.operators and not is_observer
 
 

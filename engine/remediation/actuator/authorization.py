@@ -84,22 +84,22 @@ class ExecutionConditions(msgspec.Struct, frozen=True):
     """
 
 
-def steps_of(order: ActionRequest) -> list[tuple[ActionKey, Repair]]:
+def steps_of(request: ActionRequest) -> list[tuple[ActionKey, Repair]]:
     """Return the idempotency key and the action of each step of an action request, in execution order."""
-    undo = bool(order.undo_orders)
-    plan = order.certificate.plan
-    digest = certificate_digest(order.certificate.body)
+    undo = bool(request.undo_orders)
+    plan = request.certificate.plan
+    digest = certificate_digest(request.certificate.body)
     actions = plan.undo if undo else plan.actions
     return [(ActionKey(digest, step, undo), action) for step, action in enumerate(actions)]
 
 
 def cleared_step(
-    order: ActionRequest, epochs: Sequence[Genesis], verifier: Verifier, now_ms: int
+    request: ActionRequest, epochs: Sequence[Genesis], verifier: Verifier, now_ms: int
 ) -> int | None:
     """Return the step of a request that f+1 agents allow to begin at ``now_ms``, or None."""
     newest, signers = epochs[-1], dict[int, set[AuthorId]]()
-    wanted = (certificate_digest(order.certificate.body), bool(order.undo_orders))
-    for raw in (order.clearances or ())[: newest.n]:
+    wanted = (certificate_digest(request.certificate.body), bool(request.undo_orders))
+    for raw in (request.clearances or ())[: newest.n]:
         submission = verified_submission(raw, epochs, verifier)
         if submission is None or submission.author not in newest.agent_keys():
             continue
@@ -121,8 +121,8 @@ def undone_steps(certificate: Certificate) -> list[ActionKey]:
 
 
 def authorization_objection(
-    order: ActionRequest,
-    constitutions: Sequence[Genesis],
+    request: ActionRequest,
+    epoch_configs: Sequence[Genesis],
     manifest: Manifest | None,
     verifier: Verifier,
     catalogue: Catalogue = NEWEST,
@@ -135,25 +135,30 @@ def authorization_objection(
     For an undo, ``manifest`` is None if that epoch is pruned. The plan was checked before it ran, and
     ``execution_objection`` rejects the undo of a plan that did not run.
     """
-    newest, epoch = constitutions[-1], order.certificate.body.epoch
-    genesis = (keys_and_policy_in(constitutions, epoch) if order.undo_orders else None) or newest
-    reason = certificate_rejection_reason(order.certificate, genesis, verifier)
+    newest, epoch = epoch_configs[-1], request.certificate.body.epoch
+    genesis = (keys_and_policy_in(epoch_configs, epoch) if request.undo_orders else None) or newest
+    reason = certificate_rejection_reason(request.certificate, genesis, verifier)
     if reason:
         return f"the certificate {reason}"
     if manifest is not None:
-        reason = action_catalogue.plan_rejection_reason(order.certificate.plan, manifest, catalogue)
+        reason = action_catalogue.plan_rejection_reason(
+            request.certificate.plan, manifest, catalogue
+        )
     if reason:
         return f"the plan {reason}"
-    if order.undo_orders:
-        return _undo_objection(order, constitutions, verifier)
-    body = order.certificate.body
-    if body.approval != NO_DIGEST and catalogue.fold >= 5:
-        return approval_objection(order.approval or b"", body, constitutions, verifier)
+    if request.undo_orders:
+        return _undo_objection(request, epoch_configs, verifier)
+    body = request.certificate.body
+    if body.approval != NO_DIGEST and catalogue.format_version >= 5:
+        return approval_objection(request.approval or b"", body, epoch_configs, verifier)
     return ""
 
 
 def execution_objection(
-    order: ActionRequest, rules: Rules, conditions: ExecutionConditions, mode: Policy | None = None
+    request: ActionRequest,
+    rules: Rules,
+    conditions: ExecutionConditions,
+    mode: Policy | None = None,
 ) -> str:
     """Return why an authorized request may not run now, or an empty string if it may.
 
@@ -162,14 +167,14 @@ def execution_objection(
     """
     if conditions.frozen:
         return "automation is frozen"
-    most = rules.limits.actions_per_ten_minutes
-    if conditions.recent_actions >= most:
-        return f"too many actions in ten minutes: the policy allows {most}"
-    if order.undo_orders:
-        if _only_drains(order):  # An instance is put back whenever, and however, it was repaired.
+    limit = rules.limits.actions_per_ten_minutes
+    if conditions.recent_actions >= limit:
+        return f"too many actions in ten minutes: the policy allows {limit}"
+    if request.undo_orders:
+        if _only_drains(request):  # An instance is put back whenever, and however, it was repaired.
             conditions = msgspec.structs.replace(conditions, changed_since=False, is_continued=True)
         return _undo_timing_objection(rules, conditions)
-    body = order.certificate.body
+    body = request.certificate.body
     if conditions.undo_begun:
         return "the plan is being undone or was undone"
     if body.attempt < conditions.newest_attempt:
@@ -179,7 +184,7 @@ def execution_objection(
         and not conditions.is_continued
     ):
         return PLAN_EXPIRED
-    mode = mode or rules.automation.mode(order.certificate.plan.risk)
+    mode = mode or rules.automation.mode(request.certificate.plan.risk)
     if mode is Policy.OBSERVE:
         return "the policy is set to observe for this risk level"
     if mode is Policy.ASK and body.approval == NO_DIGEST:
@@ -189,8 +194,8 @@ def execution_objection(
     return ""
 
 
-def _only_drains(order: ActionRequest) -> bool:
-    return all(map(is_drain, order.certificate.plan.actions))
+def _only_drains(request: ActionRequest) -> bool:
+    return all(map(is_drain, request.certificate.plan.actions))
 
 
 def _undo_timing_objection(rules: Rules, conditions: ExecutionConditions) -> str:
@@ -206,20 +211,20 @@ def _undo_timing_objection(rules: Rules, conditions: ExecutionConditions) -> str
 
 
 def is_operator_undo(
-    order: ActionRequest, constitutions: Sequence[Genesis], verifier: Verifier
+    request: ActionRequest, epoch_configs: Sequence[Genesis], verifier: Verifier
 ) -> bool:
     """Check whether an operator has validly signed a request to undo the plan in the given action request."""
-    operators = constitutions[-1].operators
-    return any(author in operators for author in _undo_signers(order, constitutions, verifier))
+    operators = epoch_configs[-1].operators
+    return any(author in operators for author in _undo_signers(request, epoch_configs, verifier))
 
 
 def _undo_objection(
-    order: ActionRequest, constitutions: Sequence[Genesis], verifier: Verifier
+    request: ActionRequest, epoch_configs: Sequence[Genesis], verifier: Verifier
 ) -> str:
-    genesis = constitutions[-1]
-    voices = _undo_signers(order, constitutions, verifier)
-    agents = voices - genesis.operators.keys()
-    if agents != voices or len(agents) > genesis.f:
+    genesis = epoch_configs[-1]
+    voters = _undo_signers(request, epoch_configs, verifier)
+    agents = voters - genesis.operators.keys()
+    if agents != voters or len(agents) > genesis.f:
         return ""
     return (
         f"{len(agents)} agents report that the incident got worse; an undo needs "
@@ -228,18 +233,18 @@ def _undo_objection(
 
 
 def _undo_signers(
-    order: ActionRequest, constitutions: Sequence[Genesis], verifier: Verifier
+    request: ActionRequest, epoch_configs: Sequence[Genesis], verifier: Verifier
 ) -> set[AuthorId]:
     """Return the agents and operators who validly signed a request to undo the given request's plan.
 
     A signature counts only if its author had that key in the request's epoch and still has it.
     """
-    genesis = constitutions[-1]
+    genesis = epoch_configs[-1]
     agents = genesis.agent_keys()
-    body = order.certificate.body
-    voices: set[AuthorId] = set()
-    for raw in order.undo_orders[: genesis.n + len(genesis.operators)]:
-        submission = verified_submission(raw, constitutions, verifier)
+    body = request.certificate.body
+    voters: set[AuthorId] = set()
+    for raw in request.undo_orders[: genesis.n + len(genesis.operators)]:
+        submission = verified_submission(raw, epoch_configs, verifier)
         if submission is None:
             continue
         author = submission.author
@@ -247,7 +252,7 @@ def _undo_signers(
             match operation:
                 case IncidentWorsened() if author in agents:
                     fits = (operation.incident, operation.attempt) == (body.incident, body.attempt)
-                case StepCleared(undo=True) if author in agents and _only_drains(order):
+                case StepCleared(undo=True) if author in agents and _only_drains(request):
                     fits = operation.certificate == certificate_digest(body)
                 case UndoRequested() if author in genesis.operators and is_responder(
                     author, genesis
@@ -256,5 +261,5 @@ def _undo_signers(
                 case _:
                     fits = False
             if fits:
-                voices.add(author)
-    return voices
+                voters.add(author)
+    return voters

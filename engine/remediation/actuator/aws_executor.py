@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, assert_never
 
 from engine.core.aws.bindings import (
-    NO_GENERATION,
+    NO_PROCESS_INSTANCE,
     AutoScalingGroup,
     AwsInstance,
     Binding,
@@ -60,12 +60,12 @@ class AwsExecutor:
         self,
         bindings: Mapping[str, Binding],
         client: Callable[[str], Client],
-        look_every_s: float = POLL_INTERVAL_S,
+        poll_every_s: float = POLL_INTERVAL_S,
     ) -> None:
         """Store the bindings and ``client``, a factory that creates each AWS client on first use."""
         self._bindings = bindings
         self._runs = AwsInstanceReader(client)
-        self._look_every_s = look_every_s
+        self._poll_every_s = poll_every_s
         self._is_frozen: Callable[[], bool] = bool
 
     def set_freeze_check(self, is_frozen: Callable[[], bool]) -> None:
@@ -86,14 +86,14 @@ class AwsExecutor:
         known = await self.observe(key, action)
         if known.outcome is not OutcomeKind.NOT_DONE:
             return known
-        run = await self._call(self._runs.live, binding)
-        objection = await self._call(self._objection, binding, action, run)
+        instance = await self._call(self._runs.live, binding)
+        objection = await self._call(self._objection, binding, action, instance)
         if objection := objection or await self._call(self._stack_objection, binding):
-            live = None if run is None else run.generation
+            live = None if instance is None else instance.process_instance
             return ExecutorReport(OutcomeKind.NOT_DONE, live, objection)
         match action:
             case RestartService():
-                done = await self._call(self._restart, binding, run, key)
+                done = await self._call(self._restart, binding, instance, key)
             case RollBack() | RedeployRelease():
                 done = await self._call(self._release, binding, action.to_release)
             case _:
@@ -122,7 +122,7 @@ class AwsExecutor:
         while outdated := outdated_instances(
             group := await self._call(self._runs.group, binding), release
         ):
-            pause_s = self._look_every_s
+            delay_s = self._poll_every_s
             if ended in outdated or not is_complete(group) or self._is_frozen():
                 is_warm = False
             elif is_warm:
@@ -132,8 +132,8 @@ class AwsExecutor:
                 await self._call(self._end_instance, ended)
             else:
                 waits = ("DefaultInstanceWarmup", "HealthCheckGracePeriod")
-                pause_s, is_warm = max(group.get(it, 0) for it in waits), True
-            await asyncio.sleep(pause_s)
+                delay_s, is_warm = max(group.get(it, 0) for it in waits), True
+            await asyncio.sleep(delay_s)
         return ""
 
     def _stack_objection(self, binding: Binding) -> str:
@@ -165,14 +165,16 @@ class AwsExecutor:
             case _:
                 assert_never(binding)
 
-    def _objection(self, binding: Binding, action: Action, run: AwsInstance | None) -> str:
+    def _objection(self, binding: Binding, action: Action, instance: AwsInstance | None) -> str:
         """Return why ``action`` must not run now, or an empty string."""
         changed = "the process instance has changed since the plan was made"
         if isinstance(action, RestartService):
             if (count := self._instance_count(binding)) > 1:
                 return f"it has {count} instances, and nothing shows which of them fails"
-            return "" if _matches_precondition(run, action.generation, binding) else changed
-        releases = {run.generation.release} if run else set[str]()
+            return (
+                "" if _matches_precondition(instance, action.process_instance, binding) else changed
+            )
+        releases = {instance.process_instance.release} if instance else set[str]()
         if isinstance(binding, EcsService) and (service := self._service(binding)):
             if rolls_back_itself(service):
                 return "a deployment is in progress, and ECS rolls it back if it fails"
@@ -184,7 +186,7 @@ class AwsExecutor:
         if isinstance(action, RedeployRelease) or isinstance(binding, SsmDocument):
             return ""
         # A crash loop replaces its tasks, so only the release identifies what is rolled back.
-        return "" if releases == {action.generation.release} else changed
+        return "" if releases == {action.process_instance.release} else changed
 
     def _instance_count(self, binding: Binding) -> int:
         if isinstance(binding, AutoScalingGroup):
@@ -230,7 +232,7 @@ class AwsExecutor:
                     report = await self._call(self._came, binding, key, action)
                     if report is not None:
                         return report
-                    await asyncio.sleep(self._look_every_s)
+                    await asyncio.sleep(self._poll_every_s)
         except TimeoutError:
             return ExecutorReport(OutcomeKind.UNKNOWN, None, "no new instance started in time")
 
@@ -249,28 +251,28 @@ class AwsExecutor:
             report = self._command_report(binding, key)
             return report if report.outcome is OutcomeKind.DONE else None
         if isinstance(binding, EcsService):
-            run = newest_task(self._runs.tasks(binding, "RUNNING"))
+            instance = newest_task(self._runs.tasks(binding, "RUNNING"))
         else:
-            run = self._runs.live(binding)
-        if run is None or not run.alive:
+            instance = self._runs.live(binding)
+        if instance is None or not instance.alive:
             return None
         if isinstance(action, RestartService):
-            there = run.generation.pid != action.generation.pid
+            there = instance.process_instance.pid != action.process_instance.pid
         else:
-            there = _is_live(run, action.to_release)
-        return ExecutorReport(OutcomeKind.DONE, run.generation) if there else None
+            there = _is_live(instance, action.to_release)
+        return ExecutorReport(OutcomeKind.DONE, instance.process_instance) if there else None
 
     def _observed(self, binding: Binding, key: ActionKey, action: Action) -> ExecutorReport:
-        run = self._runs.live(binding)
-        live = None if run is None else run.generation
+        instance = self._runs.live(binding)
+        live = None if instance is None else instance.process_instance
         if isinstance(action, RollBack | RedeployRelease):
-            there = run is not None and _is_live(run, action.to_release)
+            there = instance is not None and _is_live(instance, action.to_release)
             if there and isinstance(binding, AutoScalingGroup):
                 there = not outdated_instances(self._runs.group(binding), action.to_release)
             return ExecutorReport(OutcomeKind.DONE if there else OutcomeKind.NOT_DONE, live)
         match binding:
             case EcsService(cluster):
-                meant = action.generation.pid
+                meant = action.process_instance.pid
                 arns = self._runs.task_arns(binding, "STOPPED")
                 ended = self._runs.described(
                     cluster, [arn for arn in arns if fencing_number(arn) == meant]
@@ -280,7 +282,7 @@ class AwsExecutor:
                 return self._command_report(binding, key)
             case AutoScalingGroup():
                 # A terminated instance leaves its group, and only the actuator may terminate it.
-                done = live is not None and live.pid != action.generation.pid
+                done = live is not None and live.pid != action.process_instance.pid
             case LambdaAlias():
                 done = False
             case _:
@@ -292,7 +294,7 @@ class AwsExecutor:
         if command is None:
             return ExecutorReport(OutcomeKind.NOT_DONE)
         if command["Status"] == "Success":
-            return ExecutorReport(OutcomeKind.DONE, NO_GENERATION)
+            return ExecutorReport(OutcomeKind.DONE, NO_PROCESS_INSTANCE)
         ended = command["Status"] not in {"Pending", "InProgress"}
         return ExecutorReport(
             OutcomeKind.UNKNOWN,
@@ -317,18 +319,18 @@ class AwsExecutor:
 
     # --- Making changes (runs in a thread) --------------------------------------------------------
 
-    def _restart(self, binding: Binding, run: AwsInstance | None, key: ActionKey) -> bool:
+    def _restart(self, binding: Binding, instance: AwsInstance | None, key: ActionKey) -> bool:
         match binding:
             case EcsService(cluster):
-                if run is not None:
+                if instance is not None:
                     self._runs.client("ecs").stop_task(
-                        cluster=cluster, task=run.id, reason=action_marker(key)
+                        cluster=cluster, task=instance.id, reason=action_marker(key)
                     )
-                return run is not None
+                return instance is not None
             case AutoScalingGroup():
-                if run is not None and not run.is_ending:
-                    self._end_instance(run.id)
-                return run is not None
+                if instance is not None and not instance.is_ending:
+                    self._end_instance(instance.id)
+                return instance is not None
             case SsmDocument():
                 self._runs.client("ssm").send_command(
                     InstanceIds=[binding.instance],
@@ -389,15 +391,17 @@ def _is_replaced(binding: Binding, action: Action) -> bool:
     return isinstance(action, RestartService) and isinstance(binding, EcsService | AutoScalingGroup)
 
 
-def _is_live(run: AwsInstance, release: str) -> bool:
+def _is_live(instance: AwsInstance, release: str) -> bool:
     """Check whether the given AWS instance runs ``release`` and that release gets all traffic."""
-    return run.generation.release == release and run.takes_all
+    return instance.process_instance.release == release and instance.takes_all
 
 
-def _matches_precondition(run: AwsInstance | None, meant: InstanceId, binding: Binding) -> bool:
+def _matches_precondition(
+    instance: AwsInstance | None, meant: InstanceId, binding: Binding
+) -> bool:
     """Check whether the running AWS instance is still the one that the action targets."""
     if isinstance(binding, SsmDocument):
         return True  # An SSM document is not tied to a process instance.
     if isinstance(binding, LambdaAlias):
-        return run is not None and run.generation.release == meant.release
-    return run is not None and run.generation == meant
+        return instance is not None and instance.process_instance.release == meant.release
+    return instance is not None and instance.process_instance == meant

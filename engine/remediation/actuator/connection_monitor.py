@@ -67,7 +67,7 @@ class ConnectionMonitor:
         self._waits_for: dict[str, set[str]] = {}
         self._held: dict[int, str] = {}
         """The service that owns each socket, by inode."""
-        self._looked_s = float("-inf")
+        self._scanned_s = float("-inf")
         self._processes: dict[str, int] = {}
         self.rest_s = POLL_INTERVAL_S
         """The pause after the latest poll."""
@@ -79,9 +79,11 @@ class ConnectionMonitor:
     @property
     def status(self) -> ReportedFleetStatus:
         """The status of all monitored services, including each one's count of waiting connections."""
-        told = self._status()
-        services = tuple(map(self._with_waiting, told.services))
-        return replace(told, services=services, partly=self._partly() or told.partly)
+        fleet_status = self._status()
+        services = tuple(map(self._with_waiting, fleet_status.services))
+        return replace(
+            fleet_status, services=services, partly=self._partly() or fleet_status.partly
+        )
 
     def _partly(self) -> str:
         """Return a note if the connection data is delayed or incomplete, else an empty string."""
@@ -92,17 +94,17 @@ class ConnectionMonitor:
         why = " and ".join(filter(None, (late, left_out)))
         return f"this machine has so many connections that they are {why}" if why else ""
 
-    def _with_waiting(self, told: ServiceStatus) -> ServiceStatus:
+    def _with_waiting(self, status: ServiceStatus) -> ServiceStatus:
         found = (
-            self._count.get(told.name, 0),
+            self._count.get(status.name, 0),
             # Check again, because the service may have resumed and agents restart suspended
             # services.
-            told.name in self._halted and self._is_halted(told.name),
-            tuple(map(ServiceName, sorted(self._waits_for.get(told.name, ())))),
+            status.name in self._halted and self._is_halted(status.name),
+            tuple(map(ServiceName, sorted(self._waits_for.get(status.name, ())))),
         )
         if not any(found):
-            return told
-        return replace(told, unanswered=found[0], halted=found[1], waits_for=found[2])
+            return status
+        return replace(status, unanswered=found[0], halted=found[1], waits_for=found[2])
 
     async def run(self) -> None:
         """Poll until cancelled. Errors are only logged, because remediation does not depend on this."""
@@ -110,7 +112,7 @@ class ConnectionMonitor:
         while True:
             why, before = "", (self._count, self._halted)
             try:
-                await asyncio.to_thread(self.look)
+                await asyncio.to_thread(self.poll)
             except Exception as error:
                 self._forget()
                 why = repr(error)
@@ -127,7 +129,7 @@ class ConnectionMonitor:
         self._count, self._untaken = {}, frozenset()
         self._halted, self._waits_for = frozenset(), {}
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Poll the kernel once, and count the connections that wait for a response from each service.
 
         Raises:
@@ -135,20 +137,20 @@ class ConnectionMonitor:
         """
         began_s = time.thread_time()
         try:
-            self._look()
+            self._scan()
         finally:
             self.rest_s = max(POLL_INTERVAL_S, PAUSE_FACTOR * (time.thread_time() - began_s))
 
-    def _look(self) -> None:
+    def _scan(self) -> None:
         processes = {str(it.name): it.process for it in self._status().services if it.process > 1}
         now_s = time.monotonic()
         # Connections are short-lived, so rescan their owners whenever some are waiting.
         if (
             processes != self._processes
             or self._count
-            or now_s - self._looked_s >= SOCKET_RESCAN_INTERVAL_S
+            or now_s - self._scanned_s >= SOCKET_RESCAN_INTERVAL_S
         ):
-            self._processes, self._looked_s = processes, now_s
+            self._processes, self._scanned_s = processes, now_s
             trees = {
                 it: list(tree_of(pid, self._proc, MAX_PROCESSES)) for it, pid in processes.items()
             }

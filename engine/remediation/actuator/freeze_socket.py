@@ -20,33 +20,33 @@ MAX_CONNECTIONS = 16
 
 
 def make_freeze_handler(
-    obey: Callable[[bytes], str],
-    say: Callable[[bytes, str], bytes] = lambda _, answer: answer.encode(),
-    most: int = MAX_CONNECTIONS,
+    execute: Callable[[bytes], str],
+    encode_reply: Callable[[bytes, str], bytes] = lambda _, answer: answer.encode(),
+    max_connections: int = MAX_CONNECTIONS,
 ) -> ConnectionHandler:
     """Return a connection handler that reads one freeze or unfreeze command and replies to it.
 
     Args:
-        obey: Applies the command and returns the reply text.
-        say: Encodes the reply, given the request and the reply text.
-        most: Maximum concurrent connections per client machine, so that one cannot lock out the others.
+        execute: Applies the command and returns the reply text.
+        encode_reply: Encodes the reply, given the request and the reply text.
+        max_connections: Maximum concurrent connections per client machine, so that one cannot lock out the others.
     """
     callers: Counter[str] = Counter()
 
-    async def attend(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def handle_connection(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         # Clients of a Unix socket are all local and have no peer name.
         peer = writer.get_extra_info("peername")
         machine = str(peer[0]) if peer else ""
         callers[machine] += 1
         try:
             request = b""
-            if callers[machine] > most:
+            if callers[machine] > max_connections:
                 answer = "refused: too many connections; try again"
-            elif (heard := await _read_request(reader)) is None:
+            elif (received := await _read_request(reader)) is None:
                 answer = "refused: the request is not a line of hexadecimal digits"
             else:
-                request, answer = heard, obey(heard)
-            writer.write(say(request, answer) + b"\n")
+                request, answer = received, execute(received)
+            writer.write(encode_reply(request, answer) + b"\n")
         except OSError:
             pass  # The client disconnected. A complete request was still applied.
         finally:
@@ -55,17 +55,17 @@ def make_freeze_handler(
                 del callers[machine]
             writer.close()
 
-    return attend
+    return handle_connection
 
 
 def serve_freeze_socket(
-    path: Path, obey: Callable[[bytes], str]
+    path: Path, execute: Callable[[bytes], str]
 ) -> AbstractAsyncContextManager[None]:
     """Accept freeze and unfreeze commands on the Unix socket ``path``.
 
     The given callback applies each command and returns the reply text.
     """
-    return serve_socket(path, make_freeze_handler(obey), MAX_LINE_BYTES, shared=True)
+    return serve_socket(path, make_freeze_handler(execute), MAX_LINE_BYTES, shared=True)
 
 
 async def _read_request(reader: asyncio.StreamReader) -> bytes | None:

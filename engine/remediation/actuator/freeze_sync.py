@@ -90,16 +90,16 @@ class FreezeSync:
         self._current_until_s = loop.time() + CURRENT_FOR_S
 
     def _has_peers(self) -> bool:
-        return len(actuator_keys(self._actuator.constitutions[-1])) > 1
+        return len(actuator_keys(self._actuator.epoch_configs[-1])) > 1
 
     def _status(self) -> FreezeStatus:
-        cluster = self._actuator.constitutions[0].cluster
+        cluster = self._actuator.epoch_configs[0].cluster
         return FreezeStatus(cluster, self._author, *self._actuator.freeze_state)
 
     def _receive(self, _subject: str, payload: bytes) -> None:
         actuator = self._actuator
         try:
-            status = read_status(payload, FreezeStatus, actuator.constitutions[-1], self._verifier)
+            status = read_status(payload, FreezeStatus, actuator.epoch_configs[-1], self._verifier)
             own = actuator.freeze_state
             if status.counter > own.counter and status.freeze:
                 actuator.adopt_freeze(status.freeze)

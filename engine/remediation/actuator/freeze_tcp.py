@@ -26,19 +26,21 @@ MAX_CONNECTIONS_PER_HOST = 4
 
 @asynccontextmanager
 async def serve_freeze_port(
-    at: Address, obey: Callable[[bytes], str], signer: Signer
+    at: Address, execute: Callable[[bytes], str], signer: Signer
 ) -> AsyncGenerator[None]:
     """Accept freeze and unfreeze commands on the given TCP address, and sign each reply.
 
     The given callback applies each command and returns the reply text.
     """
 
-    def say(request: bytes, answer: str) -> bytes:
+    def encode_reply(request: bytes, answer: str) -> bytes:
         signature = signer.sign(Domain.ANSWER, _reply_digest(request, answer))
         return f"{signature.hex()} {answer}".encode()
 
     server = await asyncio.start_server(
-        make_freeze_handler(obey, say, MAX_CONNECTIONS_PER_HOST), *at, limit=MAX_LINE_BYTES
+        make_freeze_handler(execute, encode_reply, MAX_CONNECTIONS_PER_HOST),
+        *at,
+        limit=MAX_LINE_BYTES,
     )
     try:
         yield

@@ -63,7 +63,7 @@ class GuardedExecutor:
         if self._reader.is_monitored_only(service) and not isinstance(action, RunCommand):
             return _not_done(MONITORED_ONLY)
         if self._reader.manages(service) and self._reader.current_hold(service):
-            await self._reader.look(service)  # The plan's previous step may have caused the hold.
+            await self._reader.poll(service)  # The plan's previous step may have caused the hold.
             if hold := self._reader.current_hold(service):
                 return _not_done(str(hold))
         try:
@@ -136,8 +136,8 @@ class GuardedExecutor:
             log.warning("change_failed", service=action.service, why=failure)
             return ExecutorReport(OutcomeKind.UNKNOWN, None, _ledger_text(failure))
         has_process = handler.replaces_process and self._reader.manages(action.service)
-        status = await self._reader.look(action.service) if has_process else None
-        return ExecutorReport(OutcomeKind.DONE, status.generation if status else None)
+        status = await self._reader.poll(action.service) if has_process else None
+        return ExecutorReport(OutcomeKind.DONE, status.process_instance if status else None)
 
     def _context(self, key: ActionKey, action: GuardedAction) -> ActionContext:
         record = StartedActionRecord(None, was_alive=False)
@@ -152,7 +152,7 @@ class GuardedExecutor:
 
         is_managed = self._reader.manages(action.service)
         runs = self._reader.runs_of(action.service) if is_managed else ()
-        return ActionContext(format_action_id(key), self._store.folder, begin, begun, runs)
+        return ActionContext(format_action_id(key), self._store.directory, begin, begun, runs)
 
     def _attributed(
         self, handler: ActionHandler[Any], action: GuardedAction

@@ -51,7 +51,7 @@ class JournalEntry(msgspec.Struct, frozen=True):
     """The journal's record of a remediation step that the actuator has started."""
 
     key: ActionKey
-    order: ActionRequest
+    request: ActionRequest = msgspec.field(name="order")
     progress: StepProgress
     report: ExecutorReport | None
     intended_ms: int
@@ -118,17 +118,17 @@ class ActionJournal:
 
     # --- steps ----------------------------------------------------------------------------------
 
-    def intend(self, key: ActionKey, order: ActionRequest, now_ms: int, now_ns: int) -> None:
+    def intend(self, key: ActionKey, request: ActionRequest, now_ms: int, now_ns: int) -> None:
         """Record that the remediation step ``key`` is about to run. Call this before executing it."""
-        body = order.certificate.body
-        service = dict(steps_of(order))[key].service
+        body = request.certificate.body
+        service = dict(steps_of(request))[key].service
         self._db.execute(
             "INSERT INTO steps (certificate, step, undo, incident, attempt, service,"
             ' "order", progress, intended_ms, intended_ns) VALUES (?,?,?,?,?,?,?,?,?,?)',
             (
                 *_row(key),
                 *(body.incident, body.attempt, service),
-                *(encode(order), StepProgress.INTENDED, now_ms, now_ns),
+                *(encode(request), StepProgress.INTENDED, now_ms, now_ns),
             ),
         )
         self._db.execute(
@@ -138,11 +138,20 @@ class ActionJournal:
 
     def finish(self, key: ActionKey, report: ExecutorReport, now_ns: int) -> None:
         """Record ``report`` as the outcome of the remediation step ``key``."""
-        generation = None if report.generation is None else encode(report.generation)
+        encoded_instance = (
+            None if report.process_instance is None else encode(report.process_instance)
+        )
         self._db.execute(
             "UPDATE steps SET progress=?, outcome=?, generation=?, reason=?, finished_ns=?"
             " WHERE certificate=? AND step=? AND undo=?",
-            (StepProgress.FINISHED, report.outcome, generation, report.reason, now_ns, *_row(key)),
+            (
+                StepProgress.FINISHED,
+                report.outcome,
+                encoded_instance,
+                report.reason,
+                now_ns,
+                *_row(key),
+            ),
         )
 
     def reported(self, key: ActionKey) -> None:
@@ -184,15 +193,15 @@ class ActionJournal:
         return int(count)
 
     def conditions(
-        self, order: ActionRequest, now_ms: int, *, by_operator: bool = False
+        self, request: ActionRequest, now_ms: int, *, by_operator: bool = False
     ) -> ExecutionConditions:
         """Return the freeze state and past actions that decide whether the given action request may run now."""
-        body = order.certificate.body
+        body = request.certificate.body
         name = certificate_digest(body)
         newest, begun_ms = self._one(
             "SELECT MAX(rowid), MAX(intended_ms) FROM steps WHERE certificate=? AND undo=0", name
         )
-        services = sorted({action.service for _, action in steps_of(order)})
+        services = sorted({action.service for _, action in steps_of(request)})
         marks = ",".join("?" * len(services))
         (changes,) = self._one(
             "SELECT COUNT(*) FROM steps WHERE certificate!=? AND rowid>? AND outcome IS NOT ?"  # noqa: S608
@@ -298,7 +307,7 @@ class ActionJournal:
         self._unsaved = None
         self._unsaved_words.clear()
 
-    def thaw(self, counter: int) -> bool:
+    def unfreeze(self, counter: int) -> bool:
         """Unfreeze automation, and return whether the command was accepted.
 
         ``counter`` is the command's time in Unix milliseconds, which gives the commands of all
@@ -323,14 +332,26 @@ def _row(key: ActionKey) -> tuple[bytes, int, int]:
 def _entry(
     row: tuple[bytes, int, int, bytes, str, str | None, bytes | None, str, int],
 ) -> JournalEntry:
-    certificate, step, undo, order, progress, outcome, generation, reason, intended_ms = row
+    (
+        certificate,
+        step,
+        undo,
+        encoded_request,
+        progress,
+        outcome,
+        encoded_instance,
+        reason,
+        intended_ms,
+    ) = row
     report = None
     if outcome is not None:
-        run = None if generation is None else decode(generation, InstanceId)
-        report = ExecutorReport(OutcomeKind(outcome), run, reason or "")
+        process_instance = (
+            None if encoded_instance is None else decode(encoded_instance, InstanceId)
+        )
+        report = ExecutorReport(OutcomeKind(outcome), process_instance, reason or "")
     return JournalEntry(
         ActionKey(certificate, step, bool(undo)),
-        decode(order, ActionRequest),
+        decode(encoded_request, ActionRequest),
         StepProgress(progress),
         report,
         intended_ms,

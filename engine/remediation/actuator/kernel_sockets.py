@@ -54,15 +54,15 @@ class UnixSocketInfo(NamedTuple):
 
 def build_tcp_request(family: int) -> bytes:
     """Return the sock_diag request for all TCP sockets of an address family."""
-    asked = _TCP_REQUEST.pack(family, _TCP, 1 << (_INFO - 1), 0, _STATES)
-    return _HEAD.pack(_HEAD.size + len(asked), _BY_FAMILY, _DUMP, 1, 0) + asked
+    request = _TCP_REQUEST.pack(family, _TCP, 1 << (_INFO - 1), 0, _STATES)
+    return _HEAD.pack(_HEAD.size + len(request), _BY_FAMILY, _DUMP, 1, 0) + request
 
 
 def build_unix_request(family: int) -> bytes:
     """Return the sock_diag request for all listening Unix sockets."""
     anybody = 0xFFFFFFFF
-    asked = _UNIX_REQUEST.pack(family, 0, 0, 1 << _LISTENS, 0, _SHOW_QUEUE, anybody, anybody)
-    return _HEAD.pack(_HEAD.size + len(asked), _BY_FAMILY, _DUMP, 1, 0) + asked
+    request = _UNIX_REQUEST.pack(family, 0, 0, 1 << _LISTENS, 0, _SHOW_QUEUE, anybody, anybody)
+    return _HEAD.pack(_HEAD.size + len(request), _BY_FAMILY, _DUMP, 1, 0) + request
 
 
 def is_last(part: bytes) -> bool:
@@ -159,11 +159,11 @@ def _service_connections(
 def _waited_ms(part: bytes, at: int, end: int) -> int:
     if end - at < _TCP_INFO_FIELDS.size:
         return 0
-    sent_ms, heard_ms, acknowledged, heard = _TCP_INFO_FIELDS.unpack_from(part, at)
+    sent_ms, received_ms, acknowledged, received = _TCP_INFO_FIELDS.unpack_from(part, at)
     # If a response and the next request fall into the same kernel clock tick, their order is
     # unknown.
-    is_asked = heard and (heard_ms < sent_ms or not acknowledged)
-    return heard_ms if is_asked else 0
+    has_pending_request = received and (received_ms < sent_ms or not acknowledged)
+    return received_ms if has_pending_request else 0
 
 
 def _messages(part: bytes) -> Iterator[tuple[int, int, int]]:

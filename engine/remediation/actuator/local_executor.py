@@ -70,27 +70,27 @@ class LocalExecutor:
         mark = self._memory.mark(key)
         if known.outcome is not OutcomeKind.NOT_DONE or (mark and mark.report):
             return known
-        status = await self._reader.look(action.service)
+        status = await self._reader.poll(action.service)
         if status is None:
             return ExecutorReport(OutcomeKind.NOT_DONE, None, "the service's state cannot be read")
         objection = self._objection_to(action, binding, status)
         if objection:
-            return ExecutorReport(OutcomeKind.NOT_DONE, status.generation, objection)
+            return ExecutorReport(OutcomeKind.NOT_DONE, status.process_instance, objection)
         if isinstance(action, RedeployRelease) and _is_live(action.to_release, status):
             return ExecutorReport(
-                OutcomeKind.DONE, status.generation, "that release is already deployed"
+                OutcomeKind.DONE, status.process_instance, "that release is already deployed"
             )
-        mark = StartedActionRecord(status.generation, status.alive)
+        mark = StartedActionRecord(status.process_instance, status.alive)
         log.warning("changing", service=action.service, by=describe_action(binding, action))
         with self._reader.acting_on(action.service):
             try:
                 failure = await self._change(key, mark, binding, action)
             except ActionRefusedError as no:
                 log.warning("refused", service=action.service, why=str(no))
-                return ExecutorReport(OutcomeKind.NOT_DONE, status.generation, str(no))
+                return ExecutorReport(OutcomeKind.NOT_DONE, status.process_instance, str(no))
             if self._memory.mark(key) is None:
                 # The request never reached the orchestrator.
-                return ExecutorReport(OutcomeKind.NOT_DONE, status.generation, failure)
+                return ExecutorReport(OutcomeKind.NOT_DONE, status.process_instance, failure)
             report = await self._settled(action, mark, failure)
         self._end(key, report)
         return report
@@ -111,9 +111,9 @@ class LocalExecutor:
         self, key: ActionKey, action: Action, binding: LocalBinding, mark: StartedActionRecord
     ) -> ExecutorReport:
         """Determine from the service's state the outcome of an action that a crash interrupted."""
-        within_s = binding.action_timeout_s(action)
+        timeout_s = binding.action_timeout_s(action)
         await user_commands.wait_for_orphaned_command(
-            action.service, mark.pid, mark.start, within_s
+            action.service, mark.pid, mark.start, timeout_s
         )
         report = await self._settled(action, mark, "the action was interrupted")
         if report.outcome is OutcomeKind.DONE:
@@ -122,11 +122,11 @@ class LocalExecutor:
             # A retry cannot repeat the action, because it first checks the targeted process
             # instance.
             return ExecutorReport(
-                OutcomeKind.NOT_DONE, report.generation, "the action was interrupted"
+                OutcomeKind.NOT_DONE, report.process_instance, "the action was interrupted"
             )
         else:
             report = ExecutorReport(
-                OutcomeKind.UNKNOWN, report.generation, "the action was interrupted"
+                OutcomeKind.UNKNOWN, report.process_instance, "the action was interrupted"
             )
             self._end(key, report)
         return report
@@ -134,7 +134,10 @@ class LocalExecutor:
     def _objection_to(self, action: Action, binding: LocalBinding, status: ServiceStatus) -> str:
         if hold := self._reader.current_hold(action.service):
             return str(hold)
-        if not isinstance(action, RedeployRelease) and action.generation != status.generation:
+        if (
+            not isinstance(action, RedeployRelease)
+            and action.process_instance != status.process_instance
+        ):
             return "the process instance has changed since the plan was made"
         if isinstance(action, RestartService):
             life = status.life
@@ -163,7 +166,7 @@ class LocalExecutor:
 
         begin = partial(self._memory.keep, key, mark)
         runs = self._reader.runs_of(action.service)
-        effect = ActionContext(format_action_id(key), self._memory.folder, begin, begun, runs)
+        effect = ActionContext(format_action_id(key), self._memory.directory, begin, begun, runs)
         try:
             why = await change(binding, action, effect)
         except StateUnavailableError as error:
@@ -180,9 +183,9 @@ class LocalExecutor:
         alike = not failure and not self._reader.names_runs(action.service)
         wanted = ExpectedState(mark.before, mark.was_alive, release, alike)
         report = await self._settling.watch(
-            lambda: self._reader.look(action.service), wanted, self._clock, failure
+            lambda: self._reader.poll(action.service), wanted, self._clock, failure
         )
-        if alike and report.generation == mark.before and action.service not in self._unnamed:
+        if alike and report.process_instance == mark.before and action.service not in self._unnamed:
             self._unnamed.add(action.service)
             log.warning(
                 "runs_look_alike",
@@ -202,4 +205,8 @@ class LocalExecutor:
 
 
 def _is_live(release: str, status: ServiceStatus) -> bool:
-    return status.alive and status.generation is not None and status.generation.release == release
+    return (
+        status.alive
+        and status.process_instance is not None
+        and status.process_instance.release == release
+    )

@@ -70,10 +70,10 @@ class ParameterExecutor:
             handle = self._handle(action)
             if not handle:
                 return self._not(action, NO_SUCH_PARAMETER)
-            await self._reader.look(action.service)
+            await self._reader.poll(action.service)
             if hold := self._reader.current_hold(action.service):
                 return self._not(action, str(hold))
-            return await self._turn(key, action, handle)
+            return await self._set_parameter(key, action, handle)
 
     async def observe(self, key: ActionKey, action: SetParameter) -> ExecutorReport:
         """Look up an action's outcome by its idempotency key: done, not done (safe to execute) or unknown."""
@@ -84,13 +84,13 @@ class ParameterExecutor:
         """Revert temporary changes as they expire, until cancelled."""
         while True:
             try:
-                await self._turn_back()
+                await self._revert_parameters()
             except sqlite3.OperationalError as error:
                 # A full disk must not stop the actuator, which still has to accept freezes.
                 log.warning("not_remembered", why=str(error))
             await next_tick(EXPIRY_CHECK_INTERVAL_S)
 
-    async def _turn_back(self) -> None:
+    async def _revert_parameters(self) -> None:
         now_ms = self._clock.unix_ms()
         for key, lapse in self._memory.lapses().items():
             if lapse.due_ms <= now_ms:
@@ -99,7 +99,7 @@ class ParameterExecutor:
 
     # --- Executing each request once --------------------------------------------------------------
 
-    async def _turn(
+    async def _set_parameter(
         self, key: ActionKey, action: SetParameter, handle: ParameterHandle
     ) -> ExecutorReport:
         try:
@@ -117,14 +117,14 @@ class ParameterExecutor:
         mark = StartedActionRecord(self._run_of(action), was_alive=True)
         effect = ActionContext(
             format_action_id(key),
-            self._memory.folder,
+            self._memory.directory,
             partial(self._begin, key, action, mark),
             partial(self._begun, key, mark),
         )
         log.warning("changing", service=action.service, by=self._exactly(action))
         try:
             with self._reader.acting_on(action.service):
-                failure = await handle.turn(action, effect)
+                failure = await handle.set_value(action, effect)
         except ActionRefusedError as no:
             log.warning("refused", service=action.service, why=str(no))
             return self._not(action, str(no))
@@ -145,7 +145,7 @@ class ParameterExecutor:
         if handle is None:
             return ExecutorReport(OutcomeKind.UNKNOWN, mark.before, NO_SUCH_PARAMETER)
         await user_commands.wait_for_orphaned_command(
-            action.service, mark.pid, mark.start, handle.within_s
+            action.service, mark.pid, mark.start, handle.timeout_s
         )
         report = await self._came_of(action, handle, "the action was interrupted")
         # If the old value is still set, nothing happened and the action may run now.
@@ -158,7 +158,7 @@ class ParameterExecutor:
 
         If the attempt to set the value returned an error (``failure``), the parameter is read only once.
         """
-        over_s = self._clock.monotonic_ns() / 1e9 + handle.within_s
+        over_s = self._clock.monotonic_ns() / 1e9 + handle.timeout_s
         while True:
             try:
                 now = await handle.read()
@@ -181,7 +181,7 @@ class ParameterExecutor:
         if action.lapses_s:
             stays_s = max(
                 action.lapses_s,
-                MIN_REPLICA_LIFETIME_S if action.knob is RuntimeParameterKind.REPLICAS else 0,
+                MIN_REPLICA_LIFETIME_S if action.parameter is RuntimeParameterKind.REPLICAS else 0,
             )
             due_ms = self._clock.unix_ms() + 1_000 * stays_s
             self._memory.keep_lapse(key, ScheduledRevert(action, due_ms))
@@ -213,7 +213,10 @@ class ParameterExecutor:
         handle = self._handle(turned)
         if handle is None:
             log.warning(
-                "left_as_it_is", service=turned.service, dial=turned.knob, why=NO_SUCH_PARAMETER
+                "left_as_it_is",
+                service=turned.service,
+                dial=turned.parameter,
+                why=NO_SUCH_PARAMETER,
             )
             self._memory.keep_lapse(key, None)
             return
@@ -225,13 +228,13 @@ class ParameterExecutor:
                 return
             log.warning("going_back", service=back.service, by=self._exactly(back))
             effect = ActionContext(
-                f"{format_action_id(key)}-back", self._memory.folder, _do_nothing, _do_nothing
+                f"{format_action_id(key)}-back", self._memory.directory, _do_nothing, _do_nothing
             )
             with self._reader.acting_on(back.service):
-                failure = await handle.turn(back, effect)
+                failure = await handle.set_value(back, effect)
             came = await self._came_of(back, handle, failure)
         except ActionRefusedError as no:
-            log.warning("left_as_it_is", service=turned.service, dial=turned.knob, why=str(no))
+            log.warning("left_as_it_is", service=turned.service, dial=turned.parameter, why=str(no))
             self._memory.keep_lapse(key, None)
             return
         except StateUnavailableError as error:
@@ -250,8 +253,8 @@ class ParameterExecutor:
         """
         further = (it.turned for it in self._memory.lapses().values())
         return any(
-            (it.service, it.knob, it.about, it.old)
-            == (turned.service, turned.knob, turned.about, turned.new)
+            (it.service, it.parameter, it.about, it.old)
+            == (turned.service, turned.parameter, turned.about, turned.new)
             for it in further
         )
 
@@ -260,7 +263,7 @@ class ParameterExecutor:
     def _handle(self, action: SetParameter) -> ParameterHandle | None:
         binding = self._bindings.get(action.service)
         return (
-            find_parameter_handle(binding, action, self._reader.dials)
+            find_parameter_handle(binding, action, self._reader.parameter_reader)
             if binding is not None
             else None
         )
@@ -271,14 +274,14 @@ class ParameterExecutor:
     def _run_of(self, action: SetParameter) -> InstanceId | None:
         """Return the ID of the running process of the action's service, as of the latest poll."""
         known = self._reader.status.services
-        return next((it.generation for it in known if it.name == action.service), None)
+        return next((it.process_instance for it in known if it.name == action.service), None)
 
     def _not(self, action: SetParameter, why: str) -> ExecutorReport:
         return ExecutorReport(OutcomeKind.NOT_DONE, self._run_of(action), why)
 
 
 def _reverse_adjustment(turned: SetParameter) -> SetParameter:
-    return SetParameter(turned.service, turned.knob, turned.new, turned.old, turned.about)
+    return SetParameter(turned.service, turned.parameter, turned.new, turned.old, turned.about)
 
 
 def _do_nothing(*_: object) -> None:

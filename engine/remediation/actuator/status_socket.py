@@ -42,7 +42,7 @@ async def serve_status_socket(
     callers = 0
     followers: set[asyncio.StreamWriter] = set()
 
-    async def attend(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def handle_connection(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         nonlocal callers
         callers += 1
         try:
@@ -71,7 +71,7 @@ async def serve_status_socket(
 
     publishing = asyncio.create_task(_publish(status, changed or asyncio.Event(), followers))
     try:
-        async with serve_socket(path, attend, DISCARD_CHUNK_BYTES, shared=True):
+        async with serve_socket(path, handle_connection, DISCARD_CHUNK_BYTES, shared=True):
             yield
     finally:
         publishing.cancel()

@@ -76,7 +76,7 @@ def supports(binding: Binding, action: Action) -> bool:
 
 def scalable_binding(binding: LocalBinding) -> LocalBinding | None:
     """Return ``binding`` if its service may be scaled under overload, else None."""
-    return binding if binding.most_runs else None
+    return binding if binding.max_instances else None
 
 
 def describe_adjustment(binding: Binding | None, action: Repair) -> str:
@@ -85,13 +85,13 @@ def describe_adjustment(binding: Binding | None, action: Repair) -> str:
         return ""
     if not is_release(action.old) or not is_release(action.new):
         return ""  # The values come from the proposer, and a user may paste this command.
-    own = binding.own_dial(action.knob, action.about)
+    own = binding.custom_parameter(action.parameter, action.about)
     if own is not None:
         return shlex.join(own.argv_for(action.new))
     growing = scalable_binding(binding)
     return (
         growing.scale_line(action)
-        if growing and action.knob is RuntimeParameterKind.REPLICAS
+        if growing and action.parameter is RuntimeParameterKind.REPLICAS
         else ""
     )
 

@@ -28,13 +28,13 @@ class CrashLoopState(msgspec.Struct, frozen=True):
     first: ObservedState
     """The process instance that represents all retries."""
     restarts: int
-    in_vain: int = 0
+    unsuccessful_restarts: int = 0
     """Number of automatic restarts since the service was last stable."""
-    looked_ms: int = 0
+    checked_ms: int = 0
 
     def is_loop(self) -> bool:
         """Check whether the service was restarted more than once without becoming stable."""
-        return self.in_vain > 1
+        return self.unsuccessful_restarts > 1
 
 
 def track_crash_loop(
@@ -45,13 +45,15 @@ def track_crash_loop(
     Return the new state and the poll result, which is marked as down if the service is in a crash loop.
     """
     if known is None or seen.restarts < known.restarts or seen.release != known.first.release:
-        return CrashLoopState(seen, seen.restarts, looked_ms=now_ms), seen
-    before = known.in_vain if now_ms - known.looked_ms <= MAX_POLL_GAP_MS else 0
+        return CrashLoopState(seen, seen.restarts, checked_ms=now_ms), seen
+    before = known.unsuccessful_restarts if now_ms - known.checked_ms <= MAX_POLL_GAP_MS else 0
     # A clean exit followed by a restart is normal, for example for a worker with a job limit.
     rose = seen.restarts - known.restarts if seen.last_exit != CLEAN_EXIT else 0
-    tries = CrashLoopState(known.first, seen.restarts, in_vain=before + rose, looked_ms=now_ms)
+    tries = CrashLoopState(
+        known.first, seen.restarts, unsuccessful_restarts=before + rose, checked_ms=now_ms
+    )
     if seen.alive and now_ms - seen.started_ms >= max(STEADY_MS, _backoff_ms(seen)):
-        tries = replace(tries, in_vain=0)
+        tries = replace(tries, unsuccessful_restarts=0)
     if seen.on_purpose or not tries.is_loop():
         return replace(tries, first=seen), seen
     how = seen.exit or seen.last_exit or "ended"

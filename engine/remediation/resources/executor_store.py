@@ -80,7 +80,7 @@ class ExecutorStore:
         Raises:
             Malformed: The file is not such a store.
         """
-        self.folder = path.parent
+        self.directory = path.parent
         try:
             check_integrity(path)
             self._db = sqlite3.connect(path, isolation_level=None)
@@ -140,19 +140,23 @@ class ExecutorStore:
             (MAX_ACTION_RECORDS,),
         )
 
-    def stood(self, dial: tuple[str, str, str]) -> tuple[ObservedValue, ...]:
+    def stood(self, parameter_key: tuple[str, str, str]) -> tuple[ObservedValue, ...]:
         """Return the value history of a parameter, identified by service, kind and caller."""
         found = self._db.execute(
-            "SELECT stood FROM dials WHERE service=? AND knob=? AND about=?", dial
+            "SELECT stood FROM dials WHERE service=? AND knob=? AND about=?", parameter_key
         ).fetchone()
         try:
             return () if found is None else decode(found[0], tuple[ObservedValue, ...])
         except Malformed:
             return ()  # Another release stored it in a different format.
 
-    def keep_stood(self, dial: tuple[str, str, str], stood: tuple[ObservedValue, ...]) -> None:
+    def keep_stood(
+        self, parameter_key: tuple[str, str, str], stood: tuple[ObservedValue, ...]
+    ) -> None:
         """Store the value history of a parameter."""
-        self._db.execute("INSERT OR REPLACE INTO dials VALUES (?, ?, ?, ?)", (*dial, encode(stood)))
+        self._db.execute(
+            "INSERT OR REPLACE INTO dials VALUES (?, ?, ?, ?)", (*parameter_key, encode(stood))
+        )
 
     def lapses(self) -> dict[ActionKey, ScheduledRevert]:
         """Return the scheduled reverts, by the action that made the change."""
@@ -166,12 +170,12 @@ class ExecutorStore:
 
     def keep_lapse(self, key: ActionKey, lapse: ScheduledRevert | None) -> None:
         """Store the scheduled revert of a temporary parameter change, or delete the revert if None is passed."""
-        place = key.certificate, key.step
+        step_key = key.certificate, key.step
         if lapse is None:
-            self._db.execute("DELETE FROM lapses WHERE certificate=? AND step=?", place)
+            self._db.execute("DELETE FROM lapses WHERE certificate=? AND step=?", step_key)
         else:
             self._db.execute(
-                "INSERT OR REPLACE INTO lapses VALUES (?, ?, ?)", (*place, encode(lapse))
+                "INSERT OR REPLACE INTO lapses VALUES (?, ?, ?)", (*step_key, encode(lapse))
             )
 
 

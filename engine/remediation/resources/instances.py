@@ -32,28 +32,28 @@ class KnownInstance(msgspec.Struct, frozen=True):
 
 
 def track_instance(
-    known: KnownInstance | None, look: ObservedState, binding: LocalBinding, now_ms: int
+    known: KnownInstance | None, observed: ObservedState, binding: LocalBinding, now_ms: int
 ) -> KnownInstance:
     """Return the record of a service's latest process, updated with the result of the latest poll."""
     last = known or KnownInstance(bound=binding.identity)
-    if not look.alive and (not look.started_ms or look.started_ms == last.started_ms):
+    if not observed.alive and (not observed.started_ms or observed.started_ms == last.started_ms):
         return msgspec.structs.replace(last, alive=False)
     # Instances that exit between polls have no ID and count as one, so a plan stays valid
     # meanwhile.
-    same = known is not None and look.run == last.run and (last.alive or last.is_named)
+    same = known is not None and observed.run == last.run and (last.alive or last.is_named)
     # The process has just exited or is not visible. Its start time is unreadable, but it is the
     # same instance.
-    same = same or (look.alive and not look.started_ms and 0 < look.pid == last.pid)
+    same = same or (observed.alive and not observed.started_ms and 0 < observed.pid == last.pid)
     if same:
         # No release is reported while a new one waits for the next start.
-        release = look.release or last.release
-        return msgspec.structs.replace(last, alive=look.alive, release=release)
+        release = observed.release or last.release
+        return msgspec.structs.replace(last, alive=observed.alive, release=release)
     return KnownInstance(
-        look.run,
-        look.pid,
-        look.started_ms or now_ms,
-        look.release,
-        look.alive,
+        observed.run,
+        observed.pid,
+        observed.started_ms or now_ms,
+        observed.release,
+        observed.alive,
         last.count + 1,
         binding.identity,
     )

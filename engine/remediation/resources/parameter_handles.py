@@ -16,7 +16,7 @@ class ParameterHandle(Protocol):
     """Access to one runtime parameter of one service."""
 
     @property
-    def within_s(self) -> float:
+    def timeout_s(self) -> float:
         """How long a new value of the parameter may take to become active, in seconds."""
         ...
 
@@ -32,7 +32,7 @@ class ParameterHandle(Protocol):
         """Check whether the parameter may be set to ``value``."""
         ...
 
-    async def turn(self, action: SetParameter, effect: ActionContext) -> str:
+    async def set_value(self, action: SetParameter, effect: ActionContext) -> str:
         """Set the runtime parameter. Return the failure reason, or an empty string on success.
 
         Raises:
@@ -45,33 +45,35 @@ class ParameterHandle(Protocol):
 class CommandParameterHandle:
     """A runtime parameter that is read and set with user-defined commands."""
 
-    def __init__(self, service: str, own: CustomParameter, dials: ParameterReader) -> None:
-        self.within_s = own.within_s
+    def __init__(
+        self, service: str, own: CustomParameter, parameter_reader: ParameterReader
+    ) -> None:
+        self.timeout_s = own.timeout_s
         self._service = service
         self._own = own
-        self._dials = dials
+        self._parameter_reader = parameter_reader
 
     async def read(self) -> str:
         """Return the value that the user's read command prints."""
-        return await self._dials.read(self._service, self._own)
+        return await self._parameter_reader.read(self._service, self._own)
 
     def allows(self, value: str) -> bool:
         """Check whether ``value`` is a configured value or one that the parameter had before."""
-        return self._own.allows(value, self._dials.stood(self._service, self._own))
+        return self._own.allows(value, self._parameter_reader.stood(self._service, self._own))
 
-    async def turn(self, action: SetParameter, effect: ActionContext) -> str:
+    async def set_value(self, action: SetParameter, effect: ActionContext) -> str:
         """Run the user's command that sets the parameter. Return the failure reason, or ""."""
         effect.begin()
         argv = self._own.argv_for(action.new)
         return await user_commands.run_change_command(
-            self._service, argv, self.within_s, effect.begun
+            self._service, argv, self.timeout_s, effect.begun
         )
 
 
 class ReplicaCountHandle:
     """The number of a service's pods or containers, as a runtime parameter."""
 
-    within_s = 30.0
+    timeout_s = 30.0
     """Covers only the change of the count. Scaling itself waits for the new replica to start."""
 
     def __init__(self, binding: LocalBinding) -> None:
@@ -84,9 +86,9 @@ class ReplicaCountHandle:
     def allows(self, value: str) -> bool:
         """Check whether ``value`` is a replica count between 1 and the configured maximum."""
         is_number = value.isascii() and value.isdecimal()
-        return is_number and 1 <= int(value) <= self._binding.most_runs
+        return is_number and 1 <= int(value) <= self._binding.max_instances
 
-    async def turn(self, action: SetParameter, effect: ActionContext) -> str:
+    async def set_value(self, action: SetParameter, effect: ActionContext) -> str:
         """Add or remove one replica, unless another tool controls the count."""
         if abs(int(action.new) - int(action.old)) != 1:
             raise ActionRefusedError("the replica count can change by only one at a time")
@@ -94,18 +96,18 @@ class ReplicaCountHandle:
 
 
 def find_parameter_handle(
-    binding: LocalBinding, action: SetParameter, dials: ParameterReader
+    binding: LocalBinding, action: SetParameter, parameter_reader: ParameterReader
 ) -> ParameterHandle | None:
     """Return the object that reads and sets the runtime parameter that ``action`` changes.
 
     Return None if the service has no such parameter.
     """
-    own = binding.own_dial(action.knob, action.about)
+    own = binding.custom_parameter(action.parameter, action.about)
     if own is not None:
-        return CommandParameterHandle(action.service, own, dials)
+        return CommandParameterHandle(action.service, own, parameter_reader)
     growing = scalable_binding(binding)
     return (
         ReplicaCountHandle(growing)
-        if growing and action.knob is RuntimeParameterKind.REPLICAS
+        if growing and action.parameter is RuntimeParameterKind.REPLICAS
         else None
     )

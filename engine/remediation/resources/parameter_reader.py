@@ -39,7 +39,7 @@ class ParameterReader:
         self, bindings: Mapping[str, LocalBinding], memory: ExecutorStore, clock: Clock
     ) -> None:
         """Create the reader, which loads each parameter's earlier values from the given store."""
-        self._own = {name: it.dial for name, it in bindings.items() if it.dial}
+        self._own = {name: it.parameters for name, it in bindings.items() if it.parameters}
         self._memory = memory
         self._clock = clock
         self._stood: dict[tuple[str, str, str], tuple[ObservedValue, ...]] = {}
@@ -87,9 +87,9 @@ class ParameterReader:
             value, is_full = await read_parameter(own)
         except StateUnavailableError as error:
             self._newest.pop(key, None)
-            self._say(key, str(error), error.mend)
+            self._log_unreadable(key, str(error), error.fix)
             raise
-        self._say(key, "")
+        self._log_unreadable(key, "")
         before = self.stood(service, own)
         stood = record_value(before, value, self._clock.unix_ms())
         if stood != before:
@@ -102,15 +102,17 @@ class ParameterReader:
         self._newest[key] = parameter_state(own, stood, is_full=is_full)
         return value
 
-    def _say(self, key: tuple[str, str, str], why: str, mend: str = "") -> None:
+    def _log_unreadable(self, key: tuple[str, str, str], why: str, fix: str = "") -> None:
         """Log once when a runtime parameter becomes unreadable, and once when it is readable again."""
         if why != self._why.get(key, ""):
             self._why[key] = why
-            service, knob, _ = key
+            service, parameter_name, _ = key
             if why:
-                log.warning("dial_unreadable", service=service, dial=knob, why=why, mend=mend)
+                log.warning(
+                    "dial_unreadable", service=service, dial=parameter_name, why=why, mend=fix
+                )
             else:
-                log.info("dial_readable", service=service, dial=knob)
+                log.info("dial_readable", service=service, dial=parameter_name)
 
 
 async def read_parameter(own: CustomParameter) -> tuple[str, bool]:
@@ -124,7 +126,7 @@ async def read_parameter(own: CustomParameter) -> tuple[str, bool]:
     by_hand = " ".join(own.read)
     try:
         code, printed = _file_content(own.read) or await user_commands.capture_output(
-            own.read, own.within_s
+            own.read, own.timeout_s
         )
     except OSError as error:
         raise StateUnavailableError(str(error), by_hand) from None
@@ -154,4 +156,4 @@ def _file_content(argv: Sequence[str]) -> tuple[int, str] | None:
 
 
 def _key(service: str, own: CustomParameter) -> tuple[str, str, str]:
-    return service, str(own.knob), own.about
+    return service, str(own.parameter), own.about

@@ -17,11 +17,11 @@ def required_permissions(
     """
     bindings = [it for it in resources.values() if isinstance(it, OrchestratorBinding)]
     found: list[RequiredPermission] = []
-    for folder in ORCHESTRATORS:
-        own, rights = (
-            [it for it in bindings if it.folder == folder],
-            permissions_module(folder).rights,
+    for directory in ORCHESTRATORS:
+        own, permissions = (
+            [it for it in bindings if it.package_name == directory],
+            permissions_module(directory).permissions,
         )
-        is_cluster = any(it.is_in_cluster for it in binding_types(folder))
-        found += rights(own, user, watched) if is_cluster else rights(own, user)
+        is_cluster = any(it.is_in_cluster for it in binding_types(directory))
+        found += permissions(own, user, watched) if is_cluster else permissions(own, user)
     return found

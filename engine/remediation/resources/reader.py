@@ -54,24 +54,24 @@ class ServiceStateReader:
         bindings: Mapping[str, LocalBinding],
         memory: ExecutorStore,
         clock: Clock,
-        look: Callable[[LocalBinding], Awaitable[ObservedState]] = read_service_state,
+        read_state: Callable[[LocalBinding], Awaitable[ObservedState]] = read_service_state,
         upgrades: PackageUpgrades | None = None,
     ) -> None:
         """Create the reader and load the known processes and releases from the given store.
 
-        A callback (``look``) polls each service that is not read in a batch. The host's package
+        A callback (``read_state``) polls each service that is not read in a batch. The host's package
         manager is watched only if a tracker is given (``upgrades``).
         """
         self._upgrades = upgrades
-        self._asked_ms: dict[str, int] = {}
+        self._requested_ms: dict[str, int] = {}
         """For each service, the monotonic time at which the pending orchestrator request began."""
         self._bindings = bindings
         self._memory = memory
         self._clock = clock
-        self._look = look
+        self._read_state = read_state
         self._known = memory.services()
         self._releases = ReleaseHistory({name: it.changes for name, it in self._known.items()})
-        self.dials = ParameterReader(bindings, memory, clock)
+        self.parameter_reader = ParameterReader(bindings, memory, clock)
         """The reader of user-defined runtime parameters."""
         self.is_stop: Callable[[str, ObservedState], bool] = lambda _service, _seen: False
         """Gets each poll of a process without a manager, and returns whether a person has ended it."""
@@ -116,12 +116,12 @@ class ServiceStateReader:
 
                 return stack.enter_context(closing(ExitWatch(on_exit)))
 
-            tasks.create_task(self.dials.run())
+            tasks.create_task(self.parameter_reader.run())
             for source in self._together:
                 tasks.create_task(source.watch.run())
                 tasks.create_task(self._watch_together(source, exits(source)))
-            for place, service in enumerate(alone):
-                phase_s = POLL_INTERVAL_S * place / len(alone)
+            for index, service in enumerate(alone):
+                phase_s = POLL_INTERVAL_S * index / len(alone)
                 tasks.create_task(self._watch(service, phase_s, exits()))
 
     async def _watch_together(self, source: PollingGroup, exits: ExitWatch) -> None:
@@ -129,19 +129,19 @@ class ServiceStateReader:
         while True:
             async with self._one_at_a_time[services[0]]:
                 began_ns = self._clock.monotonic_ns()
-                self._asked_ms |= dict.fromkeys(services, began_ns // 1_000_000)
-                for service, seen in (await source.look(*services)).items():
-                    self._asked_ms.pop(service, None)
+                self._requested_ms |= dict.fromkeys(services, began_ns // 1_000_000)
+                for service, seen in (await source.poll(*services)).items():
+                    self._requested_ms.pop(service, None)
                     self._take(service, seen)
                 took_s = (self._clock.monotonic_ns() - began_ns) / 1e9
             source.watch.sees_exits = self._watch_exits(exits, services)
-            await source.watch.next_look(took_s)
+            await source.watch.wait_for_next_poll(took_s)
 
     async def _watch(self, service: str, phase_s: float, exits: ExitWatch) -> None:
         await asyncio.sleep(phase_s)
         while True:
             began_ns = self._clock.monotonic_ns()
-            await self.look(service)
+            await self.poll(service)
             took_s = (self._clock.monotonic_ns() - began_ns) / 1e9
             # Poll a slow service less often.
             idle_s = IDLE_POLL_INTERVAL_S if self._watch_exits(exits, (service,)) else 0.0
@@ -159,7 +159,9 @@ class ServiceStateReader:
     def status(self) -> ReportedFleetStatus:
         """The status of each service at its latest poll, and the error for each unreadable service."""
         known = (self._newest[it] for it in self._bindings if it in self._newest)
-        services = tuple(replace(it, dials=self._dials(it), life=self._life(it)) for it in known)
+        services = tuple(
+            replace(it, parameters=self._parameters(it), life=self._life(it)) for it in known
+        )
         unread = {name: why for name, why in self._why.items() if why}
         partly = next(filter(None, (it.watch.unreadable for it in self._together)), "")
         return ReportedFleetStatus(services, unread, partly)
@@ -172,7 +174,7 @@ class ServiceStateReader:
         if status.life is None:
             return None
         now_ms = self._clock.monotonic_ns() // 1_000_000
-        is_late = now_ms - self._asked_ms.get(status.name, now_ms) > LATE_MS
+        is_late = now_ms - self._requested_ms.get(status.name, now_ms) > LATE_MS
         return replace(status.life, hold=self._hold(status.name), is_unconfirmed=is_late)
 
     def _hold(self, service: str, *, fresh: bool = False) -> ActionHold:
@@ -192,14 +194,14 @@ class ServiceStateReader:
         """
         return self._hold(service, fresh=True)
 
-    def _dials(self, status: ServiceStatus) -> tuple[RuntimeParameter, ...]:
+    def _parameters(self, status: ServiceStatus) -> tuple[RuntimeParameter, ...]:
         """Return a service's runtime parameters: the user-defined ones, then the orchestrator's.
 
         A user-defined parameter replaces the orchestrator's parameter of the same kind.
         """
-        own = self.dials.of(status.name)
-        taken = {(it.knob, it.about) for it in own}
-        return (*own, *(it for it in status.dials if (it.knob, it.about) not in taken))
+        own = self.parameter_reader.of(status.name)
+        taken = {(it.parameter, it.about) for it in own}
+        return (*own, *(it for it in status.parameters if (it.parameter, it.about) not in taken))
 
     def manages(self, service: str) -> bool:
         """Check whether ``service`` has a resource on this machine."""
@@ -252,7 +254,7 @@ class ServiceStateReader:
         known = self._known.get(service)
         return known is None or known.run.is_named
 
-    async def look(self, service: str) -> ServiceStatus | None:
+    async def poll(self, service: str) -> ServiceStatus | None:
         """Poll ``service`` now. Return None if its state is unreadable. Polls never overlap."""
         async with self._one_at_a_time[service]:
             return self._take(service, await self._ask(service))
@@ -260,9 +262,9 @@ class ServiceStateReader:
     async def _ask(self, service: str) -> ObservedState | StateUnavailableError:
         if service in self._source:
             self._source[service].watch.demand_fresh_state()
-            return (await self._source[service].look(service))[service]
+            return (await self._source[service].poll(service))[service]
         try:
-            return await self._look(self._bindings[service])
+            return await self._read_state(self._bindings[service])
         except StateUnavailableError as error:
             return error
 
@@ -273,9 +275,9 @@ class ServiceStateReader:
         if isinstance(seen, StateUnavailableError):
             if self._newest.pop(service, None) is not None:
                 self.on_change()
-            self._say(service, str(seen), seen.mend)
+            self._log_unreadable(service, str(seen), seen.fix)
             return None
-        self._say(service, "")
+        self._log_unreadable(service, "")
         if self.is_monitored_only(service) and self.is_stop(service, seen):
             seen = replace(seen, on_purpose=True)
         self._speaks[service] = seen.speaks
@@ -291,13 +293,13 @@ class ServiceStateReader:
                 runs.pop()
             runs.append(PastInstance(seen.pid, self._clock.unix_ms()))
             if len(runs) > MAX_PAST_INSTANCES:
-                search = LEFTOVER_SEARCHES.of(self._bindings[service].folder)
+                search = LEFTOVER_SEARCHES.of(self._bindings[service].package_name)
                 runs[:] = search.prune_instances(runs, MAX_PAST_INSTANCES) if search else runs[1:]
         if not self._bindings[service].counts_restarts:
             seen = self._seen[service] = with_restart_count(self._seen.get(service), seen)
         now_ms = self._clock.unix_ms()
         self._tries[service], seen = track_crash_loop(self._tries.get(service), seen, now_ms)
-        if seen.phase is OrchestratorPhase.RETRYING and self._is_in_the_way(service):
+        if seen.phase is OrchestratorPhase.RETRYING and self._is_blocked_by_leftovers(service):
             seen = replace(seen, phase=OrchestratorPhase.NONE)
         course, events = follow_life(
             service, self._courses.get(service), seen, now_ms, ours=service in self._ours
@@ -324,22 +326,22 @@ class ServiceStateReader:
             return False
         return (stored.run.run, stored.run.release) == (seen.run, seen.release)
 
-    def _is_in_the_way(self, service: str) -> bool:
+    def _is_blocked_by_leftovers(self, service: str) -> bool:
         """Check whether leftover processes keep a service from restarting by itself.
 
         supervisord does not kill them, so they hold the port and every retry fails.
         """
         binding = self._bindings[service]
-        search = None if binding.ends_all else LEFTOVER_SEARCHES.of(binding.folder)
+        search = None if binding.ends_all else LEFTOVER_SEARCHES.of(binding.package_name)
         return search is not None and search.has_leftovers(self.runs_of(service))
 
     def _follow(self, service: str, binding: LocalBinding, seen: ObservedState) -> ServiceStatus:
         now_ms = self._clock.unix_ms()
         before = self._known.get(service)
         known = track_instance(before.run if before else None, seen, binding, now_ms)
-        run = AwsInstance(known.run, instance_id_of(known, binding), known.alive)
+        instance = AwsInstance(known.run, instance_id_of(known, binding), known.alive)
         self._releases.begin_with(service, seen.past)
-        status = self._releases.status(service, run, now_ms, seen.exit)
+        status = self._releases.status(service, instance, now_ms, seen.exit)
         remembered = StoredService(
             known, status.changes, self._courses[service].life.by is Who.SWARM
         )
@@ -357,8 +359,8 @@ class ServiceStateReader:
             restarts=seen.restarts,
             last_exit=seen.last_exit,
             process=max(0, process),
-            complaints=seen.complaints,
-            dials=seen.dials,
+            findings=seen.findings,
+            parameters=seen.parameters,
             coming=seen.coming,
             replicas=seen.each_replica,
             stops_first=seen.stops_first,
@@ -374,12 +376,12 @@ class ServiceStateReader:
             remedy = "make the status command print the process ID, for example: pid 1234"
             log.warning("status_names_no_run", service=service, remedy=remedy)
 
-    def _say(self, service: str, why: str, mend: str = "") -> None:
+    def _log_unreadable(self, service: str, why: str, fix: str = "") -> None:
         """Log once when a service's state becomes unreadable, and once when it is readable again."""
         if why != self._why.get(service, ""):
             self._why[service] = why
             if why:
-                log.warning("state_unreadable", service=service, why=why, mend=mend)
+                log.warning("state_unreadable", service=service, why=why, mend=fix)
             else:
                 log.info("state_readable", service=service)
 

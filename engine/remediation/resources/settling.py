@@ -24,11 +24,15 @@ class ExpectedState(msgspec.Struct, frozen=True):
 
     def is_met_by(self, status: ServiceStatus | None, *, had_time: bool) -> bool:
         """Check whether ``status`` is the expected state."""
-        if status is None or not status.alive or status.generation is None:
+        if status is None or not status.alive or status.process_instance is None:
             return False
         if self.release:
-            return status.generation.release == self.release
-        return not self.was_alive or status.generation != self.before or (self.alike and had_time)
+            return status.process_instance.release == self.release
+        return (
+            not self.was_alive
+            or status.process_instance != self.before
+            or (self.alike and had_time)
+        )
 
 
 class SettlingPolicy(msgspec.Struct, frozen=True):
@@ -36,15 +40,15 @@ class SettlingPolicy(msgspec.Struct, frozen=True):
 
     stays_s: float = 1.0
     """How long a process instance must stay up to count."""
-    within_s: float = 30.0
+    timeout_s: float = 30.0
     """How long to wait for a new instance after a successful command."""
     failed_s: float = 3.0
     """How long to wait after a failed command, which may still have had its effect."""
-    look_every_s: float = 0.25
+    poll_every_s: float = 0.25
 
     async def watch(
         self,
-        look: Callable[[], Awaitable[ServiceStatus | None]],
+        read_status: Callable[[], Awaitable[ServiceStatus | None]],
         wanted: ExpectedState,
         clock: Clock,
         failure: str,
@@ -58,18 +62,18 @@ class SettlingPolicy(msgspec.Struct, frozen=True):
         began_s = clock.monotonic_ns() / 1e9
         run, since_s = None, began_s
         while True:
-            status = await look()
+            status = await read_status()
             now_s = clock.monotonic_ns() / 1e9
-            live = None if status is None else status.generation
+            live = None if status is None else status.process_instance
             if not wanted.is_met_by(status, had_time=now_s - began_s >= self.failed_s):
                 run = None
             elif live != run:
                 run, since_s = live, now_s
             elif now_s - since_s >= self.stays_s:
                 return ExecutorReport(OutcomeKind.DONE, live)
-            if now_s - began_s > (self.failed_s if failure else self.within_s) + self.stays_s:
+            if now_s - began_s > (self.failed_s if failure else self.timeout_s) + self.stays_s:
                 break
-            await asyncio.sleep(self.look_every_s)
+            await asyncio.sleep(self.poll_every_s)
         if status is not None and live == wanted.before and status.alive == wanted.was_alive:
             return ExecutorReport(
                 OutcomeKind.NOT_DONE, live, failure or "the old process instance is still running"

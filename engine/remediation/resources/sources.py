@@ -23,10 +23,10 @@ class PollingGroup:
         self.watch = watch
         self._source = source
 
-    async def look(self, *services: str) -> dict[str, ObservedState | StateUnavailableError]:
+    async def poll(self, *services: str) -> dict[str, ObservedState | StateUnavailableError]:
         """Return the current state of each of ``services``, or the error that prevented reading it."""
         try:
-            return await self._source.look({name: self.bindings[name] for name in services})
+            return await self._source.poll({name: self.bindings[name] for name in services})
         except StateUnavailableError as error:
             return dict.fromkeys(services, error)
         except PARSE_ERRORS as error:
@@ -56,13 +56,13 @@ async def read_service_state(binding: LocalBinding) -> ObservedState:
     """
     if binding.read_with is None:
         try:
-            return await state_module(binding).look(binding)
+            return await state_module(binding).poll(binding)
         except PARSE_ERRORS as error:
             raise StateUnavailableError(
-                f"{binding.folder}: {describe_parse_error(error)}"
+                f"{binding.package_name}: {describe_parse_error(error)}"
             ) from None
     (together,) = polling_groups({"": binding})
-    seen = (await together.look(""))[""]
+    seen = (await together.poll(""))[""]
     if isinstance(seen, StateUnavailableError):
         raise seen
     return seen

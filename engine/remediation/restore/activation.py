@@ -33,7 +33,7 @@ async def activate(
     """Reload or restart a service. Return the reason for a failure, or an empty string."""
     if not needs_activation(status, parts):
         return ""
-    restart = RestartService(status.name, status.generation or InstanceId(0, 0, ""))
+    restart = RestartService(status.name, status.process_instance or InstanceId(0, 0, ""))
     # A variables file is read at each start, so it needs no daemon-reload, which only root may run.
     has_definition = any(it.kind is ChangeKind.UNIT for it in parts)
     if not binding.definition_noun:

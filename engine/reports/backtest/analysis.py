@@ -103,9 +103,9 @@ class _PendingIncident:
         self.services = {service}
         self.suspects: tuple[BacktestSuspect, ...] = ()
         self.change = ""
-        self.is_asked = False
+        self.is_diagnosed = False
 
-    def told(self, *, is_call: bool) -> BacktestIncident:
+    def to_incident(self, *, is_call: bool) -> BacktestIncident:
         """Return the incident as an immutable result."""
         times = (self.at_s, self.since_s, self.until_s)
         return BacktestIncident(
@@ -124,23 +124,23 @@ def merge_recurrences(found: Iterable[BacktestIncident], step_s: float) -> list[
     lull_s = max(LULL_S, LULL_STEPS * step_s)
     whole = list[BacktestIncident]()
     for it in sorted(found, key=lambda it: it.at_s):
-        place = next(
+        index = next(
             (
-                place
-                for place, before in enumerate(whole)
+                index
+                for index, before in enumerate(whole)
                 if before.is_call == it.is_call
                 and it.at_s - before.until_s <= lull_s
                 and {it.service, *(by.service for by in it.suspects[:1])} & {*before.services}
             ),
             None,
         )
-        if place is None:
+        if index is None:
             whole.append(it)
             continue
-        before = whole[place]
+        before = whole[index]
         services = tuple(sorted({*before.services, *it.services}))
         until_s = max(before.until_s, it.until_s)
-        whole[place] = replace(before, until_s=until_s, services=services)
+        whole[index] = replace(before, until_s=until_s, services=services)
     return whole
 
 
@@ -172,15 +172,15 @@ class _PagingFilter:
     def of(self, point: MetricPoint, *, is_rate: bool) -> MetricPoint | None:
         return self._harm.of(point, is_rate=is_rate or point.metric in self._rates)
 
-    def counts(self, sign: DetectedAnomaly) -> bool:
+    def counts(self, anomaly: DetectedAnomaly) -> bool:
         """Check whether an anomaly justifies a page.
 
         A latency increase must also be large enough.
         """
-        if self._harm.measure(sign.signal) is not MetricCategory.LATENCY:
+        if self._harm.measure(anomaly.signal) is not MetricCategory.LATENCY:
             return True
-        series = self._history.series.get((sign.service, sign.signal))
-        return has_slowed(series, sign.signal, sign.since_s, LOST_MS)
+        series = self._history.series.get((anomaly.service, anomaly.signal))
+        return has_slowed(series, anomaly.signal, anomaly.since_s, LOST_MS)
 
 
 class _DetectionTrack:
@@ -197,17 +197,21 @@ class _DetectionTrack:
         self._lull_s = max(LULL_S, LULL_STEPS * step_s)
         self.found: list[_PendingIncident] = []
 
-    def look(self, at_s: float) -> None:
+    def poll(self, at_s: float) -> None:
         """Open a new incident or extend an existing one for each anomaly at ``at_s``."""
-        for sign in filter(
+        for anomaly in filter(
             self._counts, (*self._detector.metrics_off(), *self._detector.going_wrong(at_s))
         ):
-            if self._incidents.opens(at_s, sign.service):
-                self.found.append(_PendingIncident(at_s, sign.since_s, sign.service, sign.signal))
+            if self._incidents.opens(at_s, anomaly.service):
+                self.found.append(
+                    _PendingIncident(at_s, anomaly.since_s, anomaly.service, anomaly.signal)
+                )
             elif recent := [it for it in self.found if at_s - it.until_s <= self._lull_s]:
-                _extend_incident(recent, sign.service, at_s)
+                _extend_incident(recent, anomaly.service, at_s)
             else:
-                self.found.append(_PendingIncident(at_s, sign.since_s, sign.service, sign.signal))
+                self.found.append(
+                    _PendingIncident(at_s, anomaly.since_s, anomaly.service, anomaly.signal)
+                )
 
 
 def detect_incidents(
@@ -233,28 +237,28 @@ def detect_incidents(
     of_all.read_along(history)
     calling = _DetectionTrack(of_harm, IncidentGrouper(calls, step_s), step_s, hurts.counts)
     noting = _DetectionTrack(of_all, IncidentGrouper(calls, step_s), step_s)
-    at_s, place = from_s, 0
+    at_s, index = from_s, 0
     for grid in grids:
         for at_s, column in grid.columns():
-            while place < len(lines) and lines[place].record.t <= at_s:
-                history.add(*lines[place])
-                place += 1
+            while index < len(lines) and lines[index].record.t <= at_s:
+                history.add(*lines[index])
+                index += 1
             for row in np.flatnonzero(np.isfinite(column)):
                 point = MetricPoint(at_s, *grid.signals[row], float(column[row]))
                 of_harm.take(point)
                 history.add(point)
             for track in (calling, noting):
-                track.look(at_s)
+                track.poll(at_s)
                 for it in track.found:
-                    if not it.is_asked and at_s >= it.since_s + max(
+                    if not it.is_diagnosed and at_s >= it.since_s + max(
                         SETTLE_S, SETTLE_STEPS * step_s
                     ):
                         _diagnose_incident(it, history, at_s, fleet.rates)
     for it in (*calling.found, *noting.found):
-        if not it.is_asked:
+        if not it.is_diagnosed:
             _diagnose_incident(it, history, at_s, fleet.rates)
-    called = [it.told(is_call=True) for it in calling.found]
-    noted = [it.told(is_call=False) for it in noting.found]
+    called = [it.to_incident(is_call=True) for it in calling.found]
+    noted = [it.to_incident(is_call=False) for it in noting.found]
     own = [it for it in noted if not any(_is_same(it, call) for call in called)]
     return [it for it in (*called, *own) if it.at_s >= from_s]
 
@@ -278,18 +282,18 @@ def _diagnose_incident(
     it: _PendingIncident, history: History, now_s: float, rates: Collection[str]
 ) -> None:
     """Diagnose an incident from the data available at ``now_s`` and store its suspects."""
-    it.is_asked = True
-    answer = find_root_cause(history, it.since_s, now_s, None, told=True)
+    it.is_diagnosed = True
+    answer = find_root_cause(history, it.since_s, now_s, None, is_onset_known=True)
     suspects = answer.ranking.suspects
     shares = sum(suspect.probability for suspect in suspects) or 1.0
     percents = [round(100 * answer.confidence), *(0 for _ in suspects[1:])]
-    for place, suspect in enumerate(suspects[1:], 1):
-        percents[place] = round(100 * (1 - answer.confidence) * suspect.probability / shares)
+    for index, suspect in enumerate(suspects[1:], 1):
+        percents[index] = round(100 * (1 - answer.confidence) * suspect.probability / shares)
     it.suspects = tuple(
         BacktestSuspect(
             suspect.service,
             percent,
-            tuple(reason.ground for reason in suspect.reasons),
+            tuple(reason.evidence_kind for reason in suspect.reasons),
             tuple(
                 _describe_evidence(reason, history, it.since_s, rates) for reason in suspect.reasons
             )[:MAX_EVIDENCE],
@@ -305,7 +309,7 @@ def _describe_evidence(
     reason: CauseEvidence, history: History, since_s: float, rates: Collection[str]
 ) -> str:
     """Describe the measurement that supports a suspected cause: ``errors 4.2/s, usually 0.1``."""
-    if reason.ground is EvidenceKind.SILENT:
+    if reason.evidence_kind is EvidenceKind.SILENT:
         return f"{reason.signal} stopped"
     series = history.series.get((reason.witness or reason.service, reason.signal))
     series = series or history.series.get((reason.service, reason.signal))

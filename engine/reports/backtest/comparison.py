@@ -25,7 +25,7 @@ class ComparedIncident(NamedTuple):
     """An incident detected by the backtest, with the matching real alerts, pages and changes."""
 
     noticed: BacktestIncident
-    told: tuple[PastAlert, ...]
+    alerts: tuple[PastAlert, ...]
     """The matching alerts and pages, earliest first. Empty if there were none."""
     done: tuple[ChangeEvent, ...] = ()
     """The releases and restarts of the affected services that followed the detection."""
@@ -38,7 +38,7 @@ class ComparedIncident(NamedTuple):
 
         An earlier warning that names no service does not by itself show that the incident was noticed.
         """
-        known = (*self.told, *(it for it in self.warned if it.service or self.told))
+        known = (*self.alerts, *(it for it in self.warned if it.service or self.alerts))
         return min(known, key=lambda it: it.from_s, default=None)
 
     @property
@@ -72,7 +72,7 @@ class UnmatchedAlert(NamedTuple):
 
 def match_with_alerts(
     noticed: Sequence[BacktestIncident],
-    told: Sequence[PastAlert],
+    past_alerts: Sequence[PastAlert],
     changes: Sequence[ChangeEvent] = (),
 ) -> list[ComparedIncident]:
     """Match each incident with the alerts, pages and changes for its services around its time.
@@ -82,10 +82,10 @@ def match_with_alerts(
     pages = [it for it in noticed if it.is_call]
     owners = {
         alert: min(near, key=lambda it: abs(alert.from_s - it.since_s))
-        for alert in told
+        for alert in past_alerts
         if (near := [it for it in pages if _is_about(alert.service, alert.from_s, it)])
     }
-    ordered = sorted(told, key=lambda it: it.from_s)
+    ordered = sorted(past_alerts, key=lambda it: it.from_s)
     return [
         ComparedIncident(
             it,
@@ -124,15 +124,15 @@ def _is_warning(alert: PastAlert, noticed: BacktestIncident) -> bool:
 
 
 def unmatched_alerts(
-    found: Sequence[ComparedIncident], told: Sequence[PastAlert]
+    found: Sequence[ComparedIncident], past_alerts: Sequence[PastAlert]
 ) -> list[UnmatchedAlert]:
     """Return the alerts and pages that match no paging incident: pages first, then the most frequent.
 
     An alert that matches only a minor issue is among them, because nobody would have been paged.
     A page from the user's table is never noise.
     """
-    known = {by for it in found if it.noticed.is_call for by in (*it.told, *it.warned)}
-    rest = [it for it in told if it not in known]
+    known = {by for it in found if it.noticed.is_call for by in (*it.alerts, *it.warned)}
+    rest = [it for it in past_alerts if it not in known]
     lengths = defaultdict[tuple[str, str], list[float]](list)
     for it in rest:
         lengths[it.name, it.service].append(it.to_s - it.from_s)

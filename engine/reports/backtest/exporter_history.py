@@ -37,17 +37,17 @@ def past_findings(
 
     ``answers`` are the results of the checks' query for successive time chunks.
     """
-    found, places = list[PastFinding](), dict[object, int]()
+    found, index_by_key = list[PastFinding](), dict[object, int]()
     for at_s, samples in _all_steps(answers, span.to_s, step_s):
         current = {it.identity: it for it in checks.evaluate(samples, 1_000 * at_s)}
         for it in current.values():
             if it.severity is FindingSeverity.INFO:
                 continue
-            place = places.get((it.identity, it.severity))
-            if place is not None and at_s - found[place].to_s <= GAP_STEPS * step_s:
-                found[place] = found[place]._replace(to_s=at_s)
+            index = index_by_key.get((it.identity, it.severity))
+            if index is not None and at_s - found[index].to_s <= GAP_STEPS * step_s:
+                found[index] = found[index]._replace(to_s=at_s)
             else:
-                places[it.identity, it.severity] = len(found)
+                index_by_key[it.identity, it.severity] = len(found)
                 found.append(PastFinding(_dated(it, at_s, span), at_s, at_s))
     return found[-MAX_FINDINGS:]
 

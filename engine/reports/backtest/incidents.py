@@ -168,8 +168,11 @@ def _of_findings(history: FleetHistory) -> Iterator[Symptom]:
             continue
         if not (is_outage or is_broken) or found.check in RISK_CHECKS:
             continue
-        subject, least_s = subject_of(past, history), (MIN_DETECTABLE_STEPS - 1) * history.step_s
-        page_s = past.from_s + max(least_s, 0.0 if is_outage else MIN_INDIRECT_S)
+        subject, min_duration_s = (
+            subject_of(past, history),
+            (MIN_DETECTABLE_STEPS - 1) * history.step_s,
+        )
+        page_s = past.from_s + max(min_duration_s, 0.0 if is_outage else MIN_INDIRECT_S)
         if any(
             it.service == subject and abs(past.from_s - it.at_s) <= ROLLOUT_S
             for it in history.releases
@@ -348,10 +351,10 @@ def _summary(symptoms: Sequence[Symptom], group: _Group, reasons: Sequence[str])
     alike = (it for it in symptoms if it.kind is lead.kind and it.page_s and not it.callee)
     own = next((it for it in alike if it.service == group.suspect), lead)
     harm = describe_symptom(lead)
-    said = {harm}
+    used_texts = {harm}
     if own.service != lead.service and lead.kind in (SymptomKind.ERRORS, SymptomKind.LATENCY):
         harm = describe_symptom(own)
-        said.add(harm)
+        used_texts.add(harm)
         if lead.kind is SymptomKind.ERRORS:
             harm += f", and {format_value(lead.value, 'share')} of those to {lead.service}"
         else:
@@ -362,7 +365,7 @@ def _summary(symptoms: Sequence[Symptom], group: _Group, reasons: Sequence[str])
     if direct is not None:
         cause = _OPENING.sub(lambda it: (it[1] or "").lower(), direct.text)
     elif clues:
-        cause = next((it.text for it in clues if it.text not in said), "")
+        cause = next((it.text for it in clues if it.text not in used_texts), "")
         cause = cause or ("" if reasons else "no dependency with metrics deviated")
     elif lead.kind is SymptomKind.TRAFFIC:
         cause = "no service shows why, so look in front of it (DNS, CDN, load balancer, callers)"

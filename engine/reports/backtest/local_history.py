@@ -103,7 +103,7 @@ def _read(
     form: LogFormat,
     service: str,
     last_s: float,
-    most: int,
+    max_bytes: int,
     tally: LogLineCounter,
 ) -> tuple[int, float | None]:
     """Add the log lines in ``file`` to the given line counter.
@@ -111,17 +111,17 @@ def _read(
     Return the number of bytes read, and the time of the first line within the backtest's time range.
     """
     reader, at_s, size, first_s = LogReader(form, service), None, 0, None
-    while size < most and (line := file.readline(MAX_LINE_BYTES)):
+    while size < max_bytes and (line := file.readline(MAX_LINE_BYTES)):
         size += len(line)
-        said_s = parse_line_time_s(line[:256].decode(errors="replace"), last_s)
-        at_s = said_s or at_s
+        logged_s = parse_line_time_s(line[:256].decode(errors="replace"), last_s)
+        at_s = logged_s or at_s
         record = reader.read(line, at_s or 0.0)
         if record is None:
             continue
         # The live log reader would guess a missing time zone from the current time, which is wrong
         # for old lines.
-        if said_s is not None and form is LogFormat.PLAIN:
-            record = replace(record, t=said_s)
+        if logged_s is not None and form is LogFormat.PLAIN:
+            record = replace(record, t=logged_s)
         at_s = record.t
         if tally.add(record) and first_s is None:
             first_s = record.t
@@ -180,7 +180,7 @@ async def read_container_events(
     events = PAST_EVENTS.all[kind]
     argv = events.command(from_s, to_s)
     try:
-        answer = await query_tool(*argv, within_s=COMMAND_TIMEOUT_S)
+        answer = await query_tool(*argv, timeout_s=COMMAND_TIMEOUT_S)
         if answer.code:
             return nothing, f"{argv[0]} failed; check that this command works: {' '.join(argv[:3])}"
         return events.parse(answer.text, names), ""

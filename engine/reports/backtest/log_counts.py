@@ -91,8 +91,10 @@ class LogLineCounter:
         """Count a log record, and return whether it is within the time range."""
         if not self._from_s <= record.t <= self._to_s:
             return False
-        is_loud = record.severity in PROBLEM_LEVELS
-        severity, body = (record.severity, mask_failure(record.body)) if is_loud else ("info", "")
+        is_high_severity = record.severity in PROBLEM_LEVELS
+        severity, body = (
+            (record.severity, mask_failure(record.body)) if is_high_severity else ("info", "")
+        )
         key = (int(record.t // SLOT_S), record.service, severity, body)
         if key in self._counts or len(self._counts) < MAX_COUNTERS:
             self._counts[key] = self._counts.get(key, 0) + 1

@@ -278,9 +278,9 @@ def _axis(from_s: float, to_s: float, zone: tzinfo | None) -> str:
 
 def _ticks(from_s: float, to_s: float, zone: tzinfo | None) -> Iterator[tuple[float, str]]:
     """Yield round local times from the midnight before ``from_s``, each with its label."""
-    least_s = (to_s - from_s) / MAX_TICKS
+    min_step_s = (to_s - from_s) / MAX_TICKS
     step_s = next(
-        (it for it in _TICK_STEPS_S if it >= least_s), 86_400 * math.ceil(least_s / 86_400)
+        (it for it in _TICK_STEPS_S if it >= min_step_s), 86_400 * math.ceil(min_step_s / 86_400)
     )
     # Count in wall-clock time, so that the labels stay round when daylight saving time changes.
     start = datetime.fromtimestamp(from_s, UTC).astimezone(zone)

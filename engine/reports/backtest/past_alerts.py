@@ -60,8 +60,8 @@ def _reason_to_leave_out(labels: Mapping[str, str]) -> str:
     if labels.get("alertname") == "Watchdog":
         return "this alert always fires, to show that alerting works"
     if why := labels.get(OBJECTION):
-        places = filter(None, (first_value(labels, it) for it in (ENVIRONMENT, NAMESPACE)))
-        return f"{why} ({', '.join(places)})"
+        scopes = filter(None, (first_value(labels, it) for it in (ENVIRONMENT, NAMESPACE)))
+        return f"{why} ({', '.join(scopes)})"
     severity = labels.get("severity", "").lower()
     return f"the severity {severity} indicates no failure" * (severity in IGNORED_SEVERITIES)
 
@@ -81,9 +81,13 @@ def left_out_alerts(label_sets: Iterable[Mapping[str, str]]) -> list[str]:
 
 
 def _service(labels: Mapping[str, str], names: ServiceNames, label: str) -> str:
-    said = (names.match(labels.get(key, "")) for key in (label, *SERVICE) if labels.get(key))
-    places = (names.match_place(labels[key]) for key in ("pod", "instance") if labels.get(key))
-    return next(filter(None, (*said, *places)), "")
+    by_service_label = (
+        names.match(labels.get(key, "")) for key in (label, *SERVICE) if labels.get(key)
+    )
+    by_location = (
+        names.match_location(labels[key]) for key in ("pod", "instance") if labels.get(key)
+    )
+    return next(filter(None, (*by_service_label, *by_location)), "")
 
 
 def alerts_of(fired: Iterable[Firing], step_s: float) -> tuple[list[PastAlert], int]:
@@ -94,12 +98,12 @@ def alerts_of(fired: Iterable[Firing], step_s: float) -> tuple[list[PastAlert], 
     times: dict[tuple[str, str], set[float]] = defaultdict(set)
     for it in fired:
         times[it.name, it.service].update(it.at_s)
-    told = []
+    past_alerts = []
     for (name, service), at_s in times.items():
         for from_s, to_s in _contiguous_ranges(sorted(at_s), max(MAX_FLAP_GAP_S, 2 * step_s)):
-            told.append(PastAlert(name, service, from_s, to_s))
-    told.sort(key=lambda it: it.from_s)
-    return told[-MAX_ALERTS:], max(0, len(told) - MAX_ALERTS)
+            past_alerts.append(PastAlert(name, service, from_s, to_s))
+    past_alerts.sort(key=lambda it: it.from_s)
+    return past_alerts[-MAX_ALERTS:], max(0, len(past_alerts) - MAX_ALERTS)
 
 
 def _contiguous_ranges(times: Sequence[float], apart_s: float) -> Iterable[tuple[float, float]]:

@@ -28,7 +28,7 @@ from engine.observe.telemetry.promql.answers import (
 from engine.observe.telemetry.promql.inventory import Inventory, NotPrometheusError, list_metrics
 from engine.observe.telemetry.promql.model import LeftOut, PastFinding
 from engine.observe.telemetry.promql.naming import ServiceNamer
-from engine.observe.telemetry.promql.reading import ServerReading, read_server, telling_metrics
+from engine.observe.telemetry.promql.reading import ServerReading, diagnostic_metrics, read_server
 from engine.reports.backtest import query_plan as questions
 from engine.reports.backtest.exporter_history import (
     past_findings,
@@ -176,12 +176,12 @@ class _RateLimitedClient:
     async def _once(self, path: str, data: Mapping[str, str | int]) -> _PrometheusResponse:
         url = f"{self._url}/api/v1/{path}"
         # The label endpoints support only GET.
-        asked = (
+        request = (
             self._session.get(url, params=data, allow_redirects=False)
             if path.startswith("label")
             else self._session.post(url, data=dict(data), allow_redirects=False)
         )
-        async with asked as response:
+        async with request as response:
             body = bytearray()
             async for chunk in response.content.iter_any():
                 body += chunk
@@ -209,26 +209,26 @@ async def download_history(
     span: TimeChunk,
     label: str,
     kept: PrometheusResponseCache,
-    told: DownloadProgressCallback,
+    on_progress: DownloadProgressCallback,
     checked: DownloadProgressCallback = lambda *_: None,
 ) -> DownloadedHistory:
     """Download the metrics of a time range from Prometheus into the given cache, and return a summary.
 
-    ``told`` receives the progress of the queries, and ``checked`` that of the exporters' checks.
+    ``on_progress`` receives the progress of the queries, and ``checked`` that of the exporters' checks.
 
     Raises:
         Malformed: The server is unusable or has no data in that time range.
     """
     timeout = aiohttp.ClientTimeout(total=TIMEOUT_S)
     async with http_session(timeout=timeout, headers=headers_of(server)) as session:
-        asking = _RateLimitedClient(server, session)
-        inventory = await _list_metrics(asking, server.url, span)
+        client = _RateLimitedClient(server, session)
+        inventory = await _list_metrics(client, server.url, span)
         span, sample_s = await _available_range(
-            asking, server.url, telling_metrics(inventory.names), span
+            client, server.url, diagnostic_metrics(inventory.names), span
         )
         length_s = span.to_s - span.from_s
         times_s = {span.to_s - it * length_s // INSPECTIONS for it in range(INSPECTIONS)}
-        reading = await read_server(asking, inventory, ServiceNamer(label=label), sorted(times_s))
+        reading = await read_server(client, inventory, ServiceNamer(label=label), sorted(times_s))
         _require_services(reading, label)
         plan = questions.plan_backtest(reading, span, sample_s)
         exporters = [kind(reading.fleet) for kind in reading.exporters]
@@ -242,11 +242,13 @@ async def download_history(
         of_releases = [BacktestQuery("image tags", promql)] if promql else []
         promql = reading.with_window(workload_events_query(reading.fleet), (), plan.step_s)
         of_events = [BacktestQuery("container restarts", promql)] if promql else []
-        unanswered = await _fetch(asking, plan, (*of_checks, *of_releases, *of_events), kept, told)
-        calls = await _call_graph(asking, reading, span.to_s, unanswered)
+        unanswered = await _fetch(
+            client, plan, (*of_checks, *of_releases, *of_events), kept, on_progress
+        )
+        calls = await _call_graph(client, reading, span.to_s, unanswered)
 
-    def answers(asked: BacktestQuery) -> Iterator[list[PrometheusSeries]]:
-        return (it for chunk in plan.stretches for it in kept.series(asked, chunk, plan.step_s))
+    def answers(query: BacktestQuery) -> Iterator[list[PrometheusSeries]]:
+        return (it for chunk in plan.stretches for it in kept.series(query, chunk, plan.step_s))
 
     by_name = {it.name: it for it in exporters}
     findings, began_s = list[PastFinding](), time.monotonic()
@@ -254,8 +256,8 @@ async def download_history(
         findings += past_findings(by_name[it.metric], answers(it), span, plan.step_s)
         checked(done, len(of_checks), (time.monotonic() - began_s) / done * (len(of_checks) - done))
     left_out = list(reading.left_out)
-    if asking.partial_reason:
-        why = f"the server's answers were partial ({asking.partial_reason}), so incidents may be missing"
+    if client.partial_reason:
+        why = f"the server's answers were partial ({client.partial_reason}), so incidents may be missing"
         left_out.insert(0, LeftOut("An unknown part of the data", why))
     return DownloadedHistory(
         *(plan, span, sample_s, reading.services, calls, tuple(unanswered)),
@@ -274,16 +276,16 @@ async def download_history(
     )
 
 
-async def _list_metrics(asking: _RateLimitedClient, url: str, span: TimeChunk) -> Inventory:
+async def _list_metrics(client: _RateLimitedClient, url: str, span: TimeChunk) -> Inventory:
     try:
-        inventory = await list_metrics(asking, *span)
+        inventory = await list_metrics(client, *span)
     except NotPrometheusError:
         raise Malformed(f"{url} did not return a Prometheus response: {_LOGIN_HINT}") from None
     except QueryRejectedError as error:
         raise Malformed(f"cannot list the metrics of {error}; {_PATH_HINT}") from None
     if not inventory.names:
-        raise await _no_samples_error(asking, url, span)
-    if not telling_metrics(inventory.names):
+        raise await _no_samples_error(client, url, span)
+    if not diagnostic_metrics(inventory.names):
         raise Malformed(
             f"{url} has only metrics of language runtimes and of the "
             "monitoring stack; use the server that scrapes your services"
@@ -291,13 +293,13 @@ async def _list_metrics(asking: _RateLimitedClient, url: str, span: TimeChunk) -
     return inventory
 
 
-async def _no_samples_error(asking: _RateLimitedClient, url: str, span: TimeChunk) -> Malformed:
+async def _no_samples_error(client: _RateLimitedClient, url: str, span: TimeChunk) -> Malformed:
     """Return the error for a period without samples, with the direction in which to look."""
     now_s, fix = int(datetime.now(UTC).timestamp()), "look further back with an earlier --since"
-    if asking.partial_reason:
-        fix = f"its answer was partial ({asking.partial_reason})"
+    if client.partial_reason:
+        fix = f"its answer was partial ({client.partial_reason})"
     elif now_s - span.to_s > 3_600:
-        newer = await list_metrics(asking, max(span.to_s, now_s - NEWER_DATA_S), now_s)
+        newer = await list_metrics(client, max(span.to_s, now_s - NEWER_DATA_S), now_s)
         fix = "it has newer samples, so choose a later --until or omit it" if newer.names else fix
     first, last = (f"{datetime.fromtimestamp(it, UTC):%Y-%m-%d %H:%M} UTC" for it in span)
     return Malformed(f"{url} has no samples from {first} to {last}; {fix}")
@@ -317,13 +319,13 @@ def _require_services(reading: ServerReading, label: str) -> None:
 
 
 async def _call_graph(
-    asking: _RateLimitedClient, reading: ServerReading, at_s: int, unanswered: dict[str, None]
+    client: _RateLimitedClient, reading: ServerReading, at_s: int, unanswered: dict[str, None]
 ) -> tuple[tuple[str, str], ...]:
     """Return the calls that request metrics and traces' service graphs show."""
     calls, name = set(reading.calls), reading.namer.target
     for promql, caller, callee in questions.calls_queries(reading.inventory.names):
         try:
-            found = [it.metric for it in await asking.at(promql, at_s)]
+            found = [it.metric for it in await client.at(promql, at_s)]
         except QueryTooLargeError, JsonLimitExceeded:
             unanswered["the call graph"] = None
             continue
@@ -332,17 +334,17 @@ async def _call_graph(
 
 
 async def _available_range(
-    asking: _RateLimitedClient, url: str, names: list[str], span: TimeChunk
+    client: _RateLimitedClient, url: str, names: list[str], span: TimeChunk
 ) -> tuple[TimeChunk, float]:
     """Return the time range that has samples, and the scrape interval in seconds."""
     step_s = max(3_600, (span.to_s - span.from_s) // questions.MAX_POINTS_PER_SERIES)
     # Align the steps to the end of the range, so that the newest samples are included.
     from_s = span.to_s - (span.to_s - span.from_s) // step_s * step_s
     hours = await _fetch_single_series(
-        asking, questions.sample_count_query(names), TimeChunk(from_s, span.to_s), step_s
+        client, questions.sample_count_query(names), TimeChunk(from_s, span.to_s), step_s
     )
     if not hours:
-        raise await _no_samples_error(asking, url, span)
+        raise await _no_samples_error(client, url, span)
     counts = sorted(float(text) for _, text in hours)
     first_s, last_s = round(hours[0][0]) - 3_600, round(hours[-1][0])
     # VictoriaMetrics and query frontends move the steps to multiples of their length.
@@ -351,14 +353,14 @@ async def _available_range(
 
 
 async def _fetch_single_series(
-    asking: _RateLimitedClient, promql: str, stretch: TimeChunk, step_s: int
+    client: _RateLimitedClient, promql: str, stretch: TimeChunk, step_s: int
 ) -> list[tuple[float, str]]:
     """Fetch the values of a single series, splitting the range if the server rejects it.
 
     Some servers limit a query to one month.
     """
     try:
-        body = await asking.over(promql, stretch, step_s)
+        body = await client.over(promql, stretch, step_s)
         return [value for series in series_in(body) for value in series.values]
     except QueryTooLargeError, JsonLimitExceeded:
         parts = split_in_half(stretch, step_s)
@@ -367,35 +369,35 @@ async def _fetch_single_series(
     return [
         value
         for part in parts
-        for value in await _fetch_single_series(asking, promql, part, step_s)
+        for value in await _fetch_single_series(client, promql, part, step_s)
     ]
 
 
 async def _fetch(
-    asking: _RateLimitedClient,
+    client: _RateLimitedClient,
     plan: QueryPlan,
     more: Sequence[BacktestQuery],
     kept: PrometheusResponseCache,
-    told: DownloadProgressCallback,
+    on_progress: DownloadProgressCallback,
 ) -> dict[str, None]:
     """Fetch all responses that are not cached, and return the names of the queries that failed."""
     unanswered, queries = dict[str, None](), (*plan.queries, *plan.beside, *more)
     left = [(it, stretch) for stretch in plan.stretches for it in queries]
-    total, asked_for, took_s = len(left), 0, 0.0
-    for done, (asked, stretch) in enumerate(left, 1):
-        is_new, began_s = kept.get(asked, stretch, plan.step_s) is None, time.monotonic()
-        if not await _ensure_cached(asking, asked, stretch, plan.step_s, kept):
-            unanswered[asked.metric] = None
+    total, request_count, took_s = len(left), 0, 0.0
+    for done, (query, stretch) in enumerate(left, 1):
+        is_new, began_s = kept.get(query, stretch, plan.step_s) is None, time.monotonic()
+        if not await _ensure_cached(client, query, stretch, plan.step_s, kept):
+            unanswered[query.metric] = None
         if is_new:
-            asked_for += 1
+            request_count += 1
             took_s += time.monotonic() - began_s
-        told(done, total, took_s / max(1, asked_for) * (total - done))
+        on_progress(done, total, took_s / max(1, request_count) * (total - done))
     return unanswered
 
 
 async def _ensure_cached(
-    asking: _RateLimitedClient,
-    asked: BacktestQuery,
+    client: _RateLimitedClient,
+    query: BacktestQuery,
     stretch: TimeChunk,
     step_s: int,
     kept: PrometheusResponseCache,
@@ -404,20 +406,20 @@ async def _ensure_cached(
 
     Return whether the server answered for the whole requested time range.
     """
-    body = kept.get(asked, stretch, step_s)
+    body = kept.get(query, stretch, step_s)
     # Retry a query that failed, or was answered only in part, in an earlier backtest.
     if body is None or body == LEFT_OUT or partial_reason(body):
         try:
-            body = await asking.over(asked.promql, stretch, step_s)
+            body = await client.over(query.promql, stretch, step_s)
             series_in(body)
         except QueryTooLargeError, JsonLimitExceeded:
             body = IN_HALVES if split_in_half(stretch, step_s) else LEFT_OUT
         except QueryRejectedError:
             body = LEFT_OUT
-        kept.put(asked, stretch, step_s, body)
+        kept.put(query, stretch, step_s, body)
     if body == IN_HALVES:
         found = [
-            await _ensure_cached(asking, asked, it, step_s, kept)
+            await _ensure_cached(client, query, it, step_s, kept)
             for it in split_in_half(stretch, step_s) or ()
         ]
         return all(found)

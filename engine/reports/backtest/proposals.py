@@ -19,7 +19,7 @@ RESTART, ROLL_BACK = "restart-service", "roll-back"
 FAILURE_EVIDENCE = frozenset(
     {
         EvidenceKind.TIME,
-        EvidenceKind.WAY,
+        EvidenceKind.TRANSIT,
         EvidenceKind.FAILURES,
         EvidenceKind.CALLS,
         EvidenceKind.SILENT,

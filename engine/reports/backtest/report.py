@@ -102,7 +102,7 @@ class BacktestDataBasis(msgspec.Struct, frozen=True):
     """Descriptions of the data that was skipped because it was too large or unreadable."""
     reached: tuple[SourceCoverage, ...] = ()
     """How far back each source other than the metrics goes."""
-    asked_s: float = 0.0
+    requested_s: float = msgspec.field(name="asked_s", default=0.0)
     """The requested length of history, if the server has less than that."""
     gaps: tuple[tuple[float, float], ...] = ()
     """The start and end time of each period in which almost no service has samples."""
@@ -150,18 +150,18 @@ def headline(report: BacktestReport) -> list[str]:
     elif calls:
         false_alarms = "Each of these pages had a real alert or page nearby."
     services, step = pluralize(len(basis.services), "service"), format_duration(basis.step_s)
-    over, least = (
+    over, min_duration = (
         format_duration(basis.to_s - basis.from_s),
         format_duration(MIN_DETECTABLE_STEPS * basis.step_s),
     )
-    if basis.asked_s:
-        over += f" (the server has no more of the requested {format_duration(basis.asked_s)})"
+    if basis.requested_s:
+        over += f" (the server has no more of the requested {format_duration(basis.requested_s)})"
     noted = pluralize(len(report.incidents) - len(calls), "minor issue")
     called = pluralize(len(calls), "incident")
     called += f", {len(calls) / weeks:.1f} per week" if weeks > 1 else ""
     return [
         (
-            f"{services} over {over}, sampled every {step}: failures shorter than {least} are "
+            f"{services} over {over}, sampled every {step}: failures shorter than {min_duration} are "
             "not detectable."
         ),
         (
@@ -220,7 +220,7 @@ def _describe_lead_time(report: BacktestReport) -> str:
 
 
 def _has_alerts(report: BacktestReport) -> bool:
-    return bool(report.alone) or any(it.told or it.warned for it in report.incidents)
+    return bool(report.alone) or any(it.alerts or it.warned for it in report.incidents)
 
 
 def _figures(report: BacktestReport) -> list[tuple[str, str]]:
@@ -233,7 +233,7 @@ def _figures(report: BacktestReport) -> list[tuple[str, str]]:
     paged = f"{'incident' if len(calls) == 1 else 'incidents'} would have paged you"
     if not _has_alerts(report):
         return [(str(len(calls)), paged), (str(named), "with a suspect named")]
-    matched = len({by for it in calls for by in (*it.told, *it.warned)})
+    matched = len({by for it in calls for by in (*it.alerts, *it.warned)})
     return [
         (str(len(calls)), f"{paged}, {named} with a suspect named"),
         (str(sum(not it.first_alert for it in calls)), "of them had no alert or page of yours"),
@@ -271,8 +271,8 @@ class _ReportSections:
         both = zip(report.incidents, report.proposals, strict=True)
         calls = [it for it in both if it[0].noticed.is_call][:MAX_TABLE_ROWS]
         return [
-            self._card(place + 1, *it, report.charts[place] if place < len(report.charts) else ())
-            for place, it in enumerate(calls)
+            self._card(index + 1, *it, report.charts[index] if index < len(report.charts) else ())
+            for index, it in enumerate(calls)
         ]
 
     def _card(
@@ -330,20 +330,22 @@ class _ReportSections:
                 f"{format_duration(found.at_s - found.since_s)} after the incident began."
             )
         ]
-        firsts = {(by.is_page, by.name): by for by in reversed(it.told)}
-        told = sorted(firsts.values(), key=lambda by: by.from_s)
+        firsts = {(by.is_page, by.name): by for by in reversed(it.alerts)}
+        past_alerts = sorted(firsts.values(), key=lambda by: by.from_s)
         # A page shows when a person learned of the incident, so many alerts must not displace it.
         shown = [
-            *told[:MAX_ALERTS_SHOWN],
-            *[by for by in told[MAX_ALERTS_SHOWN:] if by.is_page][:1],
+            *past_alerts[:MAX_ALERTS_SHOWN],
+            *[by for by in past_alerts[MAX_ALERTS_SHOWN:] if by.is_page][:1],
         ]
         lines += (
             f"Your {_name(by)} began {format_offset(by.from_s - found.at_s, 'that page')}."
             for by in shown
         )
-        if len(it.told) > len(shown):
-            lines.append(f"In all, {len(it.told)} of your alerts and pages were for this incident.")
-        if not told and _has_alerts(self._report):
+        if len(it.alerts) > len(shown):
+            lines.append(
+                f"In all, {len(it.alerts)} of your alerts and pages were for this incident."
+            )
+        if not past_alerts and _has_alerts(self._report):
             lines.append("None of your alerts or pages began during this incident.")
         lines += (
             f"Your {_name(by)} had already been firing for "
@@ -369,7 +371,7 @@ class _ReportSections:
         matched = [
             Mark("alert", by.from_s, by.to_s, f"{self._at(by.from_s)}: {_name(by)}")
             for it in calls
-            for by in (*it.warned, *it.told)
+            for by in (*it.warned, *it.alerts)
         ]
         missed, noise = (
             [
@@ -439,7 +441,7 @@ class _ReportSections:
                 self._at(it.noticed.at_s),
                 it.noticed.service,
                 it.noticed.summary or f"{it.noticed.signal} left its normal range",
-                join_names(list(dict.fromkeys(by.name for by in it.told))) or "none",
+                join_names(list(dict.fromkeys(by.name for by in it.alerts))) or "none",
             )
             for it in incidents
         ]
@@ -448,7 +450,7 @@ class _ReportSections:
 
     def _alone(self, alerts: Iterable[UnmatchedAlert]) -> TableBlock:
         noted = {
-            (by.name, by.service, by.from_s) for it in self._report.incidents for by in it.told
+            (by.name, by.service, by.from_s) for it in self._report.incidents for by in it.alerts
         }
         rows = [
             (
@@ -589,7 +591,7 @@ def as_json(report: BacktestReport) -> str:
     incidents = [
         {
             "noticed": it.noticed,
-            "alerts": [alert._asdict() for alert in it.told],
+            "alerts": [alert._asdict() for alert in it.alerts],
             "warned": [alert._asdict() for alert in it.warned],
             "done": it.done,
             "ahead_s": it.ahead_s,

@@ -44,9 +44,9 @@ class _Unfinished(msgspec.Struct):
 class PrometheusResponseCache:
     """The cached responses of one Prometheus server."""
 
-    def __init__(self, folder: Path, server: str) -> None:
+    def __init__(self, directory: Path, server: str) -> None:
         """Keep this Prometheus server's responses in their own subdirectory of the given directory."""
-        self.folder = folder / hashlib.sha256(server.encode()).hexdigest()[:16]
+        self.directory = directory / hashlib.sha256(server.encode()).hexdigest()[:16]
 
     def begin(self, label: str, span: TimeChunk) -> TimeChunk:
         """Start a download and return the time range to query.
@@ -54,11 +54,11 @@ class PrometheusResponseCache:
         If a matching backtest was interrupted, return its range so that its cached responses are
         reused. Otherwise return the requested range.
         """
-        self.folder.mkdir(parents=True, exist_ok=True, mode=0o700)
-        for path in self.folder.iterdir():
+        self.directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+        for path in self.directory.iterdir():
             if path.stat().st_mtime < span.to_s - CACHE_TTL_S:
                 path.unlink(missing_ok=True)
-        note = self.folder / UNFINISHED
+        note = self.directory / UNFINISHED
         try:
             found = msgspec.json.decode(note.read_bytes(), type=_Unfinished)
         except OSError, msgspec.DecodeError, UnicodeDecodeError:
@@ -70,28 +70,28 @@ class PrometheusResponseCache:
 
     def end(self) -> None:
         """Mark the download as complete, so that the next backtest uses a new time range."""
-        (self.folder / UNFINISHED).unlink(missing_ok=True)
+        (self.directory / UNFINISHED).unlink(missing_ok=True)
 
-    def _place(self, asked: BacktestQuery, stretch: TimeChunk, step_s: int) -> Path:
-        key = msgspec.json.encode([asked.promql, *stretch, step_s])
-        return self.folder / f"{hashlib.sha256(key).hexdigest()[:32]}.gz"
+    def _cache_path(self, query: BacktestQuery, stretch: TimeChunk, step_s: int) -> Path:
+        key = msgspec.json.encode([query.promql, *stretch, step_s])
+        return self.directory / f"{hashlib.sha256(key).hexdigest()[:32]}.gz"
 
-    def get(self, asked: BacktestQuery, stretch: TimeChunk, step_s: int) -> bytes | None:
+    def get(self, query: BacktestQuery, stretch: TimeChunk, step_s: int) -> bytes | None:
         """Return the cached response, or None if it is missing or damaged."""
         try:
-            with gzip.open(self._place(asked, stretch, step_s)) as file:
+            with gzip.open(self._cache_path(query, stretch, step_s)) as file:
                 body = file.read(MAX_RESPONSE_BYTES + 1)
         except OSError, EOFError, zlib.error:
             return None
         return body if len(body) <= MAX_RESPONSE_BYTES else None
 
-    def put(self, asked: BacktestQuery, stretch: TimeChunk, step_s: int, body: bytes) -> None:
+    def put(self, query: BacktestQuery, stretch: TimeChunk, step_s: int, body: bytes) -> None:
         """Store a response in the cache."""
         packed = gzip.compress(body, compresslevel=1)
-        replace_file(self._place(asked, stretch, step_s), packed, mode=PRIVATE)
+        replace_file(self._cache_path(query, stretch, step_s), packed, mode=PRIVATE)
 
     def series(
-        self, asked: BacktestQuery, stretch: TimeChunk, step_s: int
+        self, query: BacktestQuery, stretch: TimeChunk, step_s: int
     ) -> Iterator[list[PrometheusSeries]]:
         """Yield the cached time series of a query.
 
@@ -100,13 +100,13 @@ class PrometheusResponseCache:
         Raises:
             Malformed: A response is missing from the cache.
         """
-        body = self.get(asked, stretch, step_s)
+        body = self.get(query, stretch, step_s)
         if body is None:
             raise Malformed(
-                f"a cached response is missing from {self.folder}; run the same command again"
+                f"a cached response is missing from {self.directory}; run the same command again"
             )
         if body == IN_HALVES:
             for half in split_in_half(stretch, step_s) or ():
-                yield from self.series(asked, half, step_s)
+                yield from self.series(query, half, step_s)
         elif body != LEFT_OUT:
-            yield named_series(asked, series_in(body))
+            yield named_series(query, series_in(body))

@@ -43,9 +43,9 @@ def series_in(body: bytes) -> list[PrometheusSeries]:
     return bounded_json.read(body, _Matrix, MAX_JSON_VALUES).data.result
 
 
-def named_series(asked: BacktestQuery, found: Iterable[PrometheusSeries]) -> list[PrometheusSeries]:
+def named_series(query: BacktestQuery, found: Iterable[PrometheusSeries]) -> list[PrometheusSeries]:
     """Return the results of a query that are used, each with the labels of its service."""
-    named = ((asked.named(plain_labels(it.metric)), it.values) for it in found)
+    named = ((query.named(plain_labels(it.metric)), it.values) for it in found)
     return [PrometheusSeries(labels, values) for labels, values in named if labels is not None]
 
 
@@ -60,8 +60,8 @@ class SampleGrid(NamedTuple):
 
     def columns(self) -> Iterator[tuple[float, NDArray[np.float64]]]:
         """Yield the time of each step with the values of all series at that step."""
-        for place, at_s in enumerate(self.times_s):
-            yield float(at_s), self.values[:, place]
+        for index, at_s in enumerate(self.times_s):
+            yield float(at_s), self.values[:, index]
 
     def end(self, steps: int) -> SampleGrid:
         """Return a copy of the sample matrix with only its last ``steps`` time steps."""
@@ -81,16 +81,16 @@ def build_sample_grid(
     """
     times_s = np.arange(stretch.from_s, stretch.to_s + 1, step_s, dtype=np.float64)
     rows = dict[tuple[str, str], NDArray[np.float64]]()
-    for asked, found in answers:
+    for query, found in answers:
         parts = dict[tuple[str, str], list[PrometheusSeries]]()
         for series in found:
-            peer = series.metric.get(asked.peer, "")[:MAX_NAME_LENGTH]
+            peer = series.metric.get(query.peer, "")[:MAX_NAME_LENGTH]
             service = series.metric.get(label, "")
             if 0 < len(service) <= MAX_NAME_LENGTH:
-                metric = f"{asked.metric}.to.{peer}" if peer else asked.metric
+                metric = f"{query.metric}.to.{peer}" if peer else query.metric
                 parts.setdefault((service, metric), []).append(series)
         for signal, own in parts.items():
-            row = _combined(asked, own, times_s, step_s)
+            row = _combined(query, own, times_s, step_s)
             rows[signal] = (
                 np.where(np.isnan(rows[signal]), row, rows[signal]) if signal in rows else row
             )
@@ -99,7 +99,7 @@ def build_sample_grid(
 
 
 def _combined(
-    asked: BacktestQuery,
+    query: BacktestQuery,
     found: Sequence[PrometheusSeries],
     times_s: NDArray[np.float64],
     step_s: int,
@@ -111,7 +111,7 @@ def _combined(
             step, value = round((at_s - from_s) / step_s), number(text)
             if 0 <= step < len(times_s) and not math.isnan(value):
                 steps.setdefault(step, []).append(value)
-    combine = asked.origin.combined if asked.origin else max
+    combine = query.origin.combined if query.origin else max
     row = np.full(len(times_s), np.nan)
     row[list(steps)] = [it[0] if len(it) == 1 else combine(it) for it in steps.values()]
     return row

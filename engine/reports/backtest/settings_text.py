@@ -67,18 +67,22 @@ def noisy_metrics(found: Sequence[ComparedIncident]) -> dict[str, int]:
     The result is empty if no real alert, page or restart is known, because noise then cannot be
     distinguished from unnoticed failures.
     """
-    if not any(it.told or it.done for it in found):
+    if not any(it.alerts or it.done for it in found):
         return {}
     calls = [it for it in found if it.noticed.is_call]
     counts = Counter(it.noticed.signal for it in calls)
-    heard = {it.noticed.signal for it in calls if it.told or it.done}
+    confirmed_signals = {it.noticed.signal for it in calls if it.alerts or it.done}
     return {
-        it: times for it, times in counts.items() if times >= NOISY_PAGE_COUNT and it not in heard
+        it: times
+        for it, times in counts.items()
+        if times >= NOISY_PAGE_COUNT and it not in confirmed_signals
     }
 
 
 def harmless_restarts(
-    starts: Iterable[ChangeEvent], found: Sequence[ComparedIncident], told: Sequence[PastAlert]
+    starts: Iterable[ChangeEvent],
+    found: Sequence[ComparedIncident],
+    past_alerts: Sequence[PastAlert],
 ) -> dict[str, int]:
     """Return the restart count of each stateless service whose past restarts were all harmless.
 
@@ -89,13 +93,13 @@ def harmless_restarts(
     for start in starts:
         if start.service and not looks_stateful(start.service):
             times[start.service] += 1
-            troubles = [
+            failure_times_s = [
                 *(
                     it.noticed.since_s
                     for it in found
                     if it.noticed.is_call and start.service in it.noticed.services
                 ),
-                *(it.from_s for it in told if it.service == start.service),
+                *(it.from_s for it in past_alerts if it.service == start.service),
             ]
             is_in_incident = any(
                 it.noticed.is_call
@@ -104,23 +108,23 @@ def harmless_restarts(
                 for it in found
             )
             if is_in_incident or any(
-                0 <= it - start.at_s < RESTART_OBSERVATION_S for it in troubles
+                0 <= it - start.at_s < RESTART_OBSERVATION_S for it in failure_times_s
             ):
                 harmed.add(start.service)
     return {it: count for it, count in times.items() if it not in harmed}
 
 
-def limit_of(metric: str, most: float) -> tuple[str, float] | None:
+def limit_of(metric: str, peak: float) -> tuple[str, float] | None:
     """Return the resource kind and the limit to suggest for a utilization metric, given its peak value.
 
     Return None if the metric is not a utilization ratio or its peak was too low.
     """
     words = set(re.split(r"[^a-z]+", metric.lower()))
     kind = next((it for it, named in _RESOURCE_KEYWORDS.items() if words & named), "")
-    if not kind or not words & _SHARE or not 0 < most <= 100:
+    if not kind or not words & _SHARE or not 0 < peak <= 100:
         return None
-    limit = 1.0 if most <= 1 else 100.0
-    return (kind, limit) if most >= MIN_USAGE_FOR_LIMIT * limit else None
+    limit = 1.0 if peak <= 1 else 100.0
+    return (kind, limit) if peak >= MIN_USAGE_FOR_LIMIT * limit else None
 
 
 class SuggestedLimit(NamedTuple):
@@ -162,11 +166,11 @@ class SuggestedFleet(NamedTuple):
 
 def settings_text(fleet: SuggestedFleet, plan: QueryPlan) -> str:
     """Return a complete settings file with the backtest's metrics, services and call graph."""
-    promise = (
+    slo_section = (
         "[slo]                   # the availability achieved in the backtest\n"
         f"availability_permille = {fleet.kept_permille}\n"
     )
-    parts = [_HEAD, *([promise] if fleet.kept_permille else [])]
+    parts = [_HEAD, *([slo_section] if fleet.kept_permille else [])]
     return "\n".join([*parts, *_metrics(fleet, plan), *_limits(fleet.limits), *_services(fleet)])
 
 

@@ -123,12 +123,12 @@ def rank_suspects(
     for clue in sorted(case.clues(detected), key=lambda it: -it.points):
         against[clue.subject].append(clue)
     points = {subject: _weigh(clues) for subject, clues in against.items()}
-    order = sorted(points, key=lambda it: (-points[it], it))
+    ranked = sorted(points, key=lambda it: (-points[it], it))
     victims = tuple(sorted(case.victims))
-    if not order or points[order[0]] < MIN_POINTS:
+    if not ranked or points[ranked[0]] < MIN_POINTS:
         return SuspectRanking((), (), victims)
-    best = against[order[0]]
-    is_tie = len(order) > 1 and points[order[0]] - points[order[1]] < MIN_LEAD
+    best = against[ranked[0]]
+    is_tie = len(ranked) > 1 and points[ranked[0]] - points[ranked[1]] < MIN_LEAD
     if is_tie and not any(it.kind in DIRECT_EVIDENCE for it in best):
         return SuspectRanking((), (), victims)
     # The constant stands for the causes that no metric shows.
@@ -140,7 +140,7 @@ def rank_suspects(
             tuple(dict.fromkeys(clue.kind for clue in against[it])),
             tuple(dict.fromkeys(clue.text for clue in against[it])),
         )
-        for it in order[:MAX_SUSPECTS]
+        for it in ranked[:MAX_SUSPECTS]
         if points[it] >= MIN_POINTS
     )
     return SuspectRanking(suspects, tuple(best), victims)
@@ -267,7 +267,7 @@ class _Case:
         stores = {it.subject for it in found if it.points >= RESOURCE_POINTS} & self._history.stores
         for store in sorted(stores - {*roots, *self._stranded}) if len(roots) > 1 else ():
             text = f"{join_names(roots)} deviated together, which suggests a shared dependency"
-            yield Clue(store, SHARED_POINTS, EvidenceKind.WAY, text)
+            yield Clue(store, SHARED_POINTS, EvidenceKind.TRANSIT, text)
         for suspect in detected:
             for kind, text in zip(suspect.grounds, suspect.evidence, strict=False):
                 if kind is EvidenceKind.LINES and (weight := self._relevance(suspect.service)):

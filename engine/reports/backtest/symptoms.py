@@ -30,7 +30,7 @@ from engine.reports.backtest.fleet_history import (
 DAY_S, WEEK_S = 86_400, 604_800
 MAX_BASELINE_AGE_STEPS = 180
 """The baseline is recomputed from the preceding day at least this often."""
-MAX_PAUSE_STEPS = 3
+MAX_GAP_STEPS = 3
 """A deviation continues across this many normal or missing samples."""
 MIN_ERROR_SHARE, ERROR_FACTOR = 0.005, 3.0
 """An error rate deviates if it exceeds the usual one by this share of requests and by this factor."""
@@ -159,7 +159,7 @@ def _runs(flags: _Flags) -> Iterator[NDArray[np.intp]]:
     """Yield the flagged steps in groups that no long pause interrupts."""
     steps = np.flatnonzero(flags)
     if len(steps):
-        yield from np.split(steps, np.flatnonzero(np.diff(steps) > MAX_PAUSE_STEPS + 1) + 1)
+        yield from np.split(steps, np.flatnonzero(np.diff(steps) > MAX_GAP_STEPS + 1) + 1)
 
 
 def _page_time(history: FleetHistory, steps: NDArray[np.intp], is_due: _Flags) -> float | None:
@@ -256,8 +256,8 @@ def _collapses(history: FleetHistory, service: str, metric: str) -> Iterator[Sym
         # One low sample during an ordinary dip, such as the start of a weekend, is not a collapse.
         # Neither is the end of a daily job that took a little longer on earlier days.
         soon = typical(expected[RECENT_STEPS // 2 : RECENT_STEPS + 1].astype(np.float32))
-        least = COLLAPSE_SHARE * np.fmin(expected[0], soon)
-        if not typical(rate[first : first + MIN_DETECTABLE_STEPS]) < least:
+        threshold = COLLAPSE_SHARE * np.fmin(expected[0], soon)
+        if not typical(rate[first : first + MIN_DETECTABLE_STEPS]) < threshold:
             continue
         steps = next(_runs(rate[ahead] < RECOVERED_SHARE * expected), None)
         if steps is None or steps[0] >= MIN_DETECTABLE_STEPS:

@@ -197,8 +197,8 @@ def _times(
         Malformed: No row has a start time.
     """
     cells = [_time_cell(row, keys) for row in rows]
-    order = detect_date_order(cells)
-    times = [parse_timestamp_s(it, order, zone) if it else None for it in cells]
+    date_order = detect_date_order(cells)
+    times = [parse_timestamp_s(it, date_order, zone) if it else None for it in cells]
     missing = sum(it is None for it in times)
     if keys is not ENDED and missing == len(times):
         written = next(filter(None, cells), "")
@@ -210,9 +210,11 @@ def _times(
     notes = []
     if missing:
         notes.append(f"{missing} of {len(times)} rows have no readable time.")
-    if not order.is_sure:
+    if not date_order.is_sure:
         first = next(it for it in cells if it)
-        notes.append(f"{first} is read with the {'day' if order.has_day_first else 'month'} first.")
+        notes.append(
+            f"{first} is read with the {'day' if date_order.has_day_first else 'month'} first."
+        )
     return times, tuple(notes)
 
 
@@ -244,8 +246,8 @@ def _cell_text(value: object) -> str:
 def _rows(text: str) -> Iterator[Row]:
     """Yield the rows of a CSV or JSON table, with normalized column names."""
     found = _json_rows(text) if text.lstrip()[:1] in ("{", "[") else _csv_rows(text)
-    for place, row in enumerate(found):
-        if place == MAX_ROWS:
+    for index, row in enumerate(found):
+        if index == MAX_ROWS:
             raise Malformed(
                 f"more than {MAX_ROWS:,} rows; remove the rows that are older than the "
                 "backtest's time range"
@@ -293,11 +295,11 @@ def _json_rows(text: str) -> list[dict[str, object]]:
 
 def _csv_rows(text: str) -> Iterator[dict[str, object]]:
     try:
-        separator, place = _find_header(text)
+        separator, header_index = _find_header(text)
         records = csv.reader(io.StringIO(text, newline=""), delimiter=separator)
         titles: Sequence[str] = ()
         for at, cells in enumerate(records):
-            if at == place:
+            if at == header_index:
                 titles = cells
             elif titles and any(map(str.strip, cells)):
                 yield dict(zip(titles, cells, strict=False))
@@ -312,10 +314,10 @@ def _find_header(text: str) -> tuple[str, int]:
     best, found = 0, None
     for separator in ",;\t|":
         records = csv.reader(io.StringIO(text, newline=""), delimiter=separator)
-        for place, cells in zip(range(MAX_PREAMBLE_ROWS), records, strict=False):
+        for index, cells in zip(range(MAX_PREAMBLE_ROWS), records, strict=False):
             titles = _normalize_columns(dict.fromkeys(cells)).keys()
             if len(titles & KNOWN) > best and titles & set(RELEASED):
-                best, found = len(titles & KNOWN), (separator, place)
+                best, found = len(titles & KNOWN), (separator, index)
     if found is None:
         raise Malformed(f"no header row with a time column, such as {', '.join(BEGAN[:3])} or time")
     return found

@@ -17,8 +17,8 @@ _ZONE_OFFSET_HOURS = {
 }  # fmt: skip
 """UTC offsets in hours of the time zone abbreviations that have one predominant meaning."""
 _MONTHS = {
-    name: place
-    for place, names in enumerate(
+    name: index
+    for index, names in enumerate(
         (
             "jan januar january", "feb februar february", "mar mär märz mrz march", "apr april", "may mai",  # codespell:ignore januar,februar
             "jun juni june", "jul juli july", "aug august", "sep sept september", "oct okt oktober october",  # codespell:ignore juni,juli,oktober
@@ -114,7 +114,7 @@ def _named_zone(name: str) -> tzinfo | None:
         return None
 
 
-def parse_timestamp_s(text: str, order: DateFieldOrder, zone: tzinfo | None) -> float | None:
+def parse_timestamp_s(text: str, date_order: DateFieldOrder, zone: tzinfo | None) -> float | None:
     """Parse ``text`` as a timestamp and return Unix seconds, or None if it is not one.
 
     ``zone`` applies if the text has no time zone. None means local time.
@@ -127,7 +127,7 @@ def parse_timestamp_s(text: str, order: DateFieldOrder, zone: tzinfo | None) -> 
         return _parse_numeric_time(float(text.replace(",", ".")), zone)
     except ValueError:
         pass
-    found = _iso(text) or _parse_free_form(text, order)
+    found = _iso(text) or _parse_free_form(text, date_order)
     return None if found is None else _seconds(found, zone)
 
 
@@ -155,7 +155,7 @@ def _parse_numeric_time(number: float, zone: tzinfo | None) -> float | None:
     return None
 
 
-def _parse_free_form(text: str, order: DateFieldOrder) -> datetime | None:
+def _parse_free_form(text: str, date_order: DateFieldOrder) -> datetime | None:
     """Parse a date with an optional time and time zone in any common format."""
     offset, zone = _OFFSET.search(text), None
     # Do not mistake the year in 1-5-2026 for an offset.
@@ -178,21 +178,21 @@ def _parse_free_form(text: str, order: DateFieldOrder) -> datetime | None:
             zone = zone or zone_in(word)
         elif not _IGNORED_WORDS.fullmatch(word):
             return None  # It may be an unknown time zone. No time is better than one that is hours off.
-    date = _date(text, month, order)
+    date = _date(text, month, date_order)
     try:
         return date and datetime(*date, hour, minute, second, tzinfo=zone)
     except ValueError:
         return None
 
 
-def _date(text: str, month: int, order: DateFieldOrder) -> tuple[int, int, int] | None:
+def _date(text: str, month: int, date_order: DateFieldOrder) -> tuple[int, int, int] | None:
     """Return the year, month and day in ``text``, or None."""
     found = _NUMBERS.search(text)
     if found is not None:
         first, second, third = int(found[1]), int(found[3]), int(found[4])
         if len(found[1]) == 4:
             return first, second, third
-        day, month = (first, second) if order.has_day_first else (second, first)
+        day, month = (first, second) if date_order.has_day_first else (second, first)
         return third + (2_000 if third < 100 else 0), month, day
     numbers = sorted(int(it) for it in re.findall(r"\d+", text))
     return (numbers[1], month, numbers[0]) if month and len(numbers) == 2 else None

@@ -74,8 +74,8 @@ class LostNodeChecks(ExporterChecks):
             if node not in not_ready or fleet.inventory.names.isdisjoint(_PODS):
                 names = silent.get(node, [node])
                 residents = {it for name in names for it in fleet.residents.get(name, ())}
-            signs = ["was not Ready"] * (node in not_ready)
-            signs += ["stopped answering node_exporter scrapes"] * (node in silent)
+            symptoms = ["was not Ready"] * (node in not_ready)
+            symptoms += ["stopped answering node_exporter scrapes"] * (node in silent)
             if services := sorted(filter(fleet.namer.is_monitored, residents)):
                 yield CheckFinding(
                     check=NODE_LOST,
@@ -83,7 +83,7 @@ class LostNodeChecks(ExporterChecks):
                         FindingSeverity.CRITICAL if node in not_ready else FindingSeverity.WARNING
                     ),
                     object=CheckedObject("node", node),
-                    summary=f"The node {node}, which ran {listed(services)}, {' and '.join(signs)}.",
+                    summary=f"The node {node}, which ran {listed(services)}, {' and '.join(symptoms)}.",
                     affected=tuple(services),
                     since_ms=now_ms,
                 )

@@ -18,9 +18,9 @@ def read_bootstrap_files(ledger: Path, genesis: Genesis) -> tuple[Rules, Manifes
     Raises:
         Malformed: The files are missing.
     """
-    folder = ledger.absolute().parent
-    for place in (folder, folder.parent):
-        policy, fleet = place / "policy.toml", place / "fleet.toml"
+    directory = ledger.absolute().parent
+    for candidate in (directory, directory.parent):
+        policy, fleet = candidate / "policy.toml", candidate / "fleet.toml"
         if policy.is_file() and fleet.is_file():
             try:
                 return *check_pins(genesis, policy, fleet), []

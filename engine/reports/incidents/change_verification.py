@@ -136,8 +136,15 @@ def verify(service: str, deployment: Sequence[ShownChange]) -> Verification:
     if not deployment:
         message = f"No change of {service} was seen."
         return Verification(service=service, verdict=NO_CHANGE, message=message)
-    order = [ChangeVerdict.UNHEALTHY, PENDING, ChangeVerdict.INCONCLUSIVE, ChangeVerdict.HEALTHY]
-    ranked = sorted(deployment, key=lambda it: (order.index(current_verdict(it)), not it.can_undo))
+    worst_first = [
+        ChangeVerdict.UNHEALTHY,
+        PENDING,
+        ChangeVerdict.INCONCLUSIVE,
+        ChangeVerdict.HEALTHY,
+    ]
+    ranked = sorted(
+        deployment, key=lambda it: (worst_first.index(current_verdict(it)), not it.can_undo)
+    )
     verdict, message = current_verdict(ranked[0]), " ".join(ranked[0].verdict_text.splitlines())
     if verdict != ranked[0].verdict:
         message = "No verdict yet. The service has just loaded the change."

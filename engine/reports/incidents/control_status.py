@@ -43,37 +43,39 @@ class ControlStatus(msgspec.Struct, frozen=True):
 
 def control_status(
     request: IncidentStatusRequest,
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow,
     resources: Mapping[str, Binding],
     now_ms: int,
     host: str = "",
 ) -> ControlStatus:
     """Return the open incidents, with the actions or the progress that ``request`` asks for."""
-    manifest, incidents = machine.manifest, []
-    for it in machine.open_incidents:
-        declaration = machine.declaration_of(it.key)
+    manifest, incidents = state_machine.manifest, []
+    for it in state_machine.open_incidents:
+        declaration = state_machine.declaration_of(it.key)
         is_for_action = declaration is not None and declaration.is_for_action
-        is_confirmed = machine.says_enough(it.witnesses)
+        is_confirmed = state_machine.includes_honest_agent(it.witnesses)
         incidents.append(OpenIncident(it.key, it.subject, it.version, is_for_action, is_confirmed))
     actions, reason = (
-        offered_actions(request.service, machine, window, resources, now_ms, host)
+        offered_actions(request.service, state_machine, window, resources, now_ms, host)
         if request.service
         else ((), "")
     )
-    requests = (it for handling in machine.handling.values() for it in handling.requests)
+    requests = (it for handling in state_machine.handling.values() for it in handling.requests)
     wanted = next((it for it in requests if plan_digest(it.plan) == request.plan), None)
     return ControlStatus(
         subjects=(
-            manifest.objective.subject,
+            manifest.slo.subject,
             *(it.name for it in manifest.service),
-            *machine_subjects(machine),
+            *machine_subjects(state_machine),
         ),
         incidents=tuple(incidents),
         actions=actions,
         no_actions_reason=reason,
-        progress=request_progress(wanted, machine) if wanted is not None else None,
+        progress=request_progress(wanted, state_machine) if wanted is not None else None,
         false_alarm_mutes=tuple(
-            target for target, it in machine.mutes.items() if it.origin is MuteOrigin.FALSE_ALARM
+            target
+            for target, it in state_machine.mutes.items()
+            if it.origin is MuteOrigin.FALSE_ALARM
         ),
     )

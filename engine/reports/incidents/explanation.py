@@ -124,9 +124,9 @@ Step = WaitStep | DiagnosisStep | PlanStep | OutcomeStep
 class Explainer:
     """Collects the steps of one incident from the events of its ledger."""
 
-    def __init__(self, incident: str, machine: IncidentStateMachine) -> None:
+    def __init__(self, incident: str, state_machine: IncidentStateMachine) -> None:
         self._incident = incident
-        self._machine = machine
+        self._state_machine = state_machine
         self.steps: list[Step] = []
         self._plans: dict[Digest, PlanStep] = {}
         self._reasons: dict[tuple[Digest, AuthorId], str] = {}
@@ -148,7 +148,7 @@ class Explainer:
                 case IncidentDiagnosed() as diagnosed:
                     self._add_diagnosis(event.author, diagnosed, at_ms, is_revision=is_revised)
                 case FactsRecorded() as record if (
-                    event.author in self._machine.genesis.agent_keys()
+                    event.author in self._state_machine.genesis.agent_keys()
                 ):
                     self._add_record(event.author, record, at_ms)
                 case PlanProposed() | PlanRequested() as proposed:
@@ -163,18 +163,20 @@ class Explainer:
 
     def _ends_plan(self, event: StateEvent) -> bool:
         """Check whether ``event`` begins a new attempt after one that had a plan."""
-        incident = self._machine.incidents.get(IncidentKey(self._incident))
+        incident = self._state_machine.incidents.get(IncidentKey(self._incident))
         previous = incident.attempts[-2:-1] if incident is not None else []
         return event.kind == "attempt" and any(it.proposals for it in previous)
 
     def _note(self, event: StateEvent) -> str:
-        machine = self._machine
-        if (incident := machine.incidents.get(IncidentKey(self._incident))) is None:
+        state_machine = self._state_machine
+        if (incident := state_machine.incidents.get(IncidentKey(self._incident))) is None:
             return event.note
         if event.kind == "awaiting approval":
-            return approval_reason(incident, machine)
+            return approval_reason(incident, state_machine)
         if event.kind == "closed":
-            is_unverified = has_recovery_status(machine, incident.key, RecoveryStatus.UNVERIFIED)
+            is_unverified = has_recovery_status(
+                state_machine, incident.key, RecoveryStatus.UNVERIFIED
+            )
             return describe_status(UNVERIFIED_STATUS if is_unverified else incident.status)
         return event.note
 
@@ -183,7 +185,7 @@ class Explainer:
     ) -> None:
         if (
             plan := self._plans.get(vote.proposal)
-        ) is None or agent not in self._machine.genesis.agent_keys():
+        ) is None or agent not in self._state_machine.genesis.agent_keys():
             return
         key = (vote.proposal, agent)
         known = next((it for it in plan.votes if it.agent == agent), None)

@@ -68,8 +68,8 @@ def tags_in(repository: Path) -> list[tuple[float, str, str]]:
     """
     form = "--format=%(creatordate:unix)%00%(refname:strip=2)%00%(contents:subject)"
     count = f"--count={MAX_TAGS}"
-    said = _Git(repository).ask("for-each-ref", "--sort=-creatordate", count, form, "refs/tags")
-    rows = (line.split("\0") for line in said.split("\n"))
+    output = _Git(repository).ask("for-each-ref", "--sort=-creatordate", count, form, "refs/tags")
+    rows = (line.split("\0") for line in output.split("\n"))
     return [(float(it[0]), it[1], sanitize_line(it[2])) for it in rows if len(it) == 3 and it[0]]
 
 
@@ -80,7 +80,7 @@ class _Git:
         self._repository = repository
         self._until_s = time.monotonic() + GIT_TIMEOUT_S
 
-    def ask(self, *words: str, told: str = "") -> str:
+    def ask(self, *words: str, stdin: str = "") -> str:
         """Run git with the given arguments and standard input, and return its output.
 
         Raises:
@@ -98,7 +98,7 @@ class _Git:
         try:
             done = subprocess.run(
                 ["git", *_QUIET, "-C", str(self._repository), *words],
-                input=told.encode(),
+                input=stdin.encode(),
                 capture_output=True,
                 check=False,
                 timeout=max(0.1, self._until_s - time.monotonic()),
@@ -115,22 +115,26 @@ class _Git:
 
     def commit_of(self, service: str, release: str) -> str:
         """Return the commit hash of a release, or an empty string if no tag or commit matches it."""
-        asked = "".join(f"{it}^{{commit}}\n" for it in revisions_of(service, release))
-        answers = self.ask("cat-file", "--batch-check", told=asked).splitlines() if asked else []
+        revisions = "".join(f"{it}^{{commit}}\n" for it in revisions_of(service, release))
+        answers = (
+            self.ask("cat-file", "--batch-check", stdin=revisions).splitlines() if revisions else []
+        )
         found = (line.split() for line in answers)
         return next((it[0] for it in found if len(it) == 3 and it[1] == "commit"), "")
 
     def count(self, before: str, after: str) -> int:
         """Return the number of commits in ``before..after``, up to ``MAX_COUNTED_COMMITS``."""
-        most = f"--max-count={MAX_COUNTED_COMMITS}"
-        return int(self.ask("rev-list", "--count", most, f"{before}..{after}"))
+        max_count_flag = f"--max-count={MAX_COUNTED_COMMITS}"
+        return int(self.ask("rev-list", "--count", max_count_flag, f"{before}..{after}"))
 
     def named(self, before: str, after: str) -> tuple[str, ...]:
         """Return the short hash and subject line of the newest commits in ``before..after``."""
         form = f"--format=%x00%h %<({MAX_SUBJECT_LENGTH},trunc)%s"
-        most = f"--max-count={MAX_LISTED_COMMITS}"
-        said = self.ask("rev-list", "--encoding=UTF-8", most, form, f"{before}..{after}")
-        return tuple(sanitize_line(it[1:]).strip() for it in said.split("\n") if it[:1] == "\0")
+        max_count_flag = f"--max-count={MAX_LISTED_COMMITS}"
+        output = self.ask(
+            "rev-list", "--encoding=UTF-8", max_count_flag, form, f"{before}..{after}"
+        )
+        return tuple(sanitize_line(it[1:]).strip() for it in output.split("\n") if it[:1] == "\0")
 
 
 def revisions_of(service: str, release: str) -> Iterator[str]:

@@ -43,7 +43,7 @@ def recorded_resources(ledger: Path, fleet: Manifest) -> Mapping[str, Binding]:
     if settings is None:
         return NO_BINDINGS
     edited = services_with_unapplied_bindings(fleet, settings)
-    pinned = {it.name for it in fleet.service if it.bound and not it.place} - set(edited)
+    pinned = {it.name for it in fleet.service if it.bound and not it.node} - set(edited)
     return {name: it for name, it in settings.resources.items() if name in pinned}
 
 
@@ -53,14 +53,14 @@ class ReplayBriefs:
     def __init__(
         self,
         ledger: Path,
-        machine: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         timelines: IncidentTimelines,
         findings: FindingsByIncident,
     ) -> None:
-        """Read what is stored next to ``ledger``. The replay advances ``machine`` and ``timelines``."""
+        """Read what is stored next to ``ledger``. The replay advances ``state_machine`` and ``timelines``."""
         history = ledger.with_name(STATE_HISTORY_FILE_NAME)
         self._ledger = ledger
-        self._machine = machine
+        self._state_machine = state_machine
         self._timelines = timelines
         self._findings = findings
         self._details = read_incident_details(history) if history.is_file() else {}
@@ -68,10 +68,10 @@ class ReplayBriefs:
         self._examples: dict[str, Sequence[LogExample]] = {}
         self._resources: tuple[Manifest | None, Mapping[str, Binding]] = (None, NO_BINDINGS)
         self._impact = ImpactTracker(
-            {key: it.felt for key, it in self._details.items() if it.felt is not None}
+            {key: it.user_impact for key, it in self._details.items() if it.user_impact is not None}
         )
         self._impact.findings = findings
-        self._writer = BriefWriter(machine, timelines, self._summary)
+        self._writer = BriefWriter(state_machine, timelines, self._summary)
         self._changes = [
             change
             for it in self._details.values()
@@ -83,10 +83,10 @@ class ReplayBriefs:
     def in_state(self, state: ScreenState) -> ScreenState:
         """Return the replay's next frame with a brief in each incident."""
         self._now_ms = state.at_ms
-        self._impact.see(state, [it.key for it in self._machine.open_incidents])
+        self._impact.see(state, [it.key for it in self._state_machine.open_incidents])
         if state.incident is None:
             return state
-        if self._resources[0] is not (fleet := self._machine.manifest):
+        if self._resources[0] is not (fleet := self._state_machine.manifest):
             self._resources = (fleet, recorded_resources(self._ledger, fleet))
         state = replace(
             state,
@@ -103,7 +103,7 @@ class ReplayBriefs:
     def _summary(self, incident: IncidentLifecycleState, _row: IncidentRow) -> IncidentSummary:
         details = self._details.get(incident.key, OffLedgerDetails())
         return recorded_summary(
-            incident, self._machine, self._timelines, self._impact, details, self._now_ms
+            incident, self._state_machine, self._timelines, self._impact, details, self._now_ms
         )
 
     def _with_log_line(self, row: IncidentRow) -> IncidentRow:

@@ -36,12 +36,16 @@ def frames_of(
     its current position. With the path of the ``ledger``, the frames also have the briefs, changes
     and gaps that are stored next to it, which an LLM must not receive.
     """
-    council = replay.council
-    projection = Projection(council, SlidingWindow(council.manifest), after=replay.epochs)
+    state_machine = replay.state_machine
+    projection = Projection(
+        state_machine, SlidingWindow(state_machine.manifest), after=replay.epochs
+    )
     projection.findings = findings or {}
-    remembered = ReplayOverlay(council.genesis)
+    remembered = ReplayOverlay(state_machine.genesis)
     briefs = (
-        ReplayBriefs(ledger, council, projection.story, projection.findings) if ledger else None
+        ReplayBriefs(ledger, state_machine, projection.timelines, projection.findings)
+        if ledger
+        else None
     )
     stored = StoredRows(ledger) if ledger else None
     moments: list[tuple[int, Stamped | ScreenState | TraceEvent]] = [
@@ -56,7 +60,7 @@ def frames_of(
     for at_ns, what in moments:
         match what:
             case TraceEvent():
-                projection.heard(remembered.vitals(what), now_ms)
+                projection.record_vitals(remembered.vitals(what), now_ms)
                 continue
             case ScreenState():
                 now_ms = _advanced(now_ms, what.at_ms)
@@ -66,7 +70,7 @@ def frames_of(
                 projection.ordered(entry, replay.apply(entry), received_ms)
                 if not seen:
                     for vitals in remembered.voters(entry):
-                        projection.heard(vitals, now_ms)
+                        projection.record_vitals(vitals, now_ms)
         state = remembered.beside(projection.state(now_ms), now_ms)
         if briefs is not None and stored is not None:
             state = briefs.in_state(stored.in_state(state))

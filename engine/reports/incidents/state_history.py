@@ -66,7 +66,7 @@ CREATE TABLE IF NOT EXISTS beside (
 )
 MAX_INCIDENT_DETAILS = 5_000
 """Maximum number of stored incident details, such as alert names and causes read from log lines."""
-_ALERT, _LINE, _COMMITS, _FELT, _CHANGES = "alert", "line", "commits", "felt", "changes"
+_ALERT, _LINE, _COMMITS, _USER_IMPACT, _CHANGES = "alert", "line", "commits", "felt", "changes"
 _BEGAN, _SERVED = "began", "served"
 MAX_PROCESS_CHANGES = 10_000
 """Maximum number of stored process and release changes: months of them, in half a megabyte."""
@@ -198,7 +198,12 @@ class StateHistory:
                 (_ALERT, [(alert.name, alert.service) for alert in it.alerts]),
                 (_LINE, it.lines),
                 (_COMMITS, [(_in_json(one), one.service) for one in it.commits]),
-                (_FELT, [] if it.felt is None else [(_in_json(it.felt), it.felt.subject)]),
+                (
+                    _USER_IMPACT,
+                    []
+                    if it.user_impact is None
+                    else [(_in_json(it.user_impact), it.user_impact.subject)],
+                ),
                 (_CHANGES, [] if it.what_changed is None else [(_in_json(it.what_changed), "")]),
                 (_BEGAN, [(str(it.began_ms), "")] if it.began_ms else []),
                 (_SERVED, [(str(it.served_ms), "")] if it.served_ms else []),
@@ -350,8 +355,8 @@ def read_incident_details(path: Path) -> dict[str, OffLedgerDetails]:
                     it = replace(it, alerts=(*it.alerts, ExternalAlert(text, about)))
                 elif what == _LINE:
                     it = replace(it, lines=(*it.lines, (text, about)))
-                elif what == _FELT:
-                    it = replace(it, felt=msgspec.json.decode(text, type=UserImpact))
+                elif what == _USER_IMPACT:
+                    it = replace(it, user_impact=msgspec.json.decode(text, type=UserImpact))
                 elif what == _BEGAN:
                     it = replace(it, began_ms=msgspec.json.decode(text, type=int))
                 elif what == _SERVED:

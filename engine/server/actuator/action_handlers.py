@@ -60,8 +60,10 @@ def action_handlers(machine: MachineAccess) -> Handlers:
     handlers: Handlers = {}
     if machine.states is not None:
         restorers = [
-            create({name: it for name, it in machine.bindings.items() if it.folder == folder})
-            for folder, create in RESTORERS.all.items()
+            create(
+                {name: it for name, it in machine.bindings.items() if it.package_name == directory}
+            )
+            for directory, create in RESTORERS.all.items()
         ]
         handlers[RevertChange] = RevertChangeHandler(
             machine.states,

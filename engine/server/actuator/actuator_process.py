@@ -87,7 +87,7 @@ class RemoteActuatorAddresses(NamedTuple):
 
     servers: tuple[str, ...]
     """The addresses of the bus servers."""
-    door: tuple[str, int]
+    freeze_address: tuple[str, int]
     """The listen address for freeze and unfreeze commands."""
 
 
@@ -109,7 +109,7 @@ async def run_actuator(paths: DataPaths, abroad: RemoteActuatorAddresses | None 
         create_and_publish_bus_key(paths, ACTUATOR)
     clock, verifier = SystemClock(), Ed25519Verifier()
     # Load the epochs that were verified before this restart. Later ones come from the ledger.
-    _, *known = read_epoch_configs(paths.charters, genesis, verifier)
+    _, *known = read_epoch_configs(paths.epoch_configs, genesis, verifier)
     evidence, changes = EvidenceRecorder(paths.actuator, clock), ChangeSender()
     monitor = MachineMonitor(paths, clock, evidence)
     discovery = WorkloadDiscovery(monitor, paths.actuator / "discovery.json")
@@ -149,16 +149,16 @@ async def run_actuator(paths: DataPaths, abroad: RemoteActuatorAddresses | None 
                             *(evidence, changes, monitor.exchange),
                         )
             # The fleet has changed, so its executors must be reopened.
-            _, *known = actuator.constitutions
+            _, *known = actuator.epoch_configs
 
 
 def config_of(actuator: Actuator) -> tuple[Genesis, Manifest]:
     """Return the newest epoch that ``actuator`` knows, and its fleet."""
-    return actuator.constitutions[-1], actuator.fleet
+    return actuator.epoch_configs[-1], actuator.fleet
 
 
 def _epoch_of(actuator: Actuator) -> int:
-    return actuator.constitutions[-1].epoch
+    return actuator.epoch_configs[-1].epoch
 
 
 async def _follow_stored_epochs(paths: DataPaths, submitter: Submitter) -> None:
@@ -166,9 +166,9 @@ async def _follow_stored_epochs(paths: DataPaths, submitter: Submitter) -> None:
     seen_ns = 0
     while True:
         with suppress(OSError, Malformed):  # The engine writes the file again.
-            if (changed_ns := paths.charters.lstat().st_mtime_ns) != seen_ns:
+            if (changed_ns := paths.epoch_configs.lstat().st_mtime_ns) != seen_ns:
                 seen_ns = changed_ns
-                for proof in read_unverified_epoch_proofs(paths.charters)[-1:]:
+                for proof in read_unverified_epoch_proofs(paths.epoch_configs)[-1:]:
                     submitter.follow(proof)
         await next_tick(EPOCH_POLL_INTERVAL_S)
 
@@ -217,9 +217,9 @@ async def _serve_bus(
     bus = await connect_to_bus(paths, ACTUATOR, abroad.servers if abroad is not None else ())
     try:
         submitter = Submitter(bus, signer, ACTUATOR, genesis, Ed25519Verifier(), SystemClock())
-        submitter.charters = partial(read_unverified_epoch_proofs, paths.charters)
-        submitter.speak_in(actuator.constitutions[-1])
-        submitter.on_charter = lambda began: actuator.begin(began.charter)
+        submitter.epoch_proofs = partial(read_unverified_epoch_proofs, paths.epoch_configs)
+        submitter.speak_in(actuator.epoch_configs[-1])
+        submitter.on_epoch_start = lambda began: actuator.begin(began.epoch_config)
         ordered.reached_by(submitter)
         sync = FreezeSync(actuator, ACTUATOR, signer, Ed25519Verifier(), bus)
         async with asyncio.TaskGroup() as tasks:
@@ -234,7 +234,7 @@ async def _serve_bus(
             learning = tasks.create_task(
                 peers.record_calls(config, ordered.submit, actuator.is_busy)
             )
-            journals = (paths.actuator / "journal.sqlite", paths.hands)
+            journals = (paths.actuator / "journal.sqlite", paths.executor_store)
             reserves = {Path(f"{it}-wal"): WAL_RESERVE_BYTES // 3 for it in journals}
             reserving = tasks.create_task(keep_space_reserved(reserves))
             agents = [it.id for it in genesis.agents]
@@ -261,8 +261,8 @@ def _freeze_listener(
 ) -> AbstractAsyncContextManager[None]:
     """Return the listener for freeze commands: a Unix socket, or a TCP port for remote clients."""
     if abroad is None:
-        return serve_freeze_socket(paths.freeze_socket, actuator.freeze_or_thaw)
-    return serve_freeze_port(abroad.door, actuator.freeze_or_thaw, signer)
+        return serve_freeze_socket(paths.freeze_socket, actuator.freeze_or_unfreeze)
+    return serve_freeze_port(abroad.freeze_address, actuator.freeze_or_unfreeze, signer)
 
 
 async def execute_requests(
@@ -283,15 +283,17 @@ async def execute_requests(
             queued.add(payload)
             orders.put_nowait(payload)
 
-    async def obey() -> None:
+    async def execute_requests() -> None:
         await check_freeze()
         await actuator.settle()
         while True:
             await slots.acquire()
-            order = await orders.get()
-            queued.discard(order)
+            encoded_request = await orders.get()
+            queued.discard(encoded_request)
             await check_freeze()
-            tasks.create_task(actuator.obey(order)).add_done_callback(lambda _: slots.release())
+            tasks.create_task(actuator.execute(encoded_request)).add_done_callback(
+                lambda _: slots.release()
+            )
 
     async def check_freeze() -> None:
         if sync is not None:
@@ -303,4 +305,4 @@ async def execute_requests(
         tasks.create_task(actuator.retire())
         if sync is not None:
             tasks.create_task(sync.run())
-        tasks.create_task(obey())
+        tasks.create_task(execute_requests())

@@ -27,10 +27,10 @@ def serve_actuator_status(
 ) -> AbstractAsyncContextManager[None]:
     """Send the status to each client, and read nothing from it."""
 
-    async def attend(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def handle_connection(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(msgspec.json.encode(ActuatorStatus(version_running(), epoch())) + b"\n")
 
-    return serve_socket(paths.actuator_socket, attend, shared=True)
+    return serve_socket(paths.actuator_socket, handle_connection, shared=True)
 
 
 async def read_actuator_status(paths: DataPaths) -> ActuatorStatus | None:
@@ -65,10 +65,10 @@ def actuator_problem(status: ActuatorStatus | None, version: str, epoch: int) ->
     return ""
 
 
-async def wait_for_actuator(paths: DataPaths, version: str, epoch: int, within_s: float) -> str:
+async def wait_for_actuator(paths: DataPaths, version: str, epoch: int, timeout_s: float) -> str:
     """Wait until the actuator has the given version and epoch. Return the problem that remains."""
     loop = asyncio.get_running_loop()
-    deadline = loop.time() + within_s
+    deadline = loop.time() + timeout_s
     while True:
         problem = actuator_problem(await read_actuator_status(paths), version, epoch)
         if not problem or loop.time() >= deadline:

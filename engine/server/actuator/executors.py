@@ -182,7 +182,7 @@ async def _open_general(
     from engine.remediation.resources.reader import ServiceStateReader
     from engine.server.actuator.action_handlers import MachineAccess, action_handlers
 
-    with closing(ExecutorStore(paths.hands)) as memory:
+    with closing(ExecutorStore(paths.executor_store)) as memory:
         if fleet is not None and fleet.watch:
             memory.keep_only(local)
         upgrades = PackageUpgrades() if settings.checks.host else None
@@ -205,7 +205,7 @@ async def _open_general(
         checks = await monitor.follow(settings, fleet, reader, logs.access_streams)
         async with (
             serve_status_socket(paths.status_socket, lambda: waiting.status, changed),
-            serve_log_socket(paths, logs.behind_rights, logs.openers, logs.taps),
+            serve_log_socket(paths, logs.privileged_commands, logs.openers, logs.taps),
             run_changes(
                 *(paths, settings, clock, reader.processes_of, checks, changes),
                 reader.revision_of,

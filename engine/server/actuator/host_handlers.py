@@ -53,7 +53,7 @@ def host_handlers(
     async def read(service: str) -> FreshReading:
         if states is not None:
             await states.current(service)
-        files, status = checks.files_of(service), await reader.look(service)
+        files, status = checks.files_of(service), await reader.poll(service)
         if files is None or status is None or not status.alive:
             raise ActionRefusedError("the service is not running, or its files are not known")
         replicas = reader.processes_of(service)
@@ -62,7 +62,7 @@ def host_handlers(
             pids=tuple(pid for _, pid in replicas),
             containers=tuple(container for container, _ in replicas if container),
         )
-        return FreshReading(target, files, status.generation)
+        return FreshReading(target, files, status.process_instance)
 
     def confirm(block: ClientBlock) -> ClientBlock | str:
         traffic = checks.collector(TrafficCollector.name)

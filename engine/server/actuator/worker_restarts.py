@@ -28,13 +28,15 @@ class HeldJobGuard:
 
     async def objection(self, action: Repair) -> str:
         """Return why ``action`` must not run without an approval, or an empty string."""
-        service, asked_ms, risk = action.service, self._checks.report.at_ms, ""
+        service, requested_ms, risk = action.service, self._checks.report.at_ms, ""
         with suppress(TimeoutError):
             async with asyncio.timeout(self._wait_s):
                 while stops_process(action) and self._is_running(service):
                     work = self._checks.report.work
                     risk = job_at_risk(service, work)
-                    if not risk and all(it.read_ms >= asked_ms for it in queues_of(service, work)):
+                    if not risk and all(
+                        it.read_ms >= requested_ms for it in queues_of(service, work)
+                    ):
                         break
                     self._checks.deepen()
                     await asyncio.sleep(POLL_S)

@@ -121,17 +121,17 @@ class Agent:
         self,
         agent: AgentId,
         signer: Ed25519Signer,
-        constitution_: tuple[Genesis, Rules, Manifest],
+        epoch_config: tuple[Genesis, Rules, Manifest],
         paths: DataPaths,
         bus: Bus,
         clock: Clock,
-        generation: int = 0,
+        key_version: int = 0,
     ) -> None:
         """Open the agent's files and replay its ledger."""
-        genesis, rules, manifest = constitution_
+        genesis, rules, manifest = epoch_config
         verifier = Ed25519Verifier()
-        folder = paths.successor(agent, generation)
-        self._folder = folder
+        directory = paths.successor(agent, key_version)
+        self._directory = directory
         self._public_key = signer.public_key
         self._id = agent
         self._paths = paths
@@ -143,34 +143,34 @@ class Agent:
         self._awake = asyncio.Event()
         self._has_new_entry = asyncio.Event()
         self._another_fleet = asyncio.Event()
-        self._saying: set[asyncio.Task[int]] = set()
-        move_aside_if_damaged(folder / "ledger.sqlite")
-        has_run_before = bool(generation) or (folder / f"ledger{DAMAGED_SUFFIX}").exists()
-        self._store = SqliteLedger(folder / "ledger.sqlite", genesis)
+        self._pending_submissions: set[asyncio.Task[int]] = set()
+        move_aside_if_damaged(directory / "ledger.sqlite")
+        has_run_before = bool(key_version) or (directory / f"ledger{DAMAGED_SUFFIX}").exists()
+        self._store = SqliteLedger(directory / "ledger.sqlite", genesis)
         # Use the engine's snapshot if this agent lost its ledger. At bootstrap there is none yet.
         start_ledger_from_snapshot(
             inbox_path(own_exchange(), paths.engine_ledger),
             self._store,
-            read_epoch_configs(paths.charters, genesis, verifier),
+            read_epoch_configs(paths.epoch_configs, genesis, verifier),
         )
-        self._council = IncidentStateMachine(
+        self._state_machine = IncidentStateMachine(
             genesis, rules, manifest, verifier, make_evidence_checker(verifier)
         )
-        self._replay = Replay(self._council)
+        self._replay = Replay(self._state_machine)
         self._snapshots = SnapshotKeeper(self._replay, self._store, archives=MAX_ARCHIVES)
         for entry in self._store.read_all(self._snapshots.start()):
             self._replay.apply(entry)
-            self._snapshots.folded(entry.sequence_number)
+            self._snapshots.on_applied(entry.sequence_number)
         self._snapshots.settle()
         self._accusations = Accusations(self._replay)
-        self._settings = settings_of(paths, self._council.manifest)
+        self._settings = settings_of(paths, self._state_machine.manifest)
         self._maps = RepeatedMaps()
-        self._journal = InputJournal(folder / JOURNAL_DIRECTORY)
+        self._journal = InputJournal(directory / JOURNAL_DIRECTORY)
         self._window = self._new_window()
-        self._spoken = StatementFile(folder / "spoken")
-        self._mind = AgentPlanner(agent, signer, self._council, self._window, self._spoken)
+        self._spoken = StatementFile(directory / "spoken")
+        self._planner = AgentPlanner(agent, signer, self._state_machine, self._window, self._spoken)
         self._schedule = PlanningSchedule()
-        self._recorder = ObservationRecorder(agent, self._council)
+        self._recorder = ObservationRecorder(agent, self._state_machine)
         self._has_caught_up = False
         """Whether the agent has fetched the entries that were ordered before this process started."""
         self._runtime = ReplicaRuntime.open(
@@ -180,13 +180,13 @@ class Agent:
             verifier=verifier,
             bus=bus,
             store=self._store,
-            votes=folder / "votes",
+            votes=directory / "votes",
             clock=clock,
             on_trace=self._traced,
             on_evidence=self._accuse,
-            fold=ApplicationState(
+            application_state=ApplicationState(
                 self._executed,
-                self._council.proven,
+                self._state_machine.proven,
                 self._replay.clients(),
                 self._replay.epochs.kept(),
             ),
@@ -198,19 +198,19 @@ class Agent:
             bus,
             signer,
             agent,
-            self._replay.epochs.constitution,
+            self._replay.epochs.epoch_config,
             verifier,
             clock,
             after=self._replay.newest_counter(agent),
         )
-        self._places = ReportIntake(
-            lambda: (self._council.genesis, self._council.manifest),
+        self._report_intake = ReportIntake(
+            lambda: (self._state_machine.genesis, self._state_machine.manifest),
             *(verifier, clock, self._see, self._remember),
             listener=agent,
         )
-        self._runtime.hear_from(self._council.genesis.author_keys())
-        self._keys = self._council.genesis.agent_keys()
-        self._place = [member.id for member in genesis.agents].index(agent)
+        self._runtime.accept_authors(self._state_machine.genesis.author_keys())
+        self._keys = self._state_machine.genesis.agent_keys()
+        self._agent_index = [member.id for member in genesis.agents].index(agent)
         self._n = genesis.n
 
     @property
@@ -227,20 +227,22 @@ class Agent:
                     "replica": self._runtime.run(),
                     "submitter": self._submitter.run(),
                     "relay": self._mirror_sockets(),
-                    "senses": self._sense(),
+                    "senses": self._collect_telemetry(),
                     "mind": self._think(),
                     "orders": self._remind_actuator(),
                     "vitals": self._report(),
                     "trace": self._send_trace(),
-                    "wall clock": watch_wall_clock(self._clock, self._watch_anew),
+                    "wall clock": watch_wall_clock(self._clock, self._restart_telemetry),
                     "settings": watch_settings(
                         *(self._paths, lambda: self._settings, self._another_fleet),
-                        lambda: self._council.manifest,
+                        lambda: self._state_machine.manifest,
                     ),
                 }.items():
                     tasks.create_task(work, name=name)
                 if self._settings is not None:
-                    tasks.create_task(keep_space_reserved(_reserves(self._folder)), name="reserve")
+                    tasks.create_task(
+                        keep_space_reserved(_reserves(self._directory)), name="reserve"
+                    )
         finally:
             self._spoken.close()
             self._store.close()
@@ -252,36 +254,36 @@ class Agent:
 
         The entry is committed, but may not be on disk yet.
         """
-        epoch, fleet = self._council.genesis.epoch, self._council.manifest
-        happenings = self._replay.apply(entry)
+        epoch, fleet = self._state_machine.genesis.epoch, self._state_machine.manifest
+        events = self._replay.apply(entry)
         self._journal.add(self._clock.unix_ms(), EntryApplied(entry.sequence_number))
         is_live = self._has_caught_up and not self._awaits_upgrade
-        self._recorder.record_entry(entry.sequence_number, happenings, self._now(), is_live=is_live)
-        self._snapshots.folded(entry.sequence_number)
-        if self._council.genesis.epoch != epoch:
-            self._enter_epoch(self._council.genesis)
-        if self._council.manifest != fleet:
-            self._window.follow(self._council.manifest)
+        self._recorder.record_entry(entry.sequence_number, events, self._now(), is_live=is_live)
+        self._snapshots.on_applied(entry.sequence_number)
+        if self._state_machine.genesis.epoch != epoch:
+            self._enter_epoch(self._state_machine.genesis)
+        if self._state_machine.manifest != fleet:
+            self._window.follow(self._state_machine.manifest)
             self._schedule.forget_statuses()
-            if self._council.manifest.watched != fleet.watched:
+            if self._state_machine.manifest.watched != fleet.watched:
                 self._another_fleet.set()
         self._schedule.wake(self._now().monotonic_ms)
         self._scheduler.keep_active(ACTIVE_MARGIN_S)
         self._awake.set()
-        return self._council.proven
+        return self._state_machine.proven
 
     def _stored(self, _entry: LedgerEntry) -> None:
         """Save any state snapshot that a quorum has signed, now that the ledger entry is on disk."""
         self._snapshots.settle()
         self._has_new_entry.set()
 
-    def _enter_epoch(self, constitution: Genesis) -> None:
-        """Switch to the members and keys in ``constitution``, the configuration of a new epoch."""
-        self._submitter.speak_in(constitution)
-        self._runtime.hear_from(constitution.author_keys())
+    def _enter_epoch(self, epoch_config: Genesis) -> None:
+        """Switch to the members and keys in ``epoch_config``, the configuration of a new epoch."""
+        self._submitter.speak_in(epoch_config)
+        self._runtime.accept_authors(epoch_config.author_keys())
         self._accusations.begin_epoch()
-        self._keys = constitution.agent_keys()
-        log.info("epoch_begins", epoch=constitution.epoch, in_office=self._in_office)
+        self._keys = epoch_config.agent_keys()
+        log.info("epoch_begins", epoch=epoch_config.epoch, in_office=self._in_office)
 
     @property
     def _in_office(self) -> bool:
@@ -291,7 +293,7 @@ class Agent:
     @property
     def _awaits_upgrade(self) -> bool:
         """Whether the ledger has an older format. The agent then orders entries, but submits nothing."""
-        return self._council.law.catalogue.is_outdated
+        return self._state_machine.effective_policy.catalogue.is_outdated
 
     def _accuse(self, evidence: ByzantineEvidence) -> None:
         """Queue proof that another agent signed conflicting messages, for submission to the ledger.
@@ -307,12 +309,12 @@ class Agent:
         )
         self._awake.set()
 
-    def _say_accusations(self) -> None:
+    def _submit_accusations(self) -> None:
         """Submit the queued proofs of other agents' misbehaviour, retrying until the ledger has them."""
         for charge in self._accusations.due():
-            task = self._say([charge])
+            task = self._submit([charge])
             if task is not None:
-                self._accusations.say(charge)
+                self._accusations.mark_submitted(charge)
                 task.add_done_callback(partial(self._pressed, charge))
 
     def _pressed(self, charge: EquivocationProven, _task: asyncio.Task[int]) -> None:
@@ -329,32 +331,34 @@ class Agent:
         # Import lazily: a restarted agent must rejoin the consensus quickly.
         from engine.server.delivery.socket_relay import mirror_sockets
 
-        await mirror_sockets(self._paths, self._bus, self._id, self._council.genesis.actuator)
+        await mirror_sockets(self._paths, self._bus, self._id, self._state_machine.genesis.actuator)
 
-    async def _sense(self) -> None:
+    async def _collect_telemetry(self) -> None:
         """Collect this agent's telemetry, and restart the collection when the fleet changes."""
-        await self._places.listen(self._bus)
+        await self._report_intake.listen(self._bus)
         while True:
             if self._settings is not None:
-                self._mind.mutes.known_problems = self._settings.known_problems
-                self._mind.mutes.probe_host = self._settings.probe_host
+                self._planner.mutes.known_problems = self._settings.known_problems
+                self._planner.mutes.probe_host = self._settings.probe_host
             await run_until_event(self._another_fleet, self._collect())
             if self._paths.is_isolated:
                 await asyncio.sleep(INBOX_DELAY_S)
-            self._settings = settings_of(self._paths, self._council.manifest)
+            self._settings = settings_of(self._paths, self._state_machine.manifest)
             if self._settings is not None:
                 self._window.alerts_last_ms = self._settings.alerts.last_ms
                 self._journal.keep = self._settings.recording.keep
 
-    def _watch_anew(self) -> None:
+    def _restart_telemetry(self) -> None:
         """Discard the telemetry after a wall-clock jump and restart all sources."""
-        self._window.begin_anew(self._new_window())
+        self._window.reset(self._new_window())
         self._another_fleet.set()
 
     def _new_window(self) -> SlidingWindow:
         """Return an empty sliding window for the agent's recent telemetry."""
         is_demo = self._settings is None
-        window = create_window(self._council.manifest, cadence=UNDECLARED, is_rehearsal=is_demo)
+        window = create_window(
+            self._state_machine.manifest, cadence=UNDECLARED, is_rehearsal=is_demo
+        )
         if self._settings is not None:
             window.alerts_last_ms = self._settings.alerts.last_ms
             self._journal.keep = self._settings.recording.keep
@@ -372,17 +376,17 @@ class Agent:
             return LiveTelemetrySources(
                 settings,
                 self._paths,
-                self._place,
+                self._agent_index,
                 self._id,
                 self._see_here,
                 self._clock,
-                manifest=self._council.manifest,
+                manifest=self._state_machine.manifest,
                 remember=self._remember,
                 in_question=self._in_question,
                 agents=self._n,
-                answered=self._folder / "answered",
+                answered=self._directory / "answered",
                 suspected=lambda: suspected_probe_targets(
-                    self._council.open_incidents, self._window, self._clock.unix_ms()
+                    self._state_machine.open_incidents, self._window, self._clock.unix_ms()
                 ),
             )
 
@@ -406,12 +410,12 @@ class Agent:
 
     def _see_here(self, seen: Observation) -> None:
         """Add an observation from this agent's own machine to its sliding window of recent telemetry."""
-        place = amendments_of(self._council.genesis).places.get(self._id, "")
+        node = amendments_of(self._state_machine.genesis).nodes.get(self._id, "")
         # Away from the engine's host, these arrive again in signed reports, with their node's name.
         # An unnamed copy would pass for the engine's, and overwrite its request totals.
-        if (place or self._is_on_node) and isinstance(seen, ChecksObservation | ChangesObservation):
+        if (node or self._is_on_node) and isinstance(seen, ChecksObservation | ChangesObservation):
             return
-        self._see(without_moved(seen, self._council.manifest, place))
+        self._see(without_moved(seen, self._state_machine.manifest, node))
 
     def _see(self, seen: Observation) -> None:
         now = self._now()
@@ -428,7 +432,9 @@ class Agent:
         self._window.remember(record)
 
     def _in_question(self) -> frozenset[str]:
-        named = incident_probe_targets(self._council.open_incidents, self._council.manifest)
+        named = incident_probe_targets(
+            self._state_machine.open_incidents, self._state_machine.manifest
+        )
         return named | starting_services(self._window, self._clock.unix_ms())
 
     async def _think(self) -> None:
@@ -440,8 +446,8 @@ class Agent:
             if not self._in_office or not self._runtime.remembers or self._awaits_upgrade:
                 continue
             now = self._now()
-            self._say_accusations()
-            if self._council.open_incidents:
+            self._submit_accusations()
+            if self._state_machine.open_incidents:
                 self._schedule.wake(now.monotonic_ms, ATTENTION_MS)
                 self._scheduler.keep_active()
             elif self._schedule.is_busy(now.monotonic_ms):
@@ -453,13 +459,13 @@ class Agent:
             self._recorder.record_probes(
                 latest_probe_results(self._id, self._window, now.unix_ms), now
             )
-            for operation in self._mind.step(now):
+            for operation in self._planner.step(now):
                 self._recorder.record_submission(operation, now)
-                self._say([operation])
+                self._submit([operation])
             if observations := self._recorder.due(now):
-                self._say(observations)
-            if pause_ms := overload_pause_ms(waited_ms() - waited_before_ms):
-                await asyncio.sleep(pause_ms / 1_000)
+                self._submit(observations)
+            if delay_ms := overload_pause_ms(waited_ms() - waited_before_ms):
+                await asyncio.sleep(delay_ms / 1_000)
 
     def _now(self) -> Now:
         return Now(self._clock.unix_ms(), self._clock.monotonic_ns() // 1_000_000)
@@ -467,16 +473,16 @@ class Agent:
     def _sum_up(self) -> None:
         """Submit a hash of this agent's state when one is due, so that a quorum can sign a state snapshot."""
         summed = self._snapshots.due(self._id)
-        if summed is not None and self._say([summed]) is not None:
-            self._snapshots.said(summed)
+        if summed is not None and self._submit([summed]) is not None:
+            self._snapshots.mark_submitted(summed)
 
-    def _say(self, operations: Sequence[Operation]) -> asyncio.Task[int] | None:
-        if len(self._saying) >= MAX_PENDING_SUBMISSIONS:
+    def _submit(self, operations: Sequence[Operation]) -> asyncio.Task[int] | None:
+        if len(self._pending_submissions) >= MAX_PENDING_SUBMISSIONS:
             log.error("too_much_to_say", dropped=len(operations))
             return None
         task = asyncio.create_task(self._submitter.submit(operations))
-        self._saying.add(task)
-        task.add_done_callback(self._saying.discard)
+        self._pending_submissions.add(task)
+        task.add_done_callback(self._pending_submissions.discard)
         return task
 
     # --- Output to the actuator and the UI --------------------------------------------------------
@@ -484,7 +490,7 @@ class Agent:
     async def _remind_actuator(self) -> None:
         """Keep sending each quorum-signed fix to the actuator until the actuator reports its outcome."""
         while True:
-            for incident in self._council.open_incidents:
+            for incident in self._state_machine.open_incidents:
                 attempt = incident.acting_attempt
                 certificate = attempt.certificate
                 if certificate is None:
@@ -494,22 +500,24 @@ class Agent:
                     orders = tuple(attempt.undo_orders.values())
                 elif incident.status is not IncidentStatus.CERTIFIED:
                     continue
-                proof = self._council.signed_approvals.get(certificate.body.approval, msgspec.UNSET)
-                cleared = tuple(self._council.clearances.get(incident.key, {}).values())
+                proof = self._state_machine.signed_approvals.get(
+                    certificate.body.approval, msgspec.UNSET
+                )
+                cleared = tuple(self._state_machine.clearances.get(incident.key, {}).values())
                 request = ActionRequest(certificate, orders, proof, cleared or msgspec.UNSET)
                 await self._bus.publish(f"certificate.{self._id}", encode(request))
             await self._scheduler.wait(self._has_new_entry, REMIND_EVERY_S, IDLE_REMIND_EVERY_S)
 
     async def _report(self) -> None:
-        told_ms = 0
-        told: tuple[AgentProbeReport, ...] = ()
+        reported_ms = 0
+        reported_probes: tuple[AgentProbeReport, ...] = ()
         # Stop once replaced, because the successor publishes under the same agent name.
         while self._in_office:
             now_ms = self._clock.unix_ms()
-            self._journal.flush(now_ms, [it.key for it in self._council.open_incidents])
+            self._journal.flush(now_ms, [it.key for it in self._state_machine.open_incidents])
             age_ms = self._window.links_age_ms(now_ms)
             # A node is upgraded before its engine, whose release may not know why this agent is silent.
-            is_paused = self._is_on_node and self._awaits_upgrade
+            is_suspended = self._is_on_node and self._awaits_upgrade
             vitals = Vitals(
                 agent=self._id,
                 view=self._runtime.view,
@@ -518,17 +526,19 @@ class Agent:
                 window_age_ms=-1 if age_ms is None else age_ms,
                 trace_dropped=self._trace_dropped,
                 bus_dropped=self._bus.dropped,
-                ready=not self._window.is_stale(now_ms) and self._runtime.ready and not is_paused,
+                ready=not self._window.is_stale(now_ms)
+                and self._runtime.ready
+                and not is_suspended,
             )
             await self._bus.publish(f"status.{self._id}", encode(vitals))
-            is_due = now_ms - told_ms >= STATUS_REPEAT_MS
+            is_due = now_ms - reported_ms >= STATUS_REPEAT_MS
             if is_due:
-                told_ms = now_ms
+                reported_ms = now_ms
                 supported = AgentCatalogueSupport(self._id, tuple(it.digest for it in RELEASED))
                 await self._bus.publish(f"status.{self._id}", encode(supported))
             as_user = latest_probe_results(self._id, self._window, now_ms)
-            if is_due or as_user != told:
-                told = as_user
+            if is_due or as_user != reported_probes:
+                reported_probes = as_user
                 for it in as_user:
                     await self._bus.publish(f"status.{self._id}", encode(it))
             await next_tick(REPORT_EVERY_S)
@@ -542,10 +552,10 @@ class Agent:
                 await self._bus.publish(f"trace.{self._id}", encode(events))
 
 
-def _reserves(folder: Path) -> dict[Path, int]:
+def _reserves(directory: Path) -> dict[Path, int]:
     """Return the files to which an agent writes before it votes, each with the space to reserve."""
-    logs = dict.fromkeys((folder / "votes", folder / "spoken"), LOG_RESERVE_BYTES)
-    return {folder / "ledger.sqlite-wal": WAL_RESERVE_BYTES, **logs}
+    logs = dict.fromkeys((directory / "votes", directory / "spoken"), LOG_RESERVE_BYTES)
+    return {directory / "ledger.sqlite-wal": WAL_RESERVE_BYTES, **logs}
 
 
 BusWrapper = Callable[[Bus, Signer, Genesis], Bus]
@@ -560,12 +570,12 @@ async def run_agent(
     agent: AgentId,
     wrap: BusWrapper = _unwrapped_bus,
     *,
-    generation: int = 0,
+    key_version: int = 0,
     servers: Sequence[str] = (),
 ) -> None:
     """Run ``agent`` with the data directory ``paths`` until cancelled.
 
-    ``wrap`` can wrap the agent's message bus to record messages or inject faults. ``generation`` is
+    ``wrap`` can wrap the agent's message bus to record messages or inject faults. ``key_version`` is
     0 for the original agent and N for its Nth replacement, which first waits until its key takes
     effect. The agent uses the bus at ``servers``, or the engine's own bus if none are given.
 
@@ -574,30 +584,30 @@ async def run_agent(
         KeyFileError: This agent's key cannot be used.
     """
     log_to_stderr(agent)
-    folder = paths.successor(agent, generation)
+    directory = paths.successor(agent, key_version)
     if paths.is_isolated:
         # The engine must not be able to make an agent vote twice by starting it twice.
-        await acquire_instance_lock(folder, agent, wait_s(paths))
-    if generation:
-        await wait_for_takeover(paths, agent, generation)
-    paths.make_private(folder)
+        await acquire_instance_lock(directory, agent, wait_s(paths))
+    if key_version:
+        await wait_for_takeover(paths, agent, key_version)
+    paths.make_private(directory)
     if paths.apart is not None:
         paths.make_private(paths.secrets)
         # If a service manager replaces this process, the previous one may still be running.
-        await acquire_instance_lock(folder, agent, wait_s(paths))
-    await DiskSpaceGuard(folder).appears()
-    signer = Ed25519Signer.load_or_create(folder / "key")
-    if not generation:
+        await acquire_instance_lock(directory, agent, wait_s(paths))
+    await DiskSpaceGuard(directory).appears()
+    signer = Ed25519Signer.load_or_create(directory / "key")
+    if not key_version:
         await publish_key_for_bootstrap(paths, AuthorId(agent), signer)
     found = await wait_for_genesis(paths)
-    if not generation:
-        check_key(found[0], AuthorId(agent), signer, folder / "key")
+    if not key_version:
+        check_key(found[0], AuthorId(agent), signer, directory / "key")
     if servers:
         create_and_publish_bus_key(paths, agent)
     bus = await connect_to_bus(paths, agent, servers)
     try:
         wrapped = wrap(bus, signer, found[0])
-        begun = Agent(agent, signer, found, paths, wrapped, SystemClock(), generation)
+        begun = Agent(agent, signer, found, paths, wrapped, SystemClock(), key_version)
         reduce_gc_frequency()
         await begun.run()
     finally:

@@ -18,10 +18,10 @@ import structlog
 from engine.config.settings_digest import stored_settings_digest
 from engine.consensus.clients import submission_in
 from engine.consensus.cluster.agent_generations import (
-    MAX_GENERATIONS,
-    active_generation,
-    claimed_generations,
-    generations,
+    MAX_KEY_VERSIONS,
+    active_key_version,
+    claimed_key_versions,
+    key_versions,
 )
 from engine.consensus.cluster.epoch_history import share_with_previous
 from engine.consensus.cluster.genesis import Genesis
@@ -86,10 +86,10 @@ Relay = Callable[[Submission, bytes], str]
 """A function that submits a signed submission to the log. It returns "" or the reason for refusal."""
 
 
-def agent_child(paths: DataPaths, agent: AgentId, generation: int, name: str) -> Child:
+def agent_child(paths: DataPaths, agent: AgentId, key_version: int, name: str) -> Child:
     """Return the definition of the child process that runs ``agent``, supervised under ``name``.
 
-    ``generation`` is 0 for the original agent and N for its Nth replacement.
+    ``key_version`` is 0 for the original agent and N for its Nth replacement.
     """
     argv = [
         sys.executable,
@@ -101,17 +101,17 @@ def agent_child(paths: DataPaths, agent: AgentId, generation: int, name: str) ->
         "--id",
         agent,
     ]
-    if generation:
-        argv += ["--generation", str(generation)]
+    if key_version:
+        argv += ["--generation", str(key_version)]
     return Child(
-        name, argv, paths.agent_log(name), isolated_name=paths.successor(agent, generation).name
+        name, argv, paths.agent_log(name), isolated_name=paths.successor(agent, key_version).name
     )
 
 
 def agent_children(
     paths: DataPaths,
     agents: Sequence[AgentId],
-    constitution: Genesis | None,
+    epoch_config: Genesis | None,
     elsewhere: Collection[AuthorId],
 ) -> list[Child]:
     """Return the child processes to start: each active agent, and its newest pending replacement.
@@ -120,8 +120,8 @@ def agent_children(
     """
     children = []
     for agent in agents:
-        office = active_generation(paths, agent, constitution) if constitution is not None else 0
-        here = generations(paths, agent)
+        office = active_key_version(paths, agent, epoch_config) if epoch_config is not None else 0
+        here = key_versions(paths, agent)
         if office in here or agent not in elsewhere:
             children.append(agent_child(paths, agent, office, agent))
         waiting = [it for it in here if it > office]
@@ -156,29 +156,29 @@ class AgentReplacementManager:
         self._supervisor = supervisor
         self._clock = clock
         self._relay = relay
-        self._keys = replay.council.genesis.agent_keys()
+        self._keys = replay.state_machine.genesis.agent_keys()
         """The public keys of the processes that currently run under the agents' names."""
         self._objections: dict[AgentId, str] = {}
         self._configuring = PolicyChangeTracker(replay)
         self._fates = CommandOutcomeTracker(replay)
         self.device_links = DeviceLinks(
-            lambda: replay.council.genesis,
+            lambda: replay.state_machine.genesis,
             verifier,
             clock.unix_ms,
             self._fates.outcome_of,
             lambda: web_address(paths),
         )
         self._began: list[EpochStartProof] = []
-        self._committee = Committee(replay.council.constitutions[0], verifier)
+        self._committee = Committee(replay.state_machine.epoch_configs[0], verifier)
         try:
             self._began += read_verified_epoch_proofs(
-                paths.charters, self._committee.genesis, verifier
+                paths.epoch_configs, self._committee.genesis, verifier
             )
         except Malformed:
-            for began in read_unverified_epoch_proofs(paths.charters):  # Keep the valid ones.
+            for began in read_unverified_epoch_proofs(paths.epoch_configs):  # Keep the valid ones.
                 self._note_beginning(began)
         if self._began:
-            self._committee = Committee(self._began[-1].charter, verifier)
+            self._committee = Committee(self._began[-1].epoch_config, verifier)
         self._tasks: set[asyncio.Task[None]] = set()
         self.ready: Callable[[AgentId], bool] = lambda _: False
         """Returns whether an agent reports itself as healthy."""
@@ -197,14 +197,14 @@ class AgentReplacementManager:
 
     # --- Log events -------------------------------------------------------------------------------
 
-    def followed(self, happenings: Sequence[StateEvent]) -> None:
+    def followed(self, events: Sequence[StateEvent]) -> None:
         """Update command outcomes and agent replacements from the events of the newest ledger entry."""
-        self._configuring.followed(happenings)
-        self._fates.followed(happenings)
-        for happening in happenings:
-            if isinstance(happening.operation, AgentKeyReplaced):
-                ignored = happening.kind == "ignored"
-                self._objections[happening.operation.agent] = happening.note if ignored else ""
+        self._configuring.followed(events)
+        self._fates.followed(events)
+        for event in events:
+            if isinstance(event.operation, AgentKeyReplaced):
+                ignored = event.kind == "ignored"
+                self._objections[event.operation.agent] = event.note if ignored else ""
         self._hand_over_where_due()
 
     def _hand_over_where_due(self) -> None:
@@ -212,11 +212,11 @@ class AgentReplacementManager:
 
         The old processes must run until then, because their votes are needed to end the previous epoch.
         """
-        charter = self._replay.council.genesis
-        begun = self._replay.epochs.head[0] > charter.base[0]
-        if self._committee.epoch < charter.epoch and not begun:
+        epoch_config = self._replay.state_machine.genesis
+        begun = self._replay.epochs.head[0] > epoch_config.base[0]
+        if self._committee.epoch < epoch_config.epoch and not begun:
             return
-        now = charter.agent_keys()
+        now = epoch_config.agent_keys()
         changed = [agent for agent, key in now.items() if key != self._keys[agent]]
         self._keys = now
         for agent in changed:
@@ -226,11 +226,11 @@ class AgentReplacementManager:
 
     async def _hand_over(self, agent: AgentId) -> None:
         """Stop the agent's old process, and supervise its replacement process under the agent's name."""
-        log.warning("agent_replaced", agent=agent, epoch=self._replay.council.genesis.epoch)
+        log.warning("agent_replaced", agent=agent, epoch=self._replay.state_machine.genesis.epoch)
         await self._supervisor.retire(agent)
         self._supervisor.rename(_waiting_name(agent), agent)
 
-    def heard(self, _subject: str, payload: bytes) -> None:
+    def on_message(self, _subject: str, payload: bytes) -> None:
         """Handle a bus message from an agent: if the message proves that a new epoch has begun, save that proof."""
         if b"began" not in payload[:16]:
             return
@@ -240,18 +240,18 @@ class AgentReplacementManager:
             return
         if self._note_beginning(began):
             self.writes.write(
-                "charters", lambda: write_epoch_proofs(self._paths.charters, self._began)
+                "charters", lambda: write_epoch_proofs(self._paths.epoch_configs, self._began)
             )
             self._hand_over_where_due()
 
     def _note_beginning(self, began: EpochStartProof) -> bool:
-        previous = self._began[-1].charter if self._began else self._committee.genesis
+        previous = self._began[-1].epoch_config if self._began else self._committee.genesis
         try:
             self._committee = next_committee(began, self._committee)
         except FrameRejected:
             return False
-        charter = share_with_previous(began.charter, previous)
-        add_epoch_proof(self._began, EpochStartProof(charter, began.proof))
+        epoch_config = share_with_previous(began.epoch_config, previous)
+        add_epoch_proof(self._began, EpochStartProof(epoch_config, began.proof))
         return True
 
     # --- Operator requests ------------------------------------------------------------------------
@@ -260,65 +260,67 @@ class AgentReplacementManager:
         """Handle one signed operator request. Return one line: JSON on success, or a refusal."""
         if (reply := self.answer_client(raw)) is not None:
             return reply
-        council = self._replay.council
+        state_machine = self._replay.state_machine
         try:
-            wish = read_operator_request(
-                raw, council.genesis, self._verifier, self._clock.unix_ms()
+            request = read_operator_request(
+                raw, state_machine.genesis, self._verifier, self._clock.unix_ms()
             )
-            return self._granted(wish)
+            return self._granted(request)
         except Malformed as error:
             return format_refusal(str(error))
 
-    def _granted(self, wish: OperatorRequest) -> str:  # noqa: C901 -- one case for each request
-        match wish:
+    def _granted(self, request: OperatorRequest) -> str:  # noqa: C901 -- one case for each request
+        match request:
             case StartSuccessorRequest() | SwitchReleaseRequest() if not self._governs(
-                wish.operator
+                request.operator
             ):
                 return format_refusal("this operator's role does not allow the operation")
             case SubmitChangeRequest():
-                submission = submission_in(wish.submission)
-                if submission.author != wish.operator:
+                submission = submission_in(request.submission)
+                if submission.author != request.operator:
                     return format_refusal("the submission was signed by another operator")
-                why = self._relay(submission, wish.submission)
+                why = self._relay(submission, request.submission)
                 return format_refusal(why) if why else "{}"
             case ClusterStatusRequest():
                 digest = stored_settings_digest(self._paths)
-                backup = backup_path(self._paths, self._replay.council.law.catalogue)
-                return self._fates.standing(
-                    wish.command,
+                backup = backup_path(
+                    self._paths, self._replay.state_machine.effective_policy.catalogue
+                )
+                return self._fates.policy_status(
+                    request.command,
                     self.older(),
                     digest,
                     has_upgrade_backup=os.access(backup, os.F_OK),
                 )
             case ChangeStatusRequest() | DescribeChangeRequest():
-                return self.answer_change(wish, self._clock.unix_ms())
+                return self.answer_change(request, self._clock.unix_ms())
             case IncidentStatusRequest():
-                status = self.answer_incident(wish, self._clock.unix_ms())
+                status = self.answer_incident(request, self._clock.unix_ms())
                 return msgspec.json.encode(status).decode()
             case DeviceLinkRequest():
-                return self.device_links.answer_operator(wish)
+                return self.device_links.answer_operator(request)
             case SwitchReleaseRequest():
-                return self._run_release(wish.release)
+                return self._run_release(request.release)
             case ReadOnlyCommandRequest():
                 return format_refusal(
                     "this socket accepts only changes: run the read-only command directly on "
                     "this host"
                 )
             case PolicyStatusRequest():
-                return msgspec.json.encode(self._configuring.standing()).decode()
+                return msgspec.json.encode(self._configuring.policy_status()).decode()
             case StartSuccessorRequest() | ReplacementStatusRequest() if (
-                wish.agent not in self._keys
+                request.agent not in self._keys
             ):
                 known = ", ".join(self._keys)
-                return format_refusal(f"unknown agent {wish.agent!r}; the agents are: {known}")
+                return format_refusal(f"unknown agent {request.agent!r}; the agents are: {known}")
             case StartSuccessorRequest():
-                return self._start_successor(wish.agent)
+                return self._start_successor(request.agent)
             case ReplacementStatusRequest():
-                standing = msgspec.json.encode(self._standing(wish.agent))
-                return json.dumps(json.loads(standing), separators=(",", ":"))
+                status_json = msgspec.json.encode(self._replacement_status(request.agent))
+                return json.dumps(json.loads(status_json), separators=(",", ":"))
 
     def _governs(self, operator: AuthorId) -> bool:
-        return self._replay.council.law.lets(operator, OperatorRole.GOVERN)
+        return self._replay.state_machine.effective_policy.lets(operator, OperatorRole.GOVERN)
 
     @staticmethod
     def _run_release(wanted: str) -> str:
@@ -338,10 +340,10 @@ class AgentReplacementManager:
         return '{"anew":true}'
 
     def _start_successor(self, agent: AgentId) -> str:
-        council = self._replay.council
-        if council.excess:
+        state_machine = self._replay.state_machine
+        if state_machine.excess:
             return format_refusal(
-                f"more than {council.genesis.f} agents are proven Byzantine, so consensus "
+                f"more than {state_machine.genesis.f} agents are proven Byzantine, so consensus "
                 "has halted and no change can be applied; bootstrap a new swarm"
             )
         if self._paths.apart is not None:
@@ -350,11 +352,11 @@ class AgentReplacementManager:
             )
         waiting = self._waiting(agent)
         if waiting == 0:
-            office = active_generation(self._paths, agent, council.genesis)
-            waiting = max([office, *claimed_generations(self._paths, agent)]) + 1
-            if waiting > MAX_GENERATIONS:
+            office = active_key_version(self._paths, agent, state_machine.genesis)
+            waiting = max([office, *claimed_key_versions(self._paths, agent)]) + 1
+            if waiting > MAX_KEY_VERSIONS:
                 return format_refusal(
-                    f"{agent} has reached the limit of {MAX_GENERATIONS} replacements"
+                    f"{agent} has reached the limit of {MAX_KEY_VERSIONS} replacements"
                 )
             child = agent_child(self._paths, agent, waiting, _waiting_name(agent))
             if not self._paths.is_isolated:  # Otherwise the launcher creates it, a moment later.
@@ -366,22 +368,22 @@ class AgentReplacementManager:
 
     def _waiting(self, agent: AgentId) -> int:
         """Return the generation number of the newest pending replacement for ``agent``, or 0 if none."""
-        office = active_generation(self._paths, agent, self._replay.council.genesis)
-        later = [it for it in generations(self._paths, agent) if it > office]
+        office = active_key_version(self._paths, agent, self._replay.state_machine.genesis)
+        later = [it for it in key_versions(self._paths, agent) if it > office]
         return later[-1] if later else 0
 
-    def _standing(self, agent: AgentId) -> ReplacementStatus:
-        council, epochs = self._replay.council, self._replay.epochs
-        ordered = council.changes.pending.get(agent)
+    def _replacement_status(self, agent: AgentId) -> ReplacementStatus:
+        state_machine, epochs = self._replay.state_machine, self._replay.epochs
+        ordered = state_machine.changes.pending.get(agent)
         return ReplacementStatus(
-            epoch=council.genesis.epoch,
+            epoch=state_machine.genesis.epoch,
             executed=epochs.head[0],
-            public_key=council.genesis.agent_keys()[agent],
+            public_key=state_machine.genesis.agent_keys()[agent],
             boundary=epochs.boundary or 0,
             pending_key=ordered.public_key if ordered is not None else b"",
-            generation=self._waiting(agent),
-            ready=self.ready(agent) and self._keys == council.genesis.agent_keys(),
-            convicted=tuple(sorted(council.convicted)),
+            key_version=self._waiting(agent),
+            ready=self.ready(agent) and self._keys == state_machine.genesis.agent_keys(),
+            quarantined=tuple(sorted(state_machine.quarantined)),
             fault_budget=self.fault_budget(),
             objection=self._objections.get(agent, ""),
         )
@@ -395,29 +397,29 @@ class PolicyChangeTracker:
         self._replay = replay
         self._answered, self._objection = CommandId(""), ""
 
-    def followed(self, happenings: Sequence[StateEvent]) -> None:
+    def followed(self, events: Sequence[StateEvent]) -> None:
         """Record whether a policy change in the newest ledger entry was accepted or rejected."""
-        for happening in happenings:
-            if isinstance(happening.operation, PolicyChanged):
-                self._answered = happening.operation.command
-                self._objection = happening.note if happening.kind == "ignored" else ""
+        for event in events:
+            if isinstance(event.operation, PolicyChanged):
+                self._answered = event.operation.command
+                self._objection = event.note if event.kind == "ignored" else ""
 
-    def standing(self) -> PolicyStatus:
+    def policy_status(self) -> PolicyStatus:
         """Return the current policy status."""
-        council, epochs = self._replay.council, self._replay.epochs
-        since = council.genesis
-        for constitution in reversed(council.constitutions):
-            if constitution.policy != council.genesis.policy:
+        state_machine, epochs = self._replay.state_machine, self._replay.epochs
+        since = state_machine.genesis
+        for epoch_config in reversed(state_machine.epoch_configs):
+            if epoch_config.policy != state_machine.genesis.policy:
                 break
-            since = constitution
+            since = epoch_config
         return PolicyStatus(
-            epoch=council.genesis.epoch,
+            epoch=state_machine.genesis.epoch,
             executed=epochs.head[0],
-            policy=council.genesis.policy,
-            rules=council.rules.ordered,
+            policy=state_machine.genesis.policy,
+            rules=state_machine.rules.ordered,
             since_epoch=since.epoch,
             since_entry=since.base[0] + 1,
-            pending=council.changes.rules,
+            pending=state_machine.changes.rules,
             boundary=epochs.boundary or 0,
             answered=self._answered,
             objection=self._objection,

@@ -34,34 +34,34 @@ POLL_INTERVAL_S = 0.05
 log = structlog.get_logger()
 
 
-def new_key(paths: DataPaths, agent: AgentId, generation: int) -> Ed25519Signer:
+def new_key(paths: DataPaths, agent: AgentId, key_version: int) -> Ed25519Signer:
     """Return the replacement agent's signing key. On first start, create its vote log and then the key.
 
     Raises:
         VotesDamaged: The key exists, but the record of its votes is lost.
     """
-    folder = paths.successor(agent, generation)
-    folder.mkdir(mode=0o700, exist_ok=True)
-    made = (folder / "key").exists()
-    VoteLog(folder / "votes", may_begin=not made).close()
-    return Ed25519Signer.load_or_create(folder / "key")
+    directory = paths.successor(agent, key_version)
+    directory.mkdir(mode=0o700, exist_ok=True)
+    made = (directory / "key").exists()
+    VoteLog(directory / "votes", may_begin=not made).close()
+    return Ed25519Signer.load_or_create(directory / "key")
 
 
-async def wait_for_takeover(paths: DataPaths, agent: AgentId, generation: int) -> None:
+async def wait_for_takeover(paths: DataPaths, agent: AgentId, key_version: int) -> None:
     """Wait until this replacement agent may vote: its key is active and the new epoch has begun.
 
     Raises:
         Malformed: A file in the data directory is invalid or does not match the genesis.
         VotesDamaged: The vote log is unusable, so this key is invalid.
     """
-    signer = new_key(paths, agent, generation)
+    signer = new_key(paths, agent, key_version)
     genesis, _, _ = await wait_for_genesis(paths)
     verifier, clock = Ed25519Verifier(), SystemClock()
-    store = SqliteLedger(paths.successor(agent, generation) / "ledger.sqlite", genesis)
+    store = SqliteLedger(paths.successor(agent, key_version) / "ledger.sqlite", genesis)
     start_ledger_from_snapshot(
         inbox_path(own_exchange(), paths.engine_ledger),
         store,
-        read_epoch_configs(paths.charters, genesis, verifier),
+        read_epoch_configs(paths.epoch_configs, genesis, verifier),
     )
     bus = await NatsBus.connect(paths.bus_credential(agent))
     try:
@@ -70,8 +70,8 @@ async def wait_for_takeover(paths: DataPaths, agent: AgentId, generation: int) -
         )
         following = asyncio.create_task(follower.run())
         try:
-            await _wait_for_key_change(paths, agent, generation, signer, follower, following)
-            await _wait_for_epoch_start(paths, agent, generation, genesis, follower, following)
+            await _wait_for_key_change(paths, agent, key_version, signer, follower, following)
+            await _wait_for_epoch_start(paths, agent, key_version, genesis, follower, following)
         finally:
             following.cancel()
             await asyncio.gather(following, return_exceptions=True)
@@ -83,7 +83,7 @@ async def wait_for_takeover(paths: DataPaths, agent: AgentId, generation: int) -
 async def _wait_for_key_change(
     paths: DataPaths,
     agent: AgentId,
-    generation: int,
+    key_version: int,
     signer: Ed25519Signer,
     follower: LedgerFollower,
     following: asyncio.Task[None],
@@ -94,12 +94,12 @@ async def _wait_for_key_change(
     """
     claimed: Genesis | None = None
     while not following.done():
-        now = follower.constitution
+        now = follower.epoch_config
         if now.agent_keys()[agent] == signer.public_key:
             log.info("ordered_in", epoch=now.epoch, after=now.base[0])
             return
         if now is not claimed:
-            publish_claim(paths, agent, generation, now, signer)
+            publish_claim(paths, agent, key_version, now, signer)
             claimed = now
         await asyncio.sleep(POLL_INTERVAL_S)
     await following
@@ -108,7 +108,7 @@ async def _wait_for_key_change(
 async def _wait_for_epoch_start(
     paths: DataPaths,
     agent: AgentId,
-    generation: int,
+    key_version: int,
     genesis: Genesis,
     follower: LedgerFollower,
     following: asyncio.Task[None],
@@ -117,12 +117,14 @@ async def _wait_for_epoch_start(
 
     If there is signed proof that the previous epoch has ended, store it as the vote log's first record.
     """
-    votes = VoteLog(paths.successor(agent, generation) / "votes", may_begin=False)
+    votes = VoteLog(paths.successor(agent, key_version) / "votes", may_begin=False)
     try:
         while not following.done() and all(isinstance(it, MinViewRecord) for it in votes.records):
-            now = follower.constitution
-            for began in read_verified_epoch_proofs(paths.charters, genesis, Ed25519Verifier()):
-                if began.charter == now:
+            now = follower.epoch_config
+            for began in read_verified_epoch_proofs(
+                paths.epoch_configs, genesis, Ed25519Verifier()
+            ):
+                if began.epoch_config == now:
                     votes.append((began,))
                     return
             if follower.executed > now.base[0]:

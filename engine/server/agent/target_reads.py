@@ -39,7 +39,7 @@ async def read_targets(
 
 def _read(service: str, binding: LocalBinding, agents: int) -> TargetObservation:
     """Read a target, and mask its versions as the change log does."""
-    seen = TARGET_READERS.all[binding.folder](service, binding, agents)
+    seen = TARGET_READERS.all[binding.package_name](service, binding, agents)
     versions = {
         mask_label(name, redact_configuration, MAX_NAME_CHARS): mask_label(
             it, redact_configuration, MAX_VERSION_CHARS

@@ -86,12 +86,17 @@ class ChangeIntake:
     def __init__(
         self,
         path: Path,
-        machine: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         reports: Callable[[], ChangeReports],
         clock: Clock,
     ) -> None:
         """Use the change log at ``path``. ``reports`` returns the newest reports of all machines."""
-        self._path, self._machine, self._reports, self._clock = path, machine, reports, clock
+        self._path, self._state_machine, self._reports, self._clock = (
+            path,
+            state_machine,
+            reports,
+            clock,
+        )
         self._config = ChangesConfig()
         self._observed: frozenset[str] = frozenset()
         """The services on the engine's machine whose changes the actuator records."""
@@ -160,7 +165,7 @@ class ChangeIntake:
     def follow(self, events: Iterable[StateEvent], at_ms: int) -> None:
         """Store the changes, verdicts and reverts that a ledger entry has recorded at ``at_ms``."""
         events = tuple(events)
-        for agreed in updated_changes(self._machine, events):
+        for agreed in updated_changes(self._state_machine, events):
             self._write(partial(self._store_agreed, agreed, at_ms))
         if any(isinstance(it.operation, StepExecuted | UndoStepExecuted) for it in events):
             self._write(self._store_rollbacks)
@@ -171,7 +176,7 @@ class ChangeIntake:
         """Write the change log and exchange messages with the machines, until cancelled."""
         await bus.subscribe("changes.*", self._receive)
         # The engine may have started from a snapshot of the ledger, or with a new change log.
-        for changes in self._machine.service_changes.values():
+        for changes in self._state_machine.service_changes.values():
             for agreed in changes:
                 self._write(partial(self._store_agreed, agreed, self._clock.unix_ms()))
         sent: dict[str, Digest] = {}
@@ -242,7 +247,7 @@ class ChangeIntake:
         """Store a batch of changes, as far as they concern the services of its sender."""
         # The bus lets each sender publish only on its own subject.
         author = AuthorId(subject.partition(".")[2])
-        node = amendments_of(self._machine.genesis).places.get(author, "")
+        node = amendments_of(self._state_machine.genesis).nodes.get(author, "")
         try:
             changes = msgspec.msgpack.decode(raw, type=list[Change])
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
@@ -291,7 +296,7 @@ class ChangeIntake:
                     break
 
     def _see_status(self, status: FleetStatus) -> None:
-        fleet = self._machine.manifest
+        fleet = self._state_machine.manifest
         self._releases = {name: it for name, it in self._releases.items() if fleet.spec(name)}
         for service in status.services:
             name, releases = service.name, service.changes
@@ -327,7 +332,9 @@ class ChangeIntake:
 
     def _store_rollbacks(self, change_log: ChangeLog) -> None:
         """Mark the releases that the agents' rollbacks have made and undone."""
-        for attempt in (it for each in self._machine.incidents.values() for it in each.attempts):
+        for attempt in (
+            it for each in self._state_machine.incidents.values() for it in each.attempts
+        ):
             if (signed := attempt.certificate) is None:
                 continue
             for step, action in enumerate(signed.plan.actions):
@@ -348,11 +355,11 @@ class ChangeIntake:
         return tuple(self._announced.values())
 
     def _acceptances(self) -> frozenset[Acceptance]:
-        mutes = self._machine.mutes.items()
+        mutes = self._state_machine.mutes.items()
         return frozenset(Acceptance(key, it.entry) for key, it in mutes if it.reason == ACCEPTED)
 
     def _healthy_states(self) -> dict[str, Digest]:
-        changes = (it for each in self._machine.service_changes.values() for it in each)
+        changes = (it for each in self._state_machine.service_changes.values() for it in each)
         records = (
             it.record
             for it in changes
@@ -361,8 +368,8 @@ class ChangeIntake:
         return {it.service: it.new for it in records if isinstance(it, ChangeObserved)}
 
     def _node_of(self, service: str) -> str:
-        spec = self._machine.manifest.spec(ServiceName(service))
-        return spec.place if spec is not None else ""
+        spec = self._state_machine.manifest.spec(ServiceName(service))
+        return spec.node if spec is not None else ""
 
     def _has_recorder(self, service: str) -> bool:
         is_on_node = bool(self._node_of(service)) and self._has_reported(service)

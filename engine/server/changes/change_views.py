@@ -47,15 +47,15 @@ class ChangeViews:
         self,
         ledger: Path,
         source: ChangeIntake,
-        machine: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         reports: Callable[[], ChangeReports],
     ) -> None:
         """Use the change log ``source``, whose file is next to ``ledger``."""
         self._ledger = ledger
         self._source = source
-        self._machine = machine
+        self._state_machine = state_machine
         self._reports = reports
-        self._fleet = machine.manifest
+        self._fleet = state_machine.manifest
         self._converted: Sequence[JudgedChange] = ()
         self._shown: tuple[ShownChange, ...] = ()
         self.summaries: Mapping[str, IncidentSummary] = {}
@@ -71,7 +71,7 @@ class ChangeViews:
     def history(self, now_ms: int) -> ChangeHistory | None:
         """Return the recent changes with a few lines of their diffs, or None if none were ever reported."""
         recent, (since_ms, unreadable) = self._source.recent, self._source.coverage
-        fleet = self._machine.manifest
+        fleet = self._state_machine.manifest
         if recent is not self._converted or fleet is not self._fleet:
             self._shown = tuple(
                 labelled_change(fleet, replace(it, diff=diff_excerpt(it.diff)))
@@ -82,7 +82,7 @@ class ChangeViews:
             return None
         if len(recent) >= MAX_RECENT:  # Nothing can be said about the time before the oldest.
             since_ms = max(since_ms, recent[-1].change.record.at_ms)
-        names = (it.name for it in self._machine.manifest.service)
+        names = (it.name for it in self._state_machine.manifest.service)
         reports = self._reports()
         states = [
             it for name in names if reports.is_current(name, now_ms) and (it := reports.state(name))
@@ -99,12 +99,12 @@ class ChangeViews:
 
     def warnings(self, history: ChangeHistory | None, now_ms: int) -> tuple[ActiveWarning, ...]:
         """Return the warnings about the unhealthy changes in ``history``."""
-        return change_warnings(history, self._machine, now_ms) if history is not None else ()
+        return change_warnings(history, self._state_machine, now_ms) if history is not None else ()
 
     def in_state(self, state: ScreenState) -> ScreenState:
         """Return the UI state with the recent changes, and with the changes of its incidents."""
         history = ChangeHistory(changes=self._shown)
-        return with_changes(state, history, self.summaries, self._machine)
+        return with_changes(state, history, self.summaries, self._state_machine)
 
     def answer(self, request: ChangeStatusRequest | DescribeChangeRequest, now_ms: int) -> str:
         """Return the JSON reply to an operator's verified request.
@@ -124,13 +124,13 @@ class ChangeViews:
         Raises:
             Malformed: There is no such service or change, or the ledger's format has no verdicts.
         """
-        fleet, undo, obstacle = self._machine.manifest, None, ""
+        fleet, undo, obstacle = self._state_machine.manifest, None, ""
         if change:
             one = labelled_change(
                 fleet, find_change(changes_with_prefix(self._ledger, change), change)
             )
             if service and service != one.service:
-                other = label(self._machine, service)
+                other = label(self._state_machine, service)
                 raise Malformed(f"change {one.short_id} belongs to {one.label}, not to {other}")
             service, changes, undo = one.service, [one], self._undo_progress(one)
             # In an incident, the agents may also undo a change that a newer one has followed.
@@ -163,16 +163,16 @@ class ChangeViews:
 
     def has_service(self, name: str) -> bool:
         """Check whether a service with this name is monitored."""
-        return self._machine.manifest.spec(ServiceName(name)) is not None
+        return self._state_machine.manifest.spec(ServiceName(name)) is not None
 
     def _undo_progress(self, change: ShownChange) -> UndoProgress:
-        found = undo_progress(change, self._machine)
+        found = undo_progress(change, self._state_machine)
         reminders = undo_reminders((change,), self._shown)
         return replace(found, message=" ".join((*reminders, found.message)))
 
     def _describe(self, request: DescribeChangeRequest) -> ShownChange:
         record, operator = request.record, request.operator
-        agreed = service_changes.find_change(self._machine, change_id(record))
+        agreed = service_changes.find_change(self._state_machine, change_id(record))
         if agreed is None or operator not in agreed.reporters:
             raise Malformed("you have not recorded this change")
         author = _clean(request.author)[:MAX_AUTHOR_CHARS]
@@ -187,7 +187,7 @@ class ChangeViews:
 
     def _require_service(self, name: str) -> None:
         if not self.has_service(name):
-            fleet = self._machine.manifest
+            fleet = self._state_machine.manifest
             known = [command_name(fleet, it.name) for it in fleet.service[:MAX_NAMED_SERVICES]]
             raise Malformed(f"unknown service {name[:80]!r}. The services are: {', '.join(known)}")
 

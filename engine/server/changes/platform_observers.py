@@ -23,9 +23,9 @@ def platform_observers(
     trusted: Callable[[], Collection[str]] = tuple,
 ) -> Iterator[Observer]:
     """Create the observers of each orchestrator that runs one of the services."""
-    for folder in sorted({it.folder for it in bindings.values()}):
-        if create := OBSERVERS.of(folder):
-            own = {name: it for name, it in bindings.items() if it.folder == folder}
+    for directory in sorted({it.package_name for it in bindings.values()}):
+        if create := OBSERVERS.of(directory):
+            own = {name: it for name, it in bindings.items() if it.package_name == directory}
             yield from create(ObserverInputs(own, revision_of, _TagPermission(paths), trusted))
 
 

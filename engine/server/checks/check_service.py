@@ -75,7 +75,7 @@ async def run_checks(
         traffic=TrafficInputs(
             access_streams,
             log_files,
-            manifest.objective.latency_ms,
+            manifest.slo.latency_ms,
             FleetHosts(paths, settings).addresses,
         ),
         connections=known_connections((it.caller, it.callee, it.known_by) for it in manifest.call),
@@ -146,7 +146,7 @@ def synthetic_inputs(
     paths: DataPaths, manifest: Manifest, settings: EngineSettings
 ) -> SyntheticInputs:
     """Describe the probe and the health checks for the checks of certificates and flows."""
-    probe = settings.promise
+    probe = settings.probe
     url, service = (probe.url, probe.service) if probe else ("", "")
     return SyntheticInputs(
         state_dir=paths.actuator / STATE_DIRECTORY,
@@ -167,7 +167,7 @@ def service_targets(
         calls.setdefault(call.caller, []).append(call.callee)
     targets: list[ServiceTarget] = []
     for spec in manifest.service:
-        if spec.place and spec.name not in settings.resources:
+        if spec.node and spec.name not in settings.resources:
             continue
         replicas = processes_of(spec.name)
         targets.append(

@@ -191,7 +191,7 @@ def _status(checks: ExporterChecks, error: str, service: str = "") -> CollectorS
 def _silent_stores(checks: StoreChecks, samples: Sequence[Sample]) -> Iterator[CollectorStatus]:
     """Yield a status for each data store whose exporter has stopped, while other exporters work."""
     namer = checks.fleet.namer
-    heard = {namer.store(it.labels, checks.type) for it in samples}
+    reporting_stores = {namer.store(it.labels, checks.type) for it in samples}
     for name, kind in namer.kinds.items():
-        if kind == checks.type and name not in heard and namer.is_monitored(name):
+        if kind == checks.type and name not in reporting_stores and namer.is_monitored(name):
             yield _status(checks, "it has no recent samples", name)

@@ -37,7 +37,7 @@ class FleetHosts:
 def _configured(settings: EngineSettings) -> Iterator[str]:
     checks = settings.checks
     yield from settings.health.values()
-    yield settings.promise.url if settings.promise else ""
+    yield settings.probe.url if settings.probe else ""
     yield from (it.url for it in settings.prometheus)
     yield from (it.address for it in checks.datastore.values())
     yield from (it.address for it in checks.certificate)

@@ -113,7 +113,7 @@ class MachineMonitor:
             {name for name in discovered if is_process_without_port(settings.resources.get(name))}
         )
         reader.is_stop = self._is_stop
-        written = (listed, manifest.objective)
+        written = (listed, manifest.slo)
         if written != self._started_with or self._checks is None:
             await self.aclose()
         self._current, self._started_with = (manifest, settings, reader), written
@@ -161,22 +161,22 @@ class MachineMonitor:
     def _targets(self) -> tuple[ServiceTarget, ...]:
         return service_targets(*self._current[:2], self._processes_of) if self._current else ()
 
-    def _cloud_bindings(self, folder: str = "") -> dict[str, LocalBinding]:
+    def _cloud_bindings(self, directory: str = "") -> dict[str, LocalBinding]:
         found = in_cloud(current[1].resources) if (current := self._current) else {}
-        return {name: it for name, it in found.items() if folder in ("", it.folder)}
+        return {name: it for name, it in found.items() if directory in ("", it.package_name)}
 
     def _cloud_collectors(self) -> Iterator[Collector]:
-        for folder in sorted({it.folder for it in self._cloud_bindings().values()}):
-            yield from CLOUD_COLLECTORS.all[folder](partial(self._cloud_bindings, folder))
+        for directory in sorted({it.package_name for it in self._cloud_bindings().values()}):
+            yield from CLOUD_COLLECTORS.all[directory](partial(self._cloud_bindings, directory))
 
     def _cluster(self) -> MapExtension | None:
         bindings = on_this_machine(self._current[1].resources) if self._current else {}
-        for folder in sorted({it.folder for it in bindings.values()}):
-            if create := CLUSTER_MAPS.of(folder):
-                if folder not in self._cluster_maps:
-                    self._cluster_maps[folder] = create()
-                own = {name: it for name, it in bindings.items() if it.folder == folder}
-                return self._cluster_maps[folder].snapshot(own)
+        for directory in sorted({it.package_name for it in bindings.values()}):
+            if create := CLUSTER_MAPS.of(directory):
+                if directory not in self._cluster_maps:
+                    self._cluster_maps[directory] = create()
+                own = {name: it for name, it in bindings.items() if it.package_name == directory}
+                return self._cluster_maps[directory].snapshot(own)
         return None
 
     @cached_property

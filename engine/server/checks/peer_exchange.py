@@ -43,7 +43,7 @@ class PeerExchange:
         self._file = StoredValue(state_dir, "peers.json", dict[str, Announcement])
         self._clock, self._own = clock, own
         self._hosts = self._file.load()
-        self._said_ms: dict[AuthorId, int] = {}
+        self._reported_ms: dict[AuthorId, int] = {}
         self.peers = Peers(self._hosts)
         """Any thread may read this, because it is replaced and never changed."""
 
@@ -58,13 +58,13 @@ class PeerExchange:
         await bus.subscribe(f"{PEERS_SUBJECT}.*", lambda _, raw: self._receive(raw, author, config))
         published, polls = None, 0
         while True:
-            constitution, fleet = config()
-            self._update(constitution, fleet, author)
+            epoch_config, fleet = config()
+            self._update(epoch_config, fleet, author)
             own = self._own() if self._has_other_machines(fleet) else None
             if own != published:
                 published, polls = own, 0
             if own is not None and (polls in REPEAT_AT_POLLS or polls % REPEAT_EVERY_POLLS == 0):
-                status = NodeAnnouncement(constitution.cluster, author, self._clock.unix_ms(), own)
+                status = NodeAnnouncement(epoch_config.cluster, author, self._clock.unix_ms(), own)
                 await bus.publish(f"{PEERS_SUBJECT}.{author}", sign_status(status, signer))
             polls += 1
             await next_tick(POLL_INTERVAL_S)
@@ -79,8 +79,8 @@ class PeerExchange:
         before: tuple[NodeCall, ...] = ()
         while True:
             await asyncio.sleep(2 * POLL_INTERVAL_S)
-            constitution, fleet = config()
-            if not (self.peers.hosts and catalogue_of(constitution).allows(NodeCall)):
+            epoch_config, fleet = config()
+            if not (self.peers.hosts and catalogue_of(epoch_config).allows(NodeCall)):
                 continue
             hosts = (*self.peers.hosts.values(), self._own() or Announcement())
             missing = missing_node_calls(fleet, hosts)
@@ -94,34 +94,36 @@ class PeerExchange:
 
     @staticmethod
     def _has_other_machines(fleet: Manifest) -> bool:
-        return any(it.place for it in fleet.service)
+        return any(it.node for it in fleet.service)
 
     def _receive(
         self, raw: bytes, own: AuthorId, config: Callable[[], tuple[Genesis, Manifest]]
     ) -> None:
-        constitution, _ = config()
+        epoch_config, _ = config()
         with suppress(Malformed):  # A node that has just joined may not be known here yet.
-            status = read_status(raw, NodeAnnouncement, constitution, Ed25519Verifier())
-            if status.author != own and status.said_ms > self._said_ms.get(status.author, 0):
-                self._said_ms[status.author] = status.said_ms
-                self._hosts[_node_of(status.author, constitution)] = status.announcement
+            status = read_status(raw, NodeAnnouncement, epoch_config, Ed25519Verifier())
+            if status.author != own and status.reported_ms > self._reported_ms.get(
+                status.author, 0
+            ):
+                self._reported_ms[status.author] = status.reported_ms
+                self._hosts[_node_of(status.author, epoch_config)] = status.announcement
 
-    def _update(self, constitution: Genesis, fleet: Manifest, author: AuthorId) -> None:
+    def _update(self, epoch_config: Genesis, fleet: Manifest, author: AuthorId) -> None:
         """Keep only what each machine may state: the addresses and calls of its own services."""
         services: dict[str, set[str]] = {}
         for it in fleet.service:
-            services.setdefault(it.place, set()).add(it.name)
-        own, places = _node_of(author, constitution), amendments_of(constitution).places
+            services.setdefault(it.node, set()).add(it.name)
+        own, nodes = _node_of(author, epoch_config), amendments_of(epoch_config).nodes
         hosts = {
             node: within_limits(it, services[node])
             for node, it in self._hosts.items()
             if node in services and node != own
         }
-        probes_all = not own or any(places.get(it.id) == own for it in constitution.agents)
+        probes_all = not own or any(nodes.get(it.id) == own for it in epoch_config.agents)
         if (hosts, own, probes_all) != (self.peers.hosts, self.peers.own, self.peers.probes_all):
             self.peers = Peers(hosts, own, probes_all=probes_all)
             self._file.save(hosts, hosts, self._clock.unix_ms())
 
 
-def _node_of(author: AuthorId, constitution: Genesis) -> str:
-    return "" if author == ACTUATOR else amendments_of(constitution).places.get(author, author)
+def _node_of(author: AuthorId, epoch_config: Genesis) -> str:
+    return "" if author == ACTUATOR else amendments_of(epoch_config).nodes.get(author, author)

@@ -55,20 +55,20 @@ class BackupHeader(msgspec.Struct, frozen=True):
 class BackupWriter:
     """Adds files to a backup that is being written."""
 
-    def __init__(self, archive: tarfile.TarFile, told: BytesCallback) -> None:
+    def __init__(self, archive: tarfile.TarFile, on_progress: BytesCallback) -> None:
         self._archive = archive
-        self._told = told
+        self._on_progress = on_progress
 
     def add(self, name: str, data: bytes, mode: int = PRIVATE) -> None:
         """Add a small file whose content is ``data``."""
         self._archive.addfile(_described(name, len(data), mode), io.BytesIO(data))
-        self._told(len(data))
+        self._on_progress(len(data))
 
     def add_file(self, name: str, path: Path, mode: int = PRIVATE) -> None:
         """Add the file at ``path``, up to its current length."""
         with open_file(path) as file:
             described = _described(name, path.stat().st_size, mode)
-            self._archive.addfile(described, _ProgressReader(file, self._told))
+            self._archive.addfile(described, _ProgressReader(file, self._on_progress))
 
 
 def _described(name: str, size: int, mode: int) -> tarfile.TarInfo:
@@ -80,19 +80,19 @@ def _described(name: str, size: int, mode: int) -> tarfile.TarInfo:
 class _ProgressReader(io.RawIOBase):
     """A file wrapper that reports how many bytes were read."""
 
-    def __init__(self, file: BinaryIO, told: BytesCallback) -> None:
+    def __init__(self, file: BinaryIO, on_progress: BytesCallback) -> None:
         self._file = file
-        self._heard = told
+        self._on_progress = on_progress
 
     def read(self, size: int = -1) -> bytes:
         data = self._file.read(size)
-        self._heard(len(data))
+        self._on_progress(len(data))
         return data
 
 
 @contextmanager
 def open_backup_writer(
-    file: BinaryIO, heading: BackupHeader, told: BytesCallback
+    file: BinaryIO, heading: BackupHeader, on_progress: BytesCallback
 ) -> Generator[BackupWriter]:
     """Write a backup to ``file``. It is complete when the ``with`` block ends without an error."""
     # Use the fastest compression level, since signatures and hashes barely compress.
@@ -100,7 +100,7 @@ def open_backup_writer(
         gzip.GzipFile("", "wb", 1, file) as packed,
         tarfile.open(fileobj=packed, mode="w|", format=tarfile.PAX_FORMAT) as archive,
     ):
-        writer = BackupWriter(archive, told)
+        writer = BackupWriter(archive, on_progress)
         writer.add(HEADER_FILE, msgspec.json.format(msgspec.json.encode(heading)))
         yield writer
 
@@ -159,7 +159,7 @@ class BackupReader:
         file = self._archive.extractfile(member)
         return b"" if file is None else file.read()
 
-    def unpack(self, folder: Path, told: BytesCallback, only: str = "") -> None:
+    def unpack(self, directory: Path, on_progress: BytesCallback, only: str = "") -> None:
         """Extract the backup's files into the given directory, where they must not exist yet.
 
         Extraction can be limited to paths with a prefix (``only``), but the checksum is always
@@ -175,7 +175,7 @@ class BackupReader:
             if room < 0 or count == self.heading.files:
                 raise _overlong(self._path)
             self._packed.expect(member.size)
-            target = folder / _checked(self._path, member)
+            target = directory / _checked(self._path, member)
             count += 1
             if not member.name.startswith(only):
                 continue
@@ -187,7 +187,7 @@ class BackupReader:
                 os.fchmod(descriptor, PRIVATE | member.mode & READABLE)
                 while piece := source.read(CHUNK_BYTES):
                     file.write(piece)
-                    told(len(piece))
+                    on_progress(len(piece))
         while self._packed.read(CHUNK_BYTES):
             pass  # Read to the end to verify the checksum.
         if count != self.heading.files:

@@ -38,7 +38,7 @@ _LEDGER_FILES = "engine/ledger."
 """The path prefix of the engine's ledger and its archives in a backup."""
 
 
-def back_up(paths: DataPaths, target: Path, now_ms: int, told: Progress) -> BackupHeader:
+def back_up(paths: DataPaths, target: Path, now_ms: int, on_progress: Progress) -> BackupHeader:
     """Back up a data directory to the file ``target``, atomically.
 
     The new file is read back and verified before it replaces an older backup.
@@ -68,12 +68,12 @@ def back_up(paths: DataPaths, target: Path, now_ms: int, told: Progress) -> Back
             size=moment.size,
         )
         # Databases count twice, because they are copied and then packed.
-        heard = cumulative_progress(moment.size + sum(databases), told)
+        on_bytes = cumulative_progress(moment.size + sum(databases), on_progress)
         try:
             descriptor = os.open(scratch, os.O_WRONLY | os.O_CREAT | os.O_EXCL, PRIVATE)
             with os.fdopen(descriptor, "wb") as file:
-                with open_backup_writer(file, heading, heard) as archive:
-                    _add_all(archive, paths.root, moment, copy, heard)
+                with open_backup_writer(file, heading, on_bytes) as archive:
+                    _add_all(archive, paths.root, moment, copy, on_bytes)
                 file.flush()
                 os.fsync(descriptor)
             if damage := _damage_in(scratch, genesis):
@@ -95,15 +95,15 @@ def back_up(paths: DataPaths, target: Path, now_ms: int, told: Progress) -> Back
 
 def _damage_in(backup: Path, genesis: genesis_file.Genesis) -> str:
     """Verify the checksum of ``backup`` and the engine's ledger in it. Return a description of any damage."""
-    with TemporaryDirectory(dir=backup.parent, prefix=f"{backup.name}.") as folder:
+    with TemporaryDirectory(dir=backup.parent, prefix=f"{backup.name}.") as directory:
         try:
             with open_backup_reader(backup) as written:
-                written.unpack(Path(folder), lambda _: None, only=_LEDGER_FILES)
+                written.unpack(Path(directory), lambda _: None, only=_LEDGER_FILES)
         except Malformed:
             return "the file cannot be read back"
-        ledger = DataPaths(Path(folder)).engine_ledger
+        ledger = DataPaths(Path(directory)).engine_ledger
         damage = ledger_damage(ledger, genesis) if ledger.exists() else ""
-    return damage and f"in the engine's ledger, {damage.replace(f'{folder}/', '')}"
+    return damage and f"in the engine's ledger, {damage.replace(f'{directory}/', '')}"
 
 
 def _add_all(
@@ -111,7 +111,7 @@ def _add_all(
     root: Path,
     moment: DataDirSnapshot,
     copy: Path,
-    heard: Callable[[int], None],
+    on_bytes: Callable[[int], None],
 ) -> None:
     for name, data in moment.read.items():
         archive.add(name, data, _mode_of(root / name))
@@ -119,7 +119,7 @@ def _add_all(
         archive.add_file(name, root / name, _mode_of(root / name))
     for name, database in moment.databases.items():
         os.close(os.open(copy, os.O_WRONLY | os.O_CREAT | os.O_EXCL, PRIVATE))
-        copy_database(database, copy, heard)
+        copy_database(database, copy, on_bytes)
         archive.add_file(name, copy)
         copy.unlink()
 
@@ -129,13 +129,13 @@ def _mode_of(path: Path) -> int:
 
 
 def _check_target(root: Path, target: Path) -> None:
-    folder = target.resolve().parent
-    if not folder.is_dir():
+    directory = target.resolve().parent
+    if not directory.is_dir():
         raise Malformed(f"{target}: the directory does not exist; create it first")
     if target.is_dir():
         raise Malformed(f"{target} is a directory; specify a file in it")
-    is_for_upgrade = folder == DataPaths(root.resolve()).upgrade_backups
-    if folder.is_relative_to(root.resolve()) and not is_for_upgrade:
+    is_for_upgrade = directory == DataPaths(root.resolve()).upgrade_backups
+    if directory.is_relative_to(root.resolve()) and not is_for_upgrade:
         raise Malformed(
             f"{target} is inside the data directory; specify a file outside it, on another disk"
         )
@@ -147,28 +147,28 @@ def _check_target(root: Path, target: Path) -> None:
             raise Malformed(f"{target} exists and is not a backup; specify a new file") from None
 
 
-def check_free_space(folder: Path, needed: int) -> None:
+def check_free_space(directory: Path, needed: int) -> None:
     """Check that the disk that holds the given directory has room for the given number of bytes.
 
     Raises:
         Malformed: There is not enough room. The message gives the free and the required space.
     """
-    free = shutil.disk_usage(folder).free
+    free = shutil.disk_usage(directory).free
     if free < needed + SPARE_BYTES:
         raise Malformed(
-            f"{folder}: {free // MIB} MiB are free, but up to "
+            f"{directory}: {free // MIB} MiB are free, but up to "
             f"{(needed + SPARE_BYTES) // MIB} MiB are needed; free up space, or use "
             "another disk"
         )
 
 
-def cumulative_progress(total: int, told: Progress) -> Callable[[int], None]:
+def cumulative_progress(total: int, on_progress: Progress) -> Callable[[int], None]:
     """Return a function that adds up byte counts and passes the sum and the total to a progress callback."""
     done = 0
 
-    def heard(more: int) -> None:
+    def on_bytes(more: int) -> None:
         nonlocal done
         done += more
-        told(min(done, total), total)
+        on_progress(min(done, total), total)
 
-    return heard
+    return on_bytes

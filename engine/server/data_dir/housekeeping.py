@@ -22,32 +22,32 @@ class Housekeeping:
 
     def __init__(self, root: Path) -> None:
         self._root = root
-        self.trouble = self.remedy = ""
+        self.problem = self.remedy = ""
         """The disk problem and its remedy. Both are empty while there is enough space."""
 
     @property
     def notices(self) -> tuple[str, ...]:
         """The disk problem and its remedy as a UI notice, if there is one."""
-        return (f"{self.trouble}; {self.remedy}",) if self.trouble else ()
+        return (f"{self.problem}; {self.remedy}",) if self.problem else ()
 
     async def run(self) -> None:
         """Rotate logs and check the disk periodically, until cancelled."""
         while True:
             try:
-                await asyncio.to_thread(self.look)
+                await asyncio.to_thread(self.poll)
             except OSError as error:
                 log.warning("folder_not_looked_after", why=str(error))
             await next_tick(POLL_INTERVAL_S, IDLE_POLL_INTERVAL_S)
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Rotate large logs and check the free disk space once."""
         found = list(files_below(self._root))
         for name in rotate_logs(self._root, found):
             log.info("log_cut_off", log=name)
         usage = shutil.disk_usage(self._root)
-        trouble = describe_low_disk(DiskCapacity(usage.free, usage.total), str(self._root))
-        if trouble != self.trouble:
+        problem = describe_low_disk(DiskCapacity(usage.free, usage.total), str(self._root))
+        if problem != self.problem:
             self.remedy = (
-                describe_disk_remedy(usage_by_file(found), str(self._root)) if trouble else ""
+                describe_disk_remedy(usage_by_file(found), str(self._root)) if problem else ""
             )
-            self.trouble = trouble
+            self.problem = problem

@@ -16,22 +16,24 @@ from engine.remediation.actuator.journal import ActionJournal
 UNKNOWN_REASON = "the fix may have run after the backup from which this instance was restored"
 
 
-def note_lost_actions(council: IncidentStateMachine, journal: ActionJournal, now_ms: int) -> int:
+def note_lost_actions(
+    state_machine: IncidentStateMachine, journal: ActionJournal, now_ms: int
+) -> int:
     """After a restore, mark approved fix steps that have no result in the ledger as possibly executed.
 
     The actuator's ``journal`` records their outcome as unknown, unless it already has one. Return
     the number of such steps.
     """
     count = 0
-    for incident, order in _authorized_actions(council):
+    for incident, request in _authorized_actions(state_machine):
         attempt = incident.acting_attempt
-        known = attempt.undo_outcomes if order.undo_orders else attempt.outcomes
-        for key, _ in steps_of(order):
+        known = attempt.undo_outcomes if request.undo_orders else attempt.outcomes
+        for key, _ in steps_of(request):
             if key.step in known:
                 continue
             entry = journal.entry(key)
             if entry is None:
-                journal.intend(key, order, now_ms, 0)
+                journal.intend(key, request, now_ms, 0)
             report = entry.report if entry is not None else None
             # Report a known outcome again, since the restored log may lack the first report.
             journal.finish(
@@ -42,10 +44,10 @@ def note_lost_actions(council: IncidentStateMachine, journal: ActionJournal, now
 
 
 def _authorized_actions(
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
 ) -> Iterator[tuple[IncidentLifecycleState, ActionRequest]]:
     """Yield each fix or undo of an open incident that the agents have agreed on, signed yet or not."""
-    for incident in council.open_incidents:
+    for incident in state_machine.open_incidents:
         attempt, live = incident.acting_attempt, incident.acting_attempt.live
         certificate = attempt.certificate
         if certificate is None and attempt.body is not None and live is not None:

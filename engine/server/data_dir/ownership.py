@@ -26,7 +26,7 @@ from engine.core.io.shared_files import (
     is_shared,
     read_regular_file,
 )
-from engine.core.paths import CHARTERS_FILE_NAME, DataPaths
+from engine.core.paths import EPOCH_CONFIGS_FILE_NAME, DataPaths
 
 log = structlog.get_logger()
 
@@ -34,7 +34,7 @@ log = structlog.get_logger()
 def _trusted_files(paths: DataPaths) -> set[Path]:
     """Return the files in the top directory that decide what root runs, reads or writes."""
     return {
-        *(paths.settings, paths.settings_place, paths.manifest, paths.policy),
+        *(paths.settings, paths.settings_origin, paths.manifest, paths.policy),
         *(paths.other_names, paths.runbooks),
     }
 
@@ -50,9 +50,16 @@ def require_no_linked_data(paths: DataPaths) -> None:
     """
     if paths.is_isolated:
         return
-    homes = (paths.engine, paths.agents, paths.secrets, paths.bus, paths.public_keys, paths.teller)
+    homes = (
+        paths.engine,
+        paths.agents,
+        paths.secrets,
+        paths.bus,
+        paths.public_keys,
+        paths.notifier_dir,
+    )
     below = (it for home in homes for pattern in ("*", "*/*") for it in home.glob(pattern))
-    for link in chain(homes, (paths.actuator, paths.scribe), below):
+    for link in chain(homes, (paths.actuator, paths.llm_worker), below):
         if link.is_symlink() and link.exists() and link.lstat().st_uid in (0, link.stat().st_uid):
             raise OSError(
                 f"{link} is a link to {link.resolve()}, and root follows no link in a data "
@@ -108,14 +115,14 @@ def isolate(paths: DataPaths, user: int, group: int) -> None:
     paths.root.chmod(0o751)
     _make_directory(paths.exchanges, 0, 0, 0o755)
     _make_directory(paths.engine_exchange, user, group, 0o711)
-    if not (link := paths.root / CHARTERS_FILE_NAME).is_symlink():
+    if not (link := paths.root / EPOCH_CONFIGS_FILE_NAME).is_symlink():
         with suppress(FileNotFoundError):
             link.chmod(0o644)
-            link.replace(paths.charters)
-        link.symlink_to(paths.charters.relative_to(paths.root))
+            link.replace(paths.epoch_configs)
+        link.symlink_to(paths.epoch_configs.relative_to(paths.root))
     for directory in (
         *(paths.engine, paths.bus, paths.secrets, paths.public_keys),
-        *(paths.teller, paths.scribe, paths.engine_exchange),
+        *(paths.notifier_dir, paths.llm_worker, paths.engine_exchange),
     ):
         directory.mkdir(mode=0o700, exist_ok=True)
         _chown_tree(directory, user, group)
@@ -140,11 +147,11 @@ def reclaim_ownership(paths: DataPaths) -> None:
     if not is_shared(paths.root):
         return
     close_to_other_users(paths)
-    link, charters = paths.root / CHARTERS_FILE_NAME, paths.charters
+    link, epoch_configs = paths.root / EPOCH_CONFIGS_FILE_NAME, paths.epoch_configs
     _chown_tree(paths.root.resolve(), os.geteuid(), os.getegid(), spared=paths.actuator)
     if paths.is_isolated:
-        if charters.exists():
-            charters.replace(link)
+        if epoch_configs.exists():
+            epoch_configs.replace(link)
         elif link.is_symlink():
             link.unlink()
         shutil.rmtree(paths.exchanges)

@@ -39,7 +39,7 @@ class RestoreResult(NamedTuple):
 
 
 def restore(
-    archive: Path, run: Path, now_ms: int, told: Progress, *, force: bool = False
+    archive: Path, data_dir: Path, now_ms: int, on_progress: Progress, *, force: bool = False
 ) -> RestoreResult:
     """Create a data directory from a backup archive, atomically.
 
@@ -49,9 +49,9 @@ def restore(
         Malformed: The directory is not empty, the clock is behind the backup's time, or the file is
             not an intact backup.
     """
-    if run.exists() and (not run.is_dir() or any(run.iterdir())):
+    if data_dir.exists() and (not data_dir.is_dir() or any(data_dir.iterdir())):
         raise Malformed(
-            f"{run} is not empty; specify a new directory, because a restore never overwrites data"
+            f"{data_dir} is not empty; specify a new directory, because a restore never overwrites data"
         )
     with open_backup_reader(archive) as backup:
         heading = backup.heading
@@ -62,13 +62,14 @@ def restore(
                 "clock; set the clock first, or the agents would reuse the counters of "
                 "messages that they have signed"
             )
-        run.parent.mkdir(parents=True, exist_ok=True)
-        check_free_space(run.parent, heading.size)
-        with atomic_directory(run) as scratch:
+        data_dir.parent.mkdir(parents=True, exist_ok=True)
+        check_free_space(data_dir.parent, heading.size)
+        with atomic_directory(data_dir) as scratch:
             paths = DataPaths(scratch).make()
             # Unpacking is half of the progress. Replaying the log takes about as long.
             backup.unpack(
-                scratch, cumulative_progress(heading.size, lambda done, all_: told(done, 2 * all_))
+                scratch,
+                cumulative_progress(heading.size, lambda done, all_: on_progress(done, 2 * all_)),
             )
             damage = _ledger_damage(paths)
             if damage and not force:
@@ -77,7 +78,9 @@ def restore(
                     "restored. Use another backup, or add --force if agents still have the entries."
                 )
             _abandon_old_views(paths, view=now_ms)
-            return _replay_restored(paths, heading, now_ms, told)._replace(ledger_damage=damage)
+            return _replay_restored(paths, heading, now_ms, on_progress)._replace(
+                ledger_damage=damage
+            )
 
 
 def _ledger_damage(paths: DataPaths) -> str:
@@ -107,15 +110,15 @@ def _abandon_old_views(paths: DataPaths, view: int) -> None:
 
 
 def _replay_restored(
-    paths: DataPaths, heading: BackupHeader, now_ms: int, told: Progress
+    paths: DataPaths, heading: BackupHeader, now_ms: int, on_progress: Progress
 ) -> RestoreResult:
     """Replay the restored ledgers, mark fixes that may have run since the backup, and return a summary."""
     genesis, verifier = genesis_file.read(paths.genesis), Ed25519Verifier()
     rules, manifest = check_pins(genesis, paths.policy, paths.manifest)
-    council = IncidentStateMachine(
+    state_machine = IncidentStateMachine(
         genesis, rules, manifest, verifier, make_evidence_checker(verifier)
     )
-    replay = Replay(council)
+    replay = Replay(state_machine)
     ledgers = [paths.engine_ledger, *sorted(paths.agents.glob("*/ledger.sqlite"))]
     for path in filter(Path.exists, ledgers):
         # The owner of a damaged ledger reports that when it starts, and can fetch it from the others.
@@ -128,12 +131,12 @@ def _replay_restored(
             if ledger.chain_at(head[0]) == head[1]:
                 for entry in ledger.read_all(head[0] + 1):
                     replay.apply(entry)
-                    told(last + entry.sequence_number, 2 * last)
+                    on_progress(last + entry.sequence_number, 2 * last)
     with closing(ActionJournal(paths.actuator / "journal.sqlite")) as journal:
         return RestoreResult(
             heading=heading,
             entries=replay.epochs.head[0],
-            open_incidents=len(list(council.open_incidents)),
-            lost_actions=note_lost_actions(council, journal, now_ms),
+            open_incidents=len(list(state_machine.open_incidents)),
+            lost_actions=note_lost_actions(state_machine, journal, now_ms),
             frozen=journal.frozen,
         )

@@ -18,7 +18,7 @@ from engine.consensus.effects import StableCheckpointRecord
 from engine.consensus.vote_frames import MAGIC, VoteGroupCorrupt, parse_vote_log
 from engine.core.codec import Malformed
 from engine.core.io.shared_files import checked_database, is_isolated, open_file, read_file
-from engine.core.paths import CHARTERS_FILE_NAME, DataPaths
+from engine.core.paths import EPOCH_CONFIGS_FILE_NAME, DataPaths
 from engine.server.data_dir.contents import is_temporary, kind_of
 
 SQLITE = b"SQLite format 3\0"
@@ -45,9 +45,9 @@ class DataDirSnapshot(NamedTuple):
 
 def files_below(root: Path) -> Iterator[tuple[str, int]]:
     """Yield the relative path and size of every regular file below ``root``."""
-    for folder, _, names in os.walk(root):
+    for directory, _, names in os.walk(root):
         for name in sorted(names):
-            path = Path(folder, name)
+            path = Path(directory, name)
             try:
                 found = path.lstat()
             except FileNotFoundError:
@@ -59,7 +59,11 @@ def files_below(root: Path) -> Iterator[tuple[str, int]]:
 def files_to_back_up(root: Path) -> list[str]:
     """Return the files that belong in a backup: all except temporary and automatically recreated ones."""
     # With separate users, this is root's link to the engine's file.
-    linked = [CHARTERS_FILE_NAME] if is_isolated(root) and DataPaths(root).charters.exists() else []
+    linked = (
+        [EPOCH_CONFIGS_FILE_NAME]
+        if is_isolated(root) and DataPaths(root).epoch_configs.exists()
+        else []
+    )
     return linked + [
         path
         for path, _ in files_below(root)
@@ -146,8 +150,8 @@ def size_of(database: sqlite3.Connection) -> int:
 def _votes_ahead_of_ledger(moment: DataDirSnapshot) -> bool:
     """Check whether the snapshot is inconsistent: an agent's votes refer to entries its ledger lacks."""
     for name, data in moment.read.items():
-        folder, _, file = name.rpartition("/")
-        ledger = moment.databases.get(f"{folder}/ledger.sqlite")
+        directory, _, file = name.rpartition("/")
+        ledger = moment.databases.get(f"{directory}/ledger.sqlite")
         if file != "votes" or ledger is None:
             continue
         try:
@@ -165,7 +169,7 @@ def _votes_ahead_of_ledger(moment: DataDirSnapshot) -> bool:
     return False
 
 
-def copy_database(source: sqlite3.Connection, target: Path, told: CopyCallback) -> None:
+def copy_database(source: sqlite3.Connection, target: Path, on_progress: CopyCallback) -> None:
     """Copy the database, as ``source`` sees it, into the new SQLite file ``target``."""
     (page,) = source.execute("PRAGMA page_size").fetchone()
     left: list[int] = []
@@ -173,7 +177,7 @@ def copy_database(source: sqlite3.Connection, target: Path, told: CopyCallback) 
     def progress(_status: int, remaining: int, total: int) -> None:
         before = left[-1] if left else total
         left[:] = [remaining]
-        told((before - remaining) * page)
+        on_progress((before - remaining) * page)
 
     copy = sqlite3.connect(target)
     try:

@@ -77,7 +77,7 @@ class ChangeSender:
     def trusted(self) -> set[str]:
         """Return the services whose own automation modes allow a fix, whatever the policy is."""
         services = fleet.service if (fleet := self.current_fleet()) else ()
-        return {it.name for it in services if set(it.may.values()) - {Policy.OBSERVE}}
+        return {it.name for it in services if set(it.modes.values()) - {Policy.OBSERVE}}
 
     async def inventory(self, service: str) -> Diagnostics:
         """Return the answer to an ``InventoryQuery``.

@@ -52,7 +52,7 @@ def serve_change_socket(path: Path, recorder: ChangeRecorder) -> AbstractAsyncCo
                 async with asyncio.timeout(REPEAT_INTERVAL_S):
                     await changed.wait()
 
-    async def attend(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def handle_connection(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         if len(clients) >= MAX_CLIENTS:
             return
         clients.add(changed := asyncio.Event())
@@ -64,7 +64,7 @@ def serve_change_socket(path: Path, recorder: ChangeRecorder) -> AbstractAsyncCo
             writer.transport.abort()
 
     recorder.on_change = wake_clients
-    return serve_socket(path, attend, shared=True)
+    return serve_socket(path, handle_connection, shared=True)
 
 
 async def follow_changes(path: Path, see: Callable[[Observation], None], clock: Clock) -> None:

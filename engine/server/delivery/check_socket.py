@@ -74,7 +74,7 @@ def serve_check_socket(path: Path, scheduler: CheckScheduler) -> AbstractAsyncCo
                 scheduler.deepen()
             await asyncio.sleep(0.1)  # A client that floods the socket must not take the CPU.
 
-    async def attend(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def handle_connection(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         if len(clients) >= MAX_CLIENTS:
             return
         clients.add(changed := asyncio.Event())
@@ -86,7 +86,7 @@ def serve_check_socket(path: Path, scheduler: CheckScheduler) -> AbstractAsyncCo
             writer.transport.abort()
 
     scheduler.on_change = wake_clients
-    return serve_socket(path, attend, shared=True)
+    return serve_socket(path, handle_connection, shared=True)
 
 
 async def read_report(path: Path) -> CheckReport | None:
@@ -102,14 +102,14 @@ async def read_report(path: Path) -> CheckReport | None:
         return None
 
 
-async def run_checks_now(path: Path, now_ms: int, within_s: float) -> CheckReport | None:
+async def run_checks_now(path: Path, now_ms: int, timeout_s: float) -> CheckReport | None:
     """Request deep collection, and return the report once every working collector has run again.
 
-    After ``within_s``, the newest report is returned as it is. Return None if no report arrives.
+    After ``timeout_s``, the newest report is returned as it is. Return None if no report arrives.
     """
     report = None
     with suppress(OSError, EOFError, ValueError, asyncio.LimitOverrunError):
-        async with asyncio.timeout(within_s):
+        async with asyncio.timeout(timeout_s):
             reader, writer = await call_socket(path, MAX_REPORT_BYTES)
             try:
                 writer.write(b"\n")

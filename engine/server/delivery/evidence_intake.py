@@ -39,15 +39,15 @@ log = structlog.get_logger()
 class EvidenceIntake:
     """The engine's side of snapshots: requests, the store, and a summary for UI clients."""
 
-    def __init__(self, ledger: Path, council: IncidentStateMachine) -> None:
+    def __init__(self, ledger: Path, state_machine: IncidentStateMachine) -> None:
         """Use the store next to the ledger file ``ledger``."""
-        self._council = council
+        self._state_machine = state_machine
         self._store = SnapshotStore(ledger.parent)
         self._summaries: dict[str, tuple[str, ...]] = {}
         self.blocked_workers: dict[str, str] = {}
         """By incident, a sentence about a service whose workers all waited for one peer."""
         # An incident that opened before the engine started is past the moment of its opening.
-        self._polls = {it.key: REQUEST_POLLS[-1] for it in council.open_incidents}
+        self._polls = {it.key: REQUEST_POLLS[-1] for it in state_machine.open_incidents}
         if self._polls:
             for _, snapshot in reversed(list(self._store.read())):
                 self._summarize(snapshot)
@@ -86,15 +86,19 @@ class EvidenceIntake:
 
     def _due_requests(self) -> list[SnapshotRequest]:
         confirmed = [
-            it for it in self._council.open_incidents if it.status is not IncidentStatus.CLAIMED
+            it
+            for it in self._state_machine.open_incidents
+            if it.status is not IncidentStatus.CLAIMED
         ]
         self._polls = {it.key: self._polls.get(it.key, -1) + 1 for it in confirmed}
         requests: list[SnapshotRequest] = []
         for incident in confirmed:
             if self._polls[incident.key] in REQUEST_POLLS:
                 direct = [str(it.signal.service) for it in incident.anomalies]
-                direct += [it.callee for it in self._council.manifest.call if it.caller in direct]
-                others = sorted(incident_probe_targets([incident], self._council.manifest))
+                direct += [
+                    it.callee for it in self._state_machine.manifest.call if it.caller in direct
+                ]
+                others = sorted(incident_probe_targets([incident], self._state_machine.manifest))
                 services = tuple(dict.fromkeys((*direct, *others)))
                 requests.append(SnapshotRequest(incident.key, services))
         return requests
@@ -103,7 +107,7 @@ class EvidenceIntake:
         """Store a snapshot if it describes its sender's machine. Return whether it was stored."""
         snapshot = decode_snapshot(raw)
         # The bus lets each sender publish only on its own subject.
-        node = amendments_of(self._council.genesis).places.get(AuthorId(author), "")
+        node = amendments_of(self._state_machine.genesis).nodes.get(AuthorId(author), "")
         if snapshot is None or snapshot.node != node or not (node or author == "actuator"):
             log.warning("evidence_refused", sender=author)
             return False
@@ -118,11 +122,11 @@ class EvidenceIntake:
     def _summarize(self, snapshot: EvidenceSnapshot) -> None:
         lines = summary_lines(snapshot)[:MAX_SHOWN_LINES]
         is_news = snapshot.services or snapshot.incident not in self._summaries
-        if snapshot.incident in self._council.incidents and lines and is_news:
+        if snapshot.incident in self._state_machine.incidents and lines and is_news:
             self._summaries[snapshot.incident] = (f"saved {occasion(snapshot)}:", *lines)
             brokers = [
                 it.name
-                for it in self._council.manifest.service
+                for it in self._state_machine.manifest.service
                 if it.stateful and may_hold_queues(it.name, it.kind)
             ]
             if sentence := blocked_workers(snapshot, brokers):

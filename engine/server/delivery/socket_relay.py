@@ -126,7 +126,7 @@ class _ClientSession:
         self._inbox = asyncio.Queue[Frame](round(FRAME_BURST))
         self._frames = TokenBucket(FRAMES_PER_SECOND, FRAME_BURST, time.monotonic())
         self._opens = TokenBucket(OPENS_PER_SECOND, OPEN_BURST, time.monotonic())
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
         self._rejected = 0
 
     async def run(self) -> None:
@@ -174,7 +174,7 @@ class _ClientSession:
 
     async def _send(self, frame: Frame) -> None:
         if frame.data:
-            async with self._turn:
+            async with self._lock:
                 await asyncio.sleep(len(frame.data) / REPLY_BYTES_PER_SECOND)
         # Reports are repetitive JSON, and traffic between zones is billed.
         body = zlib.compress(encode(frame), 1)
@@ -217,7 +217,9 @@ async def mirror_sockets(paths: DataPaths, bus: Bus, client: str, actuator_key: 
     async def send(frame: Frame) -> None:
         await bus.publish(f"relay.{client}", encode(frame))
 
-    async def attend(name: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def handle_connection(
+        name: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
         if len(connections) >= MAX_CLIENTS:
             return
         key = secrets.token_bytes(16)
@@ -232,5 +234,5 @@ async def mirror_sockets(paths: DataPaths, bus: Bus, client: str, actuator_key: 
     await bus.subscribe(f"relay.actuator.{client}", receive)
     async with AsyncExitStack() as stack:
         for name, path in _sockets_of(paths, client).items():
-            await stack.enter_async_context(serve_socket(path, partial(attend, name)))
+            await stack.enter_async_context(serve_socket(path, partial(handle_connection, name)))
         await asyncio.Event().wait()

@@ -76,12 +76,12 @@ class MachineReader:
     def __init__(self, paths: DataPaths, evidence: EvidenceRecorder) -> None:
         self._paths = paths
         self._evidence = evidence
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
         self._waiting = 0
         self._last: tuple[float, str, EvidenceSnapshot] | None = None
         """When the last snapshot was finished, its service, and the snapshot."""
 
-    async def attend(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Answer the query of one client of the socket."""
         if self._waiting >= MAX_WAITING:
             return
@@ -111,7 +111,7 @@ class MachineReader:
             return await self._evidence.changes.rescan(query.service)
         if isinstance(query, InventoryQuery):  # It reads only memory, so it needs no turn.
             return await self._evidence.changes.inventory(query.service)
-        async with self._turn:
+        async with self._lock:
             if isinstance(query, SnapshotQuery):
                 found = await self._snapshot(query)
             elif isinstance(query, KubernetesQuery):
@@ -224,9 +224,7 @@ def serve_diagnostic_socket(
     paths: DataPaths, evidence: EvidenceRecorder
 ) -> AbstractAsyncContextManager[None]:
     """Answer diagnostic queries on the instance's socket while the context is open."""
-    return serve_socket(
-        paths.diagnostics_socket, MachineReader(paths, evidence).attend, shared=True
-    )
+    return serve_socket(paths.diagnostics_socket, MachineReader(paths, evidence).serve, shared=True)
 
 
 async def query_actuator(path: Path, query: ActuatorQuery) -> Diagnostics:

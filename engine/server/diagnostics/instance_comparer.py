@@ -29,13 +29,13 @@ class InstanceComparer:
 
     def __init__(
         self,
-        machine: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         rows: Callable[[], Mapping[str, ServiceRow]],
         ask: Callable[[InventoryQuery], Awaitable[Diagnostics]],
         clock: Clock,
     ) -> None:
         """``rows`` returns the services' health, and ``ask`` puts a query to a service's machine."""
-        self._machine, self._rows, self._ask, self._clock = machine, rows, ask, clock
+        self._state_machine, self._rows, self._ask, self._clock = state_machine, rows, ask, clock
         self._read_ms: dict[tuple[str, str], tuple[int, int]] = {}
         """By incident and instance, when it was first and last compared."""
         self._found: dict[tuple[str, str], tuple[str, str]] = {}
@@ -43,7 +43,9 @@ class InstanceComparer:
 
     def texts(self) -> dict[tuple[str, str], str]:
         """Return the text for each open incident and instance, unless its control has failed too."""
-        failing = {str(it.key): _failing(it) | causes_of(it) for it in self._machine.open_incidents}
+        failing = {
+            str(it.key): _failing(it) | causes_of(it) for it in self._state_machine.open_incidents
+        }
         return {
             key: text
             for key, (control, text) in self._found.items()
@@ -58,7 +60,7 @@ class InstanceComparer:
 
     async def update(self) -> None:
         """Make the comparisons that are due, and forget those of closed incidents."""
-        incidents, now_ms = self._machine.open_incidents, self._clock.unix_ms()
+        incidents, now_ms = self._state_machine.open_incidents, self._clock.unix_ms()
         keys = {it.key for it in incidents}
         self._read_ms = {key: it for key, it in self._read_ms.items() if key[0] in keys}
         self._found = {key: it for key, it in self._found.items() if key[0] in keys}
@@ -70,7 +72,7 @@ class InstanceComparer:
         await asyncio.gather(*due)
 
     def _due(self, incident: IncidentLifecycleState, now_ms: int) -> Iterator[tuple[str, str]]:
-        fleet, rows = self._machine.manifest, self._rows()
+        fleet, rows = self._state_machine.manifest, self._rows()
         causes, scope = causes_of(incident), scope_of(incident, fleet)
         # The first page can follow the diagnosis at once, so the comparison does not wait for it.
         for service in sorted(causes or {*scope.shows_at, *scope.suspects}):
@@ -91,7 +93,9 @@ class InstanceComparer:
     ) -> None:
         key = (incident.key, service)
         self._read_ms[key] = (self._read_ms.get(key, (now_ms,))[0], now_ms)
-        nodes = {str(it.name): it.place for it in instances_of(self._machine.manifest, service)}
+        nodes = {
+            str(it.name): it.node for it in instances_of(self._state_machine.manifest, service)
+        }
         named = f"the healthy instance on {nodes.get(control) or ENGINE_NODE}"
         own, other = await asyncio.gather(self._read(service), self._read(control))
         if isinstance(own, str) or isinstance(other, str):

@@ -58,7 +58,7 @@ class LiveDiagnostics:
         self._reports = reports
         self._examples = examples
         self._clock = clock
-        self._file_turn, self._promql_turn = asyncio.Lock(), asyncio.Lock()
+        self._file_lock, self._promql_lock = asyncio.Lock(), asyncio.Lock()
 
     async def answer(self, query: DiagnosticQuery) -> Diagnostics:
         """Return the answer to ``query``.
@@ -91,16 +91,16 @@ class LiveDiagnostics:
             ):
                 return await query_actuator(self._paths.diagnostics_socket, query)
             case PromqlQuery():
-                async with self._promql_turn:
+                async with self._promql_lock:
                     return await self._promql(query)
 
     async def _read[T](self, work: Callable[[], T]) -> T:
         """Run blocking reads one at a time. A thread keeps its turn if its client leaves."""
-        await self._file_turn.acquire()
+        await self._file_lock.acquire()
         task = asyncio.ensure_future(run_in_daemon_thread(work))
 
         def release(_: object) -> None:
-            self._file_turn.release()
+            self._file_lock.release()
             if not task.cancelled():
                 task.exception()  # Nobody else retrieves it after a client has left.
 

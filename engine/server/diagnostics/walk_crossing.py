@@ -20,18 +20,25 @@ Its other arguments say whether a request fails, and whether it fails by a timeo
 
 async def continue_walk(walk: Walk, node: str, walk_hop: HopWalker) -> Walk:
     """Return ``walk``, which ran on ``node``, with the steps and the cause that other nodes find."""
-    is_failing, asked = walk.state is Availability.DOWN, dict[str, asyncio.Future[Walk | None]]()
+    is_failing, pending_walks = (
+        walk.state is Availability.DOWN,
+        dict[str, asyncio.Future[Walk | None]](),
+    )
 
     async def follow(own: Walk, route: tuple[str, ...]) -> Walk:
         addresses = [it.address for it in own.steps if it.address and len(route) < MAX_DEPTH]
         for it in addresses:
-            if it not in asked and len(asked) < MAX_HOPS:
-                asked[it] = asyncio.ensure_future(walk_hop(it, is_failing, walk.is_timeout))
+            if it not in pending_walks and len(pending_walks) < MAX_HOPS:
+                pending_walks[it] = asyncio.ensure_future(walk_hop(it, is_failing, walk.is_timeout))
         steps, causes = list[Step](), list[Cause | None]()
         for step in own.steps:
             steps.append(step)
             is_onward = step.address in addresses and step.address not in route
-            if is_onward and step.address in asked and (hop := await asked[step.address]):
+            if (
+                is_onward
+                and step.address in pending_walks
+                and (hop := await pending_walks[step.address])
+            ):
                 hop = await follow(hop, (*route, step.address))
                 steps += hop.steps
                 causes.append(hop.cause)
@@ -41,7 +48,7 @@ async def continue_walk(walk: Walk, node: str, walk_hop: HopWalker) -> Walk:
     try:
         joined = await follow(own, ())
     finally:
-        for it in asked.values():
+        for it in pending_walks.values():
             it.cancel()
     if all(it in own.steps for it in joined.steps):
         return walk

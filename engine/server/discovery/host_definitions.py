@@ -40,4 +40,6 @@ async def is_undefined(binding: Binding, was: Definition, others: Iterable[Bindi
 
 
 def _queries_of(binding: Binding) -> DefinitionQueries | None:
-    return DEFINITIONS.of(binding.folder) if isinstance(binding, OrchestratorBinding) else None
+    return (
+        DEFINITIONS.of(binding.package_name) if isinstance(binding, OrchestratorBinding) else None
+    )

@@ -162,14 +162,14 @@ class HostScanner:
         self, key: str, examined: DiscoveredService, slots: asyncio.Semaphore
     ) -> None:
         async with slots:
-            (asked,) = await with_open_ports(await with_health(await with_listeners([examined])))
-            if is_visited_directly(asked):
-                page = (await pages_of([asked])).get(asked.name)
+            (probed,) = await with_open_ports(await with_health(await with_listeners([examined])))
+            if is_visited_directly(probed):
+                page = (await pages_of([probed])).get(probed.name)
                 # Only the URL is remembered, so a page that needs a Host header would fail.
-                asked = asked if page and page.host else with_front_page_check(asked, page)
+                probed = probed if page and page.host else with_front_page_check(probed, page)
             self._known[key] = replace(
                 self._known[key],
-                health=asked.health,
+                health=probed.health,
                 health_searches=self._known[key].health_searches + 1,
                 beside_health=examined.ports,
             )
@@ -200,7 +200,7 @@ class HostScanner:
         """Return the port that the service has opened instead of that of its health check, if it passes."""
         url, known = settings.health.get(spec.name), self._known.get(spec.workload)
         # Users still request the probe's URL, so its failure is real.
-        if not url or known is None or (settings.promise and settings.promise.url == url):
+        if not url or known is None or (settings.probe and settings.probe.url == url):
             return None
         port, ports = port_of(url), service.ports if service else ()
         if port in ports:
@@ -232,7 +232,7 @@ async def _passes(url: str, service: str, settings: EngineSettings) -> bool:
     host, expect = settings.host.get(service, ""), settings.expect.get(service)
     async with HOST.http_session(RequestTest.HEALTH_CHECK, TIMEOUT_S) as session:
         response = await run_health_check(session, url, host, expect=expect)
-    return response.answer is HealthCheckResult.WELL
+    return response.answer is HealthCheckResult.HEALTHY
 
 
 async def _list(

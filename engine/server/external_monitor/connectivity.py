@@ -25,17 +25,20 @@ def connectivity_targets(watched: MonitorTarget) -> tuple[str, ...]:
 
     Those given with ``--also`` come first, followed by the notification services.
     """
-    tell, handover = watched.ways.tell or NotifyConfig(), watched.ways.handover
-    at = tell.addresses
-    by = {step.by for step in tell.steps}
+    notify, handover = (
+        watched.notifier_config.notify or NotifyConfig(),
+        watched.notifier_config.handover,
+    )
+    at = notify.addresses
+    by = {step.by for step in notify.steps}
     services = [
-        at.slack if tell.slack else "",
-        (at.pagerduty or EVENTS[tell.region]) if "pagerduty" in by else "",
-        at.telegram if tell.telegram else "",
-        at.discord if tell.discord else "",
-        tell.webhook if isinstance(tell.webhook, str) else "",
+        at.slack if notify.slack else "",
+        (at.pagerduty or EVENTS[notify.region]) if "pagerduty" in by else "",
+        at.telegram if notify.telegram else "",
+        at.discord if notify.discord else "",
+        notify.webhook if isinstance(notify.webhook, str) else "",
         handover.webhook,
-        f"{TCP}{tell.smtp.server}" if "mail" in by else "",
+        f"{TCP}{notify.smtp.server}" if "mail" in by else "",
     ]
     site = urlsplit(watched.url).hostname
     fronts = [_root_url(url) for url in services if url and _host(url) not in (*LOOPBACK, site)]
@@ -62,9 +65,9 @@ async def has_connectivity(session: aiohttp.ClientSession, others: tuple[str, ..
 
 
 async def _answers(session: aiohttp.ClientSession, url: str) -> bool:
-    said = await run_health_check(session, url)
-    is_open = url.startswith(TCP) and said.answer in (
-        HealthCheckResult.WELL,
+    response = await run_health_check(session, url)
+    is_open = url.startswith(TCP) and response.answer in (
+        HealthCheckResult.HEALTHY,
         HealthCheckResult.UNWELL,
     )
-    return is_open or said.status > 0
+    return is_open or response.status > 0

@@ -42,21 +42,23 @@ def short_failure_reason(why: str, url: str) -> str:
 
 
 def situation_of(
-    outage: Outage | None, fleet: str, watcher: str, now_ms: int
+    outage: Outage | None, fleet: str, monitor_name: str, now_ms: int
 ) -> EngineStatusReport:
     """Return the status report about ``outage`` for the notifier, as of Unix time ``now_ms``.
 
-    The report includes this monitor's unique ID in hexadecimal (``watcher``).
+    The report includes this monitor's unique ID in hexadecimal (``monitor_name``).
     """
     if outage is None:
-        return EngineStatusReport(now_ms, fleet, watcher, 0)
+        return EngineStatusReport(now_ms, fleet, monitor_name, 0)
     if outage.is_over:
         ended = tuple(_end_of(outage, what) for what in (SWARM, SITE))
-        return EngineStatusReport(now_ms, fleet, watcher, 0, ended=ended)
-    troubles = [_failure_of(outage, SWARM)] if outage.swarm else []
-    troubles += [_failure_of(outage, SITE)] if outage.site else []
+        return EngineStatusReport(now_ms, fleet, monitor_name, 0, ended=ended)
+    problems = [_failure_of(outage, SWARM)] if outage.swarm else []
+    problems += [_failure_of(outage, SITE)] if outage.site else []
     alarms = (_alarm_of(outage),)
-    return EngineStatusReport(now_ms, fleet, watcher, 0, troubles=tuple(troubles), alarms=alarms)
+    return EngineStatusReport(
+        now_ms, fleet, monitor_name, 0, problems=tuple(problems), alarms=alarms
+    )
 
 
 def _key(outage: Outage, what: str) -> str:
@@ -82,7 +84,7 @@ def _failure_of(outage: Outage, what: str) -> OpenProblem:
         ),
         outage.since_ms,
         # Do not page if the swarm is already paging.
-        is_planned=bool(outage.is_told),
+        is_planned=bool(outage.is_swarm_notifying),
         is_own=True,
         do=_remedy(outage),
         fault=what,
@@ -93,9 +95,9 @@ def _current_title(outage: Outage) -> str:
     """Return a title that describes the outage's current state."""
     if outage.site and outage.swarm:
         return "The site and Incident Commander are both unreachable"
-    if outage.site and outage.is_told:
+    if outage.site and outage.is_swarm_notifying:
         return "The site is unreachable from outside"
-    if outage.site and outage.is_told is None:
+    if outage.site and outage.is_swarm_notifying is None:
         return "The site is unreachable from outside; Incident Commander is reachable"
     if outage.site:
         return "The site is unreachable from outside, but Incident Commander detects no failure"

@@ -37,53 +37,64 @@ def read_notify_settings(path: Path) -> NotifierProcessConfig:
     Raises:
         Malformed: The file is missing or invalid.
     """
-    tell = read_notify_config(path)
+    notify = read_notify_config(path)
     try:
         handover = msgspec.convert(read_toml(path).get("handover", {}), EscalationConfig)
     except OSError as error:
         raise Malformed(f"{path}: cannot read the file: {error.strerror}") from None
     except msgspec.ValidationError as error:
         raise Malformed(f"{path}: handover: {error}") from None
-    return NotifierProcessConfig(tell, handover)
+    return NotifierProcessConfig(notify, handover)
 
 
-def has_channel(ways: NotifierProcessConfig) -> bool:
+def has_channel(notifier_config: NotifierProcessConfig) -> bool:
     """Check whether any notification channel is configured."""
-    return bool(ways.ways)
+    return bool(notifier_config.channel_names)
 
 
 async def run_monitor_notifier(
-    folder: Path, ways: NotifierProcessConfig, look: SituationSource, clock: Clock
+    directory: Path,
+    notifier_config: NotifierProcessConfig,
+    read_status: SituationSource,
+    clock: Clock,
 ) -> None:
     """Send the external monitor's notifications until cancelled.
 
     The caller passes a function that returns the current outage status, the channel settings, and
     the directory for the delivery journal.
     """
-    if os.geteuid() == 0 and ways.tell is not None and ways.tell.public_url:
+    if (
+        os.geteuid() == 0
+        and notifier_config.notify is not None
+        and notifier_config.notify.public_url
+    ):
         log.warning("public_url_ignored", fix="run the external monitor as a user other than root")
-        ways = replace(ways, tell=replace(ways.tell, public_url=""))
-    await _run(folder, partial(_MonitorNotifier, look, ways, None), clock)
+        notifier_config = replace(
+            notifier_config, notify=replace(notifier_config.notify, public_url="")
+        )
+    await _run(directory, partial(_MonitorNotifier, read_status, notifier_config, None), clock)
 
 
 async def run_standby_notifier(
-    folder: Path,
-    ways: NotifierProcessConfig,
+    directory: Path,
+    notifier_config: NotifierProcessConfig,
     secrets: Mapping[str, str],
-    look: SituationSource,
+    read_status: SituationSource,
     on_paged: Callable[[], None],
     clock: Clock,
 ) -> None:
     """Send the standby's notifications until cancelled. ``on_paged`` is called for each delivered page."""
-    given = Secrets(str(folder), {variable_of(name): it for name, it in secrets.items()})
-    await _run(folder, partial(_StandbyNotifier, on_paged, look, ways, given), clock)
+    given = Secrets(str(directory), {variable_of(name): it for name, it in secrets.items()})
+    await _run(
+        directory, partial(_StandbyNotifier, on_paged, read_status, notifier_config, given), clock
+    )
 
 
-async def _run(folder: Path, create: Callable[..., Notifier], clock: Clock) -> None:
-    paths = DataPaths(folder)
-    paths.make_private(paths.teller)
-    signer = Ed25519Signer.load_or_create(paths.teller / "key")
-    with closing(open_journal(paths.teller_journal)) as journal:
+async def _run(directory: Path, create: Callable[..., Notifier], clock: Clock) -> None:
+    paths = DataPaths(directory)
+    paths.make_private(paths.notifier_dir)
+    signer = Ed25519Signer.load_or_create(paths.notifier_dir / "key")
+    with closing(open_journal(paths.notifier_journal)) as journal:
         async with http_session() as session:
             await create(paths, signer, journal, session, clock).run()
 
@@ -93,8 +104,8 @@ class _MonitorNotifier(Notifier):
 
     def __init__(
         self,
-        look: SituationSource,
-        ways: NotifierProcessConfig,
+        read_status: SituationSource,
+        notifier_config: NotifierProcessConfig,
         secrets: Secrets | None,
         paths: DataPaths,
         signer: Signer,
@@ -102,13 +113,13 @@ class _MonitorNotifier(Notifier):
         session: aiohttp.ClientSession,
         clock: Clock,
     ) -> None:
-        super().__init__(paths, ways, signer, journal, session, clock, secrets)
-        self._look = look
-        self._watcher = signer.public_key.hex()
+        super().__init__(paths, notifier_config, signer, journal, session, clock, secrets)
+        self._read_status = read_status
+        self._monitor_key = signer.public_key.hex()
 
     def think(self) -> None:
         """Fetch the current outage status, then decide which notifications to send."""
-        self.hear(self._look(self._watcher))
+        self.receive(self._read_status(self._monitor_key))
         super().think()
 
 
@@ -118,8 +129,8 @@ class _StandbyNotifier(_MonitorNotifier):
     def __init__(
         self,
         on_paged: Callable[[], None],
-        look: SituationSource,
-        ways: NotifierProcessConfig,
+        read_status: SituationSource,
+        notifier_config: NotifierProcessConfig,
         secrets: Secrets,
         paths: DataPaths,
         signer: Signer,
@@ -127,11 +138,13 @@ class _StandbyNotifier(_MonitorNotifier):
         session: aiohttp.ClientSession,
         clock: Clock,
     ) -> None:
-        super().__init__(look, ways, secrets, paths, signer, journal, session, clock)
+        super().__init__(
+            read_status, notifier_config, secrets, paths, signer, journal, session, clock
+        )
         self._on_paged = on_paged
         # A chat service delivers each click to one listener, which must be the engine's.
         self._ears = {name: it for name, it in self._ears.items() if name == "PagerDuty"}
 
-    def _called(self, way: str, message: NotificationMessage) -> None:
-        super()._called(way, message)
+    def _called(self, channel: str, message: NotificationMessage) -> None:
+        super()._called(channel, message)
         self._on_paged()

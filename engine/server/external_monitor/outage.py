@@ -13,7 +13,7 @@ class Outage(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether the site is down."""
     swarm: bool = False
     """Whether the swarm is unreachable."""
-    is_told: bool | None = False
+    is_swarm_notifying: bool | None = msgspec.field(name="is_told", default=False)
     """Whether the swarm is reachable and sends notifications itself. None if it is reachable but that is unknown."""
     why: str = ""
     """The probe's failure reason when the site was first considered down."""
@@ -27,20 +27,22 @@ class Outage(msgspec.Struct, frozen=True, omit_defaults=True):
         """Whether both the site and the swarm have recovered."""
         return not (self.site or self.swarm)
 
-    def with_state(self, *, site: bool, swarm: bool, is_told: bool | None, why: str) -> Outage:
+    def with_state(
+        self, *, site: bool, swarm: bool, is_swarm_notifying: bool | None, why: str
+    ) -> Outage:
         """Return a copy of this outage with the current status of the site and the swarm.
 
         Args:
             site: Whether the site is down.
             swarm: Whether the swarm is unreachable.
-            is_told: Whether the swarm is sending notifications itself, or None if unknown.
+            is_swarm_notifying: Whether the swarm is sending notifications itself, or None if unknown.
             why: The reason for the probe's failure. It is used only if the site has just gone down.
         """
         return msgspec.structs.replace(
             self,
             site=site,
             swarm=swarm,
-            is_told=is_told,
+            is_swarm_notifying=is_swarm_notifying,
             why=why if site and not self.site else self.why,
             had_site=self.had_site or site,
             had_swarm=self.had_swarm or swarm,

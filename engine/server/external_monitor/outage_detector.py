@@ -28,11 +28,11 @@ class SiteProbeResult(msgspec.Struct, frozen=True):
     is_good: bool
     began_ms: int
     """When the first attempt was sent."""
-    asked_ms: int
+    probed_ms: int
     """When the last attempt was sent."""
     at_ms: int
     """When the last attempt got a response or timed out."""
-    is_heard: bool = True
+    has_response: bool = True
     """Whether there was any response, including an error response."""
     why: str = ""
     """The reason for the failure."""
@@ -51,8 +51,8 @@ class OutageDetector:
         self.memory = memory
         self.knows_site = knows_site
         self._subject = subject
-        self._blind_ms = self._looked_ms = now_ms
-        """The state before ``_blind_ms`` is unknown. ``_looked_ms`` is the time of the last step."""
+        self._blind_ms = self._checked_ms = now_ms
+        """The state before ``_blind_ms`` is unknown. ``_checked_ms`` is the time of the last step."""
         self._answer: SiteProbeResult | None = None
         self._answers_since_ms, self._alike = now_ms, 0
         """Start time and length of the current run of equal (good or bad) probe results."""
@@ -60,13 +60,13 @@ class OutageDetector:
         """Whether the site counts as up. None until that is known."""
         self._company_ms: int | None = None
         """When any remote host last responded."""
-        self._heard_since_ms: int | None = None
+        self._in_contact_since_ms: int | None = None
         """Since when the swarm has been in contact without interruption."""
-        self._telling_ms: int | None = None
+        self._swarm_notifying_ms: int | None = None
         """When the swarm was last known to be sending notifications itself."""
         self._is_unsure = False
         """True if it is unknown whether the swarm is sending notifications."""
-        self._said_ms: int | None = None
+        self._reported_ms: int | None = None
 
     # --- Observations -----------------------------------------------------------------------------
 
@@ -82,10 +82,10 @@ class OutageDetector:
         self._alike += 1
         self._answer = answer
         self.knows_site = self.knows_site or answer.is_good
-        if answer.is_heard:
+        if answer.has_response:
             self._meet(answer.at_ms)
 
-    def is_in_doubt(self, now_ms: int, heard_ms: int | None) -> bool:
+    def is_in_doubt(self, now_ms: int, last_seen_ms: int | None) -> bool:
         """Check whether the monitor should test its own network before trusting a failed site probe.
 
         At most one such test is needed per probe result.
@@ -93,12 +93,14 @@ class OutageDetector:
         answer, outage = self._answer, self.memory.outage
         if answer is None or self._sees or answer.at_ms < self._blind_ms:
             return False
-        if _is_recent(now_ms, heard_ms):
+        if _is_recent(now_ms, last_seen_ms):
             return False  # The swarm's next message will prove connectivity just as well.
-        is_all_told = outage is not None and outage.swarm and (outage.site or not self.knows_site)
-        return not is_all_told
+        is_fully_reported = (
+            outage is not None and outage.swarm and (outage.site or not self.knows_site)
+        )
+        return not is_fully_reported
 
-    def asked_others(self, now_ms: int, *, has_answer: bool) -> None:
+    def record_connectivity(self, now_ms: int, *, has_answer: bool) -> None:
         """Record the result of a connectivity check."""
         if has_answer:
             self._meet(now_ms)
@@ -117,12 +119,12 @@ class OutageDetector:
         answer, company_ms = self._answer, self._company_ms
         if answer is None or company_ms is None:
             return False
-        return company_ms >= answer.asked_ms and answer.at_ms >= self._blind_ms
+        return company_ms >= answer.probed_ms and answer.at_ms >= self._blind_ms
 
     # --- Decisions --------------------------------------------------------------------------------
 
     def step(
-        self, now_ms: int, unix_ms: int, heard_ms: int | None, *, is_telling: bool | None
+        self, now_ms: int, unix_ms: int, last_seen_ms: int | None, *, is_notifying: bool | None
     ) -> SloProbeReported | None:
         """Update the outage state, and return a site up/down report for the ledger if one is due.
 
@@ -131,29 +133,31 @@ class OutageDetector:
         Args:
             now_ms: Monotonic time.
             unix_ms: Wall-clock time.
-            heard_ms: Monotonic time of the last contact with the swarm.
-            is_telling: Whether the swarm was sending notifications at that time, or None if unknown.
+            last_seen_ms: Monotonic time of the last contact with the swarm.
+            is_notifying: Whether the swarm was sending notifications at that time, or None if unknown.
         """
-        if now_ms - self._looked_ms > MAX_STEP_GAP_MS:
+        if now_ms - self._checked_ms > MAX_STEP_GAP_MS:
             self._know_nothing(now_ms)
-        self._looked_ms = now_ms
-        self._hear_swarm(now_ms, heard_ms, is_telling=is_telling)
+        self._checked_ms = now_ms
+        self._update_swarm_contact(now_ms, last_seen_ms, is_notifying=is_notifying)
         steady = self._steady(now_ms)
         if steady is not None and steady is not self._is_up:
-            self._is_up, self._said_ms = steady, None
-        self._judge(now_ms, unix_ms - now_ms, heard_ms, is_down=steady is False)
+            self._is_up, self._reported_ms = steady, None
+        self._judge(now_ms, unix_ms - now_ms, last_seen_ms, is_down=steady is False)
         return self._word(now_ms, unix_ms)
 
-    def _hear_swarm(self, now_ms: int, heard_ms: int | None, *, is_telling: bool | None) -> None:
-        if heard_ms is None or now_ms - heard_ms >= HOLD_MS:
-            self._heard_since_ms = None
+    def _update_swarm_contact(
+        self, now_ms: int, last_seen_ms: int | None, *, is_notifying: bool | None
+    ) -> None:
+        if last_seen_ms is None or now_ms - last_seen_ms >= HOLD_MS:
+            self._in_contact_since_ms = None
             return
-        self._meet(heard_ms)
-        if self._heard_since_ms is None:
-            self._heard_since_ms = heard_ms
-        self._is_unsure = is_telling is None
-        if is_telling:
-            self._telling_ms = now_ms
+        self._meet(last_seen_ms)
+        if self._in_contact_since_ms is None:
+            self._in_contact_since_ms = last_seen_ms
+        self._is_unsure = is_notifying is None
+        if is_notifying:
+            self._swarm_notifying_ms = now_ms
 
     def _steady(self, now_ms: int) -> bool | None:
         """Return True if the site has been steadily up, False if steadily down, and otherwise None.
@@ -168,15 +172,24 @@ class OutageDetector:
         is_steady = now_ms - since_ms >= HOLD_MS and self._alike > 1
         return answer.is_good if is_steady else None
 
-    def _judge(self, now_ms: int, to_unix_ms: int, heard_ms: int | None, *, is_down: bool) -> None:
+    def _judge(
+        self, now_ms: int, to_unix_ms: int, last_seen_ms: int | None, *, is_down: bool
+    ) -> None:
         """Start, update or end the outage record, depending on whether the site and the swarm respond."""
-        silent_since_ms = max(heard_ms or 0, self._blind_ms)
+        silent_since_ms = max(last_seen_ms or 0, self._blind_ms)
         # The swarm counts as silent only up to the last time that connectivity was confirmed.
         silent_ms = (self._company_ms or 0) - silent_since_ms
         is_gone = self._sees and silent_ms >= (HOLD_MS if is_down else SWARM_SILENCE_MS)
-        is_heard, told_ms = _is_recent(now_ms, heard_ms), self._telling_ms
-        is_told = is_heard and told_ms is not None and now_ms - told_ms < HOLD_MS
-        is_missed = is_down and (is_gone or (is_heard and not is_told))
+        is_in_contact, swarm_notifying_ms = (
+            _is_recent(now_ms, last_seen_ms),
+            self._swarm_notifying_ms,
+        )
+        is_swarm_notifying = (
+            is_in_contact
+            and swarm_notifying_ms is not None
+            and now_ms - swarm_notifying_ms < HOLD_MS
+        )
+        is_missed = is_down and (is_gone or (is_in_contact and not is_swarm_notifying))
         last = self.memory.outage
         if last is not None and not last.is_over:
             now = last
@@ -187,36 +200,40 @@ class OutageDetector:
             now = Outage(number, to_unix_ms + min(began_ms))
         else:
             return
-        has_swarm = self._heard_since_ms is not None and now_ms - self._heard_since_ms >= HOLD_MS
+        has_swarm = (
+            self._in_contact_since_ms is not None and now_ms - self._in_contact_since_ms >= HOLD_MS
+        )
         now = now.with_state(
             site=is_missed or (now.site and not self._is_up),
             swarm=is_gone or (now.swarm and not has_swarm),
             # While the swarm is silent, keep the previous value.
-            is_told=self._known(is_told) if is_heard else now.is_told and not is_gone,
+            is_swarm_notifying=self._known(is_swarm_notifying)
+            if is_in_contact
+            else now.is_swarm_notifying and not is_gone,
             why=self._answer.why if self._answer is not None else "",
         )
         if now.is_over:
-            well_ms = [self._answers_since_ms] if now.had_site else []
-            well_ms += [self._heard_since_ms or now_ms] if now.had_swarm else []
-            ended_ms = max(now.since_ms, to_unix_ms + max(well_ms))
+            healthy_since_ms = [self._answers_since_ms] if now.had_site else []
+            healthy_since_ms += [self._in_contact_since_ms or now_ms] if now.had_swarm else []
+            ended_ms = max(now.since_ms, to_unix_ms + max(healthy_since_ms))
             now = msgspec.structs.replace(now, ended_ms=ended_ms)
         self.memory.outage = now
 
-    def _known(self, is_told: bool) -> bool | None:
-        return None if self._is_unsure and not is_told else is_told
+    def _known(self, is_swarm_notifying: bool) -> bool | None:
+        return None if self._is_unsure and not is_swarm_notifying else is_swarm_notifying
 
     def _word(self, now_ms: int, unix_ms: int) -> SloProbeReported | None:
         """Return a report for the ledger on whether the site is up, if that changed or a repeat is due."""
         if self._is_up is None:
             return None
-        if self._said_ms is not None and now_ms - self._said_ms < REPORT_INTERVAL_MS:
+        if self._reported_ms is not None and now_ms - self._reported_ms < REPORT_INTERVAL_MS:
             return None
-        self._said_ms = now_ms
+        self._reported_ms = now_ms
         # Wall-clock time keeps the counter increasing even if the monitor's files are lost.
         self.memory.counter = max(self.memory.counter + 1, unix_ms)
         held_ms = now_ms - self._answers_since_ms
         return SloProbeReported(self._subject, self.memory.counter, self._is_up, held_ms)
 
 
-def _is_recent(now_ms: int, heard_ms: int | None) -> bool:
-    return heard_ms is not None and now_ms - heard_ms < RECENT_CONTACT_MS
+def _is_recent(now_ms: int, last_seen_ms: int | None) -> bool:
+    return last_seen_ms is not None and now_ms - last_seen_ms < RECENT_CONTACT_MS

@@ -41,7 +41,7 @@ def check_monitor_target(watched: MonitorTarget) -> None:
     Raises:
         Malformed: There is no notification channel, or no target for the connectivity check.
     """
-    if not has_channel(watched.ways):
+    if not has_channel(watched.notifier_config):
         raise Malformed(
             "no notification channel is configured: add [notify] or [handover] to this "
             "machine's settings (docs/how-to/external-monitor.md)"
@@ -64,14 +64,16 @@ async def run_external_monitor(watched: MonitorTarget, link: SwarmLink, clock: C
     if urlsplit(watched.url).hostname in LOOPBACK:
         # Either a demo, or the engine's settings name a URL that works only on the engine's host.
         log.warning("asks_this_machine", remedy="use the URL that customers use")
-    watched.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-    watcher = _ExternalMonitor(watched, link, clock, others)
+    watched.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+    external_monitor = _ExternalMonitor(watched, link, clock, others)
     async with asyncio.TaskGroup() as tasks:
-        tasks.create_task(watcher.ask_site())
-        tasks.create_task(watcher.ask_others())
-        tasks.create_task(watcher.judge())
+        tasks.create_task(external_monitor.ask_site())
+        tasks.create_task(external_monitor.ask_others())
+        tasks.create_task(external_monitor.judge())
         tasks.create_task(
-            run_monitor_notifier(watched.folder, watched.ways, watcher.situation, clock)
+            run_monitor_notifier(
+                watched.directory, watched.notifier_config, external_monitor.situation, clock
+            )
         )
 
 
@@ -82,8 +84,8 @@ class _ExternalMonitor:
         self, watched: MonitorTarget, link: SwarmLink, clock: Clock, others: tuple[str, ...]
     ) -> None:
         self._watched, self._link, self._clock, self._others = watched, link, clock, others
-        self._file = watched.folder / "outage.json"
-        self._before = HealthyOnceUrls(watched.folder / "answered")
+        self._file = watched.directory / "outage.json"
+        self._before = HealthyOnceUrls(watched.directory / "answered")
         memory = _read_state(self._file)
         self._kept = msgspec.json.encode(memory)
         knows_site = watched.url in self._before
@@ -94,7 +96,7 @@ class _ExternalMonitor:
         """Probe the site periodically, as a customer would reach it."""
         watched = self._watched
         page = UrlCheck(
-            watched.url, {watched.subject}, self._hear, watched.host, promise=watched.subject
+            watched.url, {watched.subject}, self._on_result, watched.host, slo=watched.subject
         )
         await CheckRunner([page], PROBE_SLOT, self._clock).run()
 
@@ -105,9 +107,9 @@ class _ExternalMonitor:
         connector = aiohttp.TCPConnector(ssl=system_context(), force_close=True)
         async with aiohttp.ClientSession(connector=connector, timeout=timeout) as session:
             while True:
-                if self._judge.is_in_doubt(self._now_ms(), self._link.heard_ms()):
+                if self._judge.is_in_doubt(self._now_ms(), self._link.last_seen_ms()):
                     has_answer = await has_connectivity(session, self._others)
-                    self._judge.asked_others(self._now_ms(), has_answer=has_answer)
+                    self._judge.record_connectivity(self._now_ms(), has_answer=has_answer)
                     self._note_connection(is_cut_off=not has_answer)
                 await asyncio.sleep(POLL_INTERVAL_S)
 
@@ -115,21 +117,21 @@ class _ExternalMonitor:
         """Periodically update and save the outage state, and report the site's status to the ledger."""
         while True:
             link = self._link
-            said = self._judge.step(
+            announcement = self._judge.step(
                 self._now_ms(),
                 self._clock.unix_ms(),
-                link.heard_ms(),
-                is_telling=link.is_telling(),
+                link.last_seen_ms(),
+                is_notifying=link.is_notifying(),
             )
             self._keep()
-            if said is not None:
-                link.say(said)
+            if announcement is not None:
+                link.submit(announcement)
             await asyncio.sleep(POLL_INTERVAL_S)
 
-    def situation(self, watcher: str) -> EngineStatusReport:
+    def situation(self, monitor_id: str) -> EngineStatusReport:
         """Return the current outage status for the notifier, labelled with this monitor's ID."""
         outage = self._judge.memory.outage
-        return situation_of(outage, self._watched.fleet, watcher, self._clock.unix_ms())
+        return situation_of(outage, self._watched.fleet, monitor_id, self._clock.unix_ms())
 
     def _now_ms(self) -> int:
         return self._clock.monotonic_ns() // 1_000_000
@@ -139,14 +141,14 @@ class _ExternalMonitor:
             self._is_cut_off = is_cut_off
             log.warning("cut_off" if is_cut_off else "connected_again")
 
-    def _hear(self, heard: tuple[RequestOutcome, ...], said: CheckResponse) -> None:
-        answer = to_probe_result(heard, said, self._watched.url, self._now_ms())
+    def _on_result(self, outcomes: tuple[RequestOutcome, ...], response: CheckResponse) -> None:
+        answer = to_probe_result(outcomes, response, self._watched.url, self._now_ms())
         if answer.is_good:
             self._before.add(self._watched.url)
         elif not self._judge.knows_site and not self._is_warned:
             self._is_warned = True
             log.warning("site_never_answered", why=answer.why, remedy="check the site's URL")
-        if answer.is_heard:
+        if answer.has_response:
             self._note_connection(is_cut_off=False)
         self._judge.answered(answer)
 
@@ -163,21 +165,21 @@ class _ExternalMonitor:
 
 
 def to_probe_result(
-    heard: tuple[RequestOutcome, ...], said: CheckResponse, url: str, now_ms: int
+    outcomes: tuple[RequestOutcome, ...], response: CheckResponse, url: str, now_ms: int
 ) -> SiteProbeResult:
     """Combine a site probe and its retry, if any, into one result.
 
     The inputs are the outcome of each attempt and the response to the last one.
     """
-    newest = heard[-1]
-    asked_ms = [now_ms - it.ago_ms - it.took_ms for it in heard]
+    newest = outcomes[-1]
+    probe_times_ms = [now_ms - it.ago_ms - it.took_ms for it in outcomes]
     return SiteProbeResult(
-        is_good=newest.answer is HealthCheckResult.WELL,
-        began_ms=min(asked_ms),
-        asked_ms=max(asked_ms),
+        is_good=newest.answer is HealthCheckResult.HEALTHY,
+        began_ms=min(probe_times_ms),
+        probed_ms=max(probe_times_ms),
         at_ms=now_ms - newest.ago_ms,
-        is_heard=newest.answer is HealthCheckResult.WELL or said.status > 0,
-        why=short_failure_reason(said.why, url),
+        has_response=newest.answer is HealthCheckResult.HEALTHY or response.status > 0,
+        why=short_failure_reason(response.why, url),
     )
 
 

@@ -77,4 +77,4 @@ def standby_status(
         do=do,
         fault="engine",
     )
-    return EngineStatusReport(now_ms, settings.fleet, sender, 0, troubles=(problem,))
+    return EngineStatusReport(now_ms, settings.fleet, sender, 0, problems=(problem,))

@@ -29,7 +29,7 @@ class StandbyChannels(msgspec.Struct, frozen=True):
     @property
     def names(self) -> list[str]:
         """The names of the usable channels."""
-        return NotifierProcessConfig(self.notify).ways
+        return NotifierProcessConfig(self.notify).channel_names
 
     @property
     def can_page(self) -> bool:
@@ -54,7 +54,7 @@ def standby_channels(notify: NotifyConfig, secrets: Secrets) -> StandbyChannels:
     """Return the channels of ``notify`` that work on another machine, and only their secrets."""
     left_out: dict[str, str] = {}
     found: dict[str, str] = {}
-    for channel in NotifierProcessConfig(notify).ways:
+    for channel in NotifierProcessConfig(notify).channel_names:
         needed = needed_secrets(channel, notify)
         optional = [it for name, it in _OPTIONAL_SECRETS.items() if name == channel]
         try:
@@ -63,7 +63,7 @@ def standby_channels(notify: NotifyConfig, secrets: Secrets) -> StandbyChannels:
             left_out[channel] = str(error)
             continue
         if missing := [it for it in needed if it not in own]:
-            left_out[channel] = f"the secret {missing[0]} is not a file in {secrets.folder}"
+            left_out[channel] = f"the secret {missing[0]} is not a file in {secrets.directory}"
         elif channel == "sns":
             left_out[channel] = "it needs the AWS credentials of the engine's host"
         elif _is_local(channel, notify, own):

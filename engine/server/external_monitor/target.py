@@ -18,9 +18,9 @@ class MonitorTarget(msgspec.Struct, frozen=True):
     """The name of the SLO in the fleet manifest."""
     url: str
     """The URL that customers use, or ``tcp://host:port``."""
-    folder: Path
+    directory: Path
     """The monitor's private directory, for its state and its record of sent notifications."""
-    ways: NotifierProcessConfig
+    notifier_config: NotifierProcessConfig
     """The notification settings, from ``engine.server.external_monitor.notifier.read_notify_settings``."""
     host: str = ""
     """The host name that customers use, if ``url`` contains only an IP address."""
@@ -31,7 +31,7 @@ class MonitorTarget(msgspec.Struct, frozen=True):
 class SwarmLink(Protocol):
     """The external monitor's connection to the swarm. No method blocks."""
 
-    def heard_ms(self) -> int | None:
+    def last_seen_ms(self) -> int | None:
         """Return the time of the last contact with the swarm, or None if there has been none.
 
         The time is ``clock.monotonic_ns() // 1_000_000``. It is the older of two contacts: with a
@@ -40,7 +40,7 @@ class SwarmLink(Protocol):
         """
         ...
 
-    def is_telling(self) -> bool | None:
+    def is_notifying(self) -> bool | None:
         """Check whether the swarm is already notifying people about user impact, as of the last contact.
 
         A maintenance window also counts. An incident without user impact does not, because it may
@@ -49,6 +49,6 @@ class SwarmLink(Protocol):
         """
         ...
 
-    def say(self, operation: SloProbeReported) -> None:
+    def submit(self, operation: SloProbeReported) -> None:
         """Queue a report on the site's status, to be written to the ledger when that is possible."""
         ...

@@ -5,7 +5,7 @@ import pwd
 import subprocess
 from contextlib import suppress
 
-from engine.consensus.cluster.agent_generations import MAX_GENERATIONS
+from engine.consensus.cluster.agent_generations import MAX_KEY_VERSIONS
 from engine.core.paths import DataPaths
 from engine.core.types import AgentRole
 
@@ -22,9 +22,9 @@ def agent_processes(size: int) -> dict[str, tuple[str, int]]:
     """Return the agent and generation for each process name that a swarm of ``size`` can have."""
     agents = [f"{role}-{it + 1}" for role in AgentRole for it in range(size // len(AgentRole))]
     return {
-        f"{agent}.{generation}" if generation else agent: (agent, generation)
+        f"{agent}.{key_version}" if key_version else agent: (agent, key_version)
         for agent in agents
-        for generation in range(MAX_GENERATIONS + 1)
+        for key_version in range(MAX_KEY_VERSIONS + 1)
     }
 
 

@@ -54,13 +54,13 @@ class FileExchange:
         if settings is None:
             return
         yield from (Path(it.token_file) for it in settings.prometheus if it.token_file)
-        if settings.promise is not None and settings.promise.ca_file:
-            yield Path(settings.promise.ca_file)
-        if (ingest := settings.doors) is not None:
+        if settings.probe is not None and settings.probe.ca_file:
+            yield Path(settings.probe.ca_file)
+        if (ingest := settings.ingest) is not None:
             with suppress(Malformed):  # The supervisor's own ingest endpoint reports this.
                 agent_token(paths, self.agent)
                 sender_token(paths, ingest.token_file, ingest.token_variable)
-            yield from (paths.door_token, agent_token_path(paths, self.agent))
+            yield from (paths.ingest_token, agent_token_path(paths, self.agent))
             yield from (Path(it) for it in (ingest.certificate, ingest.key) if it)
 
     def send_snapshot(self) -> None:

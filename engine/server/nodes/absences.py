@@ -23,19 +23,21 @@ NOTICE_TTL_MS = 600_000
 
 
 def unexplained(
-    silent: Iterable[UnreachableNode], machine: IncidentStateMachine, now_ms: int
+    silent: Iterable[UnreachableNode], state_machine: IncidentStateMachine, now_ms: int
 ) -> tuple[UnreachableNode, ...]:
     """Return the silent nodes that no incident reports as down, and for which none is about to open."""
     if not (nodes := tuple(silent)):
         return ()
-    active = active_findings(machine)
-    recorded = (it for each in machine.open_incidents for it in ledger_findings(each, machine))
+    active = active_findings(state_machine)
+    recorded = (
+        it for each in state_machine.open_incidents for it in ledger_findings(each, state_machine)
+    )
     cited, agreed = [it for it in recorded if finding_digest(it) in active], active.values()
 
     def is_reported(node: UnreachableNode) -> bool:
         is_recent = now_ms - node.since_ms < SILENT_MS + INCIDENT_DELAY_MS
         return any(
-            it.check == HOST_ISOLATED.id or (it.check, it.object.node) == (HOST_DOWN.id, node.place)
+            it.check == HOST_ISOLATED.id or (it.check, it.object.node) == (HOST_DOWN.id, node.node)
             for it in (agreed if is_recent else cited)
         )
 
@@ -46,50 +48,50 @@ class NodeAbsenceTracker:
     """The last contact with each node, and the actions it reported after reconnecting."""
 
     def __init__(self) -> None:
-        self._heard: dict[AuthorId, int] = {}
+        self._last_seen_ms: dict[AuthorId, int] = {}
         self._back: dict[AuthorId, tuple[int, int]] = {}
         """For each node, when it reconnected and how long it was disconnected."""
         self._did: dict[AuthorId, list[ActedWhilePartitioned]] = {}
 
-    def hear(self, place: AuthorId, now_ms: int) -> None:
+    def record_contact(self, node_id: AuthorId, now_ms: int) -> None:
         """Record that a message has arrived from the given node."""
-        away_ms = now_ms - self._heard.get(place, now_ms)
-        self._heard[place] = now_ms
+        away_ms = now_ms - self._last_seen_ms.get(node_id, now_ms)
+        self._last_seen_ms[node_id] = now_ms
         if away_ms > PARTITION_AFTER_MS:
-            self._back[place] = now_ms, away_ms
+            self._back[node_id] = now_ms, away_ms
 
     def silent(
-        self, fleet: Manifest, places: Mapping[AuthorId, str], now_ms: int
+        self, fleet: Manifest, node_names: Mapping[AuthorId, str], now_ms: int
     ) -> Iterator[UnreachableNode]:
         """Yield the nodes that run monitored services and have sent nothing for over a minute.
 
         The caller passes a mapping from each node's author ID to its name in the fleet.
         """
-        for author, place in places.items():
-            services = tuple(str(it.name) for it in fleet.service if place and it.place == place)
-            since_ms = self._heard.setdefault(author, now_ms)
+        for author, node in node_names.items():
+            services = tuple(str(it.name) for it in fleet.service if node and it.node == node)
+            since_ms = self._last_seen_ms.setdefault(author, now_ms)
             if services and now_ms - since_ms > SILENT_MS:
-                yield UnreachableNode(place, since_ms, services)
+                yield UnreachableNode(node, since_ms, services)
 
-    def acted(self, place: AuthorId, deed: ActedWhilePartitioned) -> None:
+    def acted(self, node_id: AuthorId, action: ActedWhilePartitioned) -> None:
         """Record an action that a node took while it was disconnected."""
         # A node repeats its report, and the outcome of an action may become known later.
         others = [
             it
-            for it in self._did.get(place, ())
-            if (it.service, it.at_ms) != (deed.service, deed.at_ms)
+            for it in self._did.get(node_id, ())
+            if (it.service, it.at_ms) != (action.service, action.at_ms)
         ]
-        self._did[place] = sorted([*others, deed], key=lambda it: it.at_ms)[-8:]
+        self._did[node_id] = sorted([*others, action], key=lambda it: it.at_ms)[-8:]
 
     def notices(self, now_ms: int) -> Iterator[str]:
         """Yield one notice for each node that has recently reconnected."""
-        for place, (back_ms, away_ms) in self._back.items():
+        for node_id, (back_ms, away_ms) in self._back.items():
             if now_ms - back_ms > NOTICE_TTL_MS:
                 continue
             since_ms = back_ms - away_ms - FRESH_MS  # Actions are timed by the node's clock.
-            deeds = [it for it in self._did.get(place, ()) if it.at_ms >= since_ms]
-            did = ", ".join(f"{it.repair} {it.service} ({it.outcome})" for it in deeds)
+            actions = [it for it in self._did.get(node_id, ()) if it.at_ms >= since_ms]
+            did = ", ".join(f"{it.repair} {it.service} ({it.outcome})" for it in actions)
             # A missing report does not prove that no action was taken: it needs a quorum and may be
             # delayed.
             what = f"; while disconnected, it used a permit: {did}" if did else ""
-            yield f"{place} is reachable again after {format_time_span(away_ms)}{what}"
+            yield f"{node_id} is reachable again after {format_time_span(away_ms)}{what}"

@@ -54,19 +54,19 @@ log = structlog.get_logger()
 
 async def sync_bus_access(
     paths: DataPaths,
-    constitution: Callable[[], Genesis],
+    epoch_config: Callable[[], Genesis],
     supervisor: Supervisor,
     bus: Bus,
-    has_trouble: Callable[[], bool],
+    has_user_impact: Callable[[], bool],
 ) -> None:
     """Keep the message bus's list of allowed remote clients up to date, until cancelled.
 
-    Also publish whether the swarm is already notifying about a failure (``has_trouble``), for
+    Also publish whether the swarm is already notifying about a failure (``has_user_impact``), for
     external monitors.
     """
-    told, looks, changed_at, unapplied = None, 0, 0, None
+    last_announcement, polls, changed_at, unapplied = None, 0, 0, None
     while True:
-        now, before, unapplied = constitution(), unapplied or read_remote_bus(paths), None
+        now, before, unapplied = epoch_config(), unapplied or read_remote_bus(paths), None
         try:
             wanted = _wanted(paths, now, before)
         except (OSError, Malformed) as error:
@@ -83,19 +83,19 @@ async def sync_bus_access(
                 log.warning("bus_not_opened", why=str(error))
                 unapplied, wanted = before, before
         if wanted != before:
-            anew = replace(wanted, members={}) != replace(before, members={})
-            _signal_bus_server(supervisor, signal.SIGTERM if anew else signal.SIGHUP)
+            needs_restart = replace(wanted, members={}) != replace(before, members={})
+            _signal_bus_server(supervisor, signal.SIGTERM if needs_restart else signal.SIGHUP)
             log.info("bus_lets_in", at=wanted.urls, callers=sorted(wanted.members))
         posts, servers = amendments_of(now).posts, BusServers(paths)
-        duties = [(hosted_at(paths, it), servers.is_wanted(it)) for it in posts]
-        news = wanted, now.epoch, duties, StandbyRegistry(paths).node() if posts else ""
-        if news != told:
-            told, changed_at = news, looks
-        if looks - changed_at in ANNOUNCE_AT_POLLS:
+        assignments = [(hosted_at(paths, it), servers.is_wanted(it)) for it in posts]
+        news = wanted, now.epoch, assignments, StandbyRegistry(paths).node() if posts else ""
+        if news != last_announcement:
+            last_announcement, changed_at = news, polls
+        if polls - changed_at in ANNOUNCE_AT_POLLS:
             await bus.publish(CONFIG_CHANGED_SUBJECT, b"")
-        if looks % USER_IMPACT_EVERY_POLLS == 0:
-            await bus.publish(USER_IMPACT_SUBJECT, b"1" if has_trouble() else b"0")
-        looks += 1
+        if polls % USER_IMPACT_EVERY_POLLS == 0:
+            await bus.publish(USER_IMPACT_SUBJECT, b"1" if has_user_impact() else b"0")
+        polls += 1
         # Nodes take these messages as the engine's sign of life, and expect one every 3 s.
         await next_tick(POLL_INTERVAL_S, POLL_INTERVAL_S if wanted.members else IDLE_TICK_S)
 
@@ -118,13 +118,13 @@ def _wanted(paths: DataPaths, now: Genesis, before: RemoteBusConfig) -> RemoteBu
 
     If the engine's own remote port failed to open, the bus keeps its address from the previous settings.
     """
-    outside = read_remote_listener_status(paths)
+    remote_listener = read_remote_listener_status(paths)
     members: dict[str, RemoteBusMember] = dict(_members(paths, now))
-    if outside.why and members:
+    if remote_listener.why and members:
         return replace(before, members=members) if before.servers else before
-    if not members or not outside.url:
+    if not members or not remote_listener.url:
         return RemoteBusConfig()
-    host, _, port = outside.url.removeprefix("wss://").rpartition(":")
+    host, _, port = remote_listener.url.removeprefix("wss://").rpartition(":")
     known = before.servers[0].callers if before.servers else ""
     own = server.own_server(
         paths, known if known.rpartition(":")[0] == host else free_bus_address(host, int(port))

@@ -44,7 +44,7 @@ class BusServers:
     """The engine's record of which nodes run a message bus server, may run one, or have asked to."""
 
     def __init__(self, paths: DataPaths) -> None:
-        self._folder = paths.awaited
+        self._directory = paths.awaited
 
     def active(self, node: str) -> RemoteBusServer | None:
         """Return the bus server that ``node`` runs for the swarm, if any."""
@@ -109,8 +109,8 @@ class BusServers:
 
     def _write(self, node: str, kind: str, data: bytes) -> None:
         if self._read(node, kind) != data:
-            make_private_directory(self._folder)
+            make_private_directory(self._directory)
             replace_file(self._file(node, kind), data, mode=PRIVATE)
 
     def _file(self, node: str, kind: str) -> Path:
-        return self._folder / f"{node}.{kind}"
+        return self._directory / f"{node}.{kind}"

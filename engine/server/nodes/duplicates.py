@@ -30,8 +30,8 @@ class DuplicateServiceDetector:
 
     def follow(self, fleet: Manifest) -> None:
         """Compare the new service list ``fleet`` with the last one, and record which services left a node."""
-        known = self._former | {(it.place, str(it.name)) for it in self._fleet.service}
-        nodes = {str(it.name): it.place for it in fleet.service}
+        known = self._former | {(it.node, str(it.name)) for it in self._fleet.service}
+        nodes = {str(it.name): it.node for it in fleet.service}
         self._former = {
             (node, service)
             for node, service in known
@@ -71,7 +71,7 @@ class DuplicateServiceDetector:
         """Yield the services that were moved away from ``node`` but still ran there at its last report."""
         for (at, service), since_ms in sorted(self._since_ms.items()):
             if at == node and (spec := self._fleet.spec(service)) is not None:
-                yield DuplicateService(service, node, spec.place, since_ms)
+                yield DuplicateService(service, node, spec.node, since_ms)
 
 
 def _renamed(service: str, node: str) -> str:

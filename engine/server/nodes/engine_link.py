@@ -33,9 +33,9 @@ class EngineLink(RemoteEngine):
 
     def node_name(self) -> str:
         """Return the name under which the fleet lists this node's services."""
-        founding = read_genesis(self.paths.genesis)
-        newest = read_epoch_configs(self.paths.charters, founding, Ed25519Verifier())[-1]
-        return amendments_of(newest).places.get(self.known.person) or self.known.person
+        genesis = read_genesis(self.paths.genesis)
+        newest = read_epoch_configs(self.paths.epoch_configs, genesis, Ed25519Verifier())[-1]
+        return amendments_of(newest).nodes.get(self.known.person) or self.known.person
 
     async def send(
         self,
@@ -51,7 +51,7 @@ class EngineLink(RemoteEngine):
         message = make(self.known.cluster, self.known.person, SystemClock().unix_ms())
         payload = sign_message(message, self.signer)
         command = SignedCommand(secrets.token_hex(8), payload, about=ABOUT_NODE_QUERY)
-        reply = await self.say(lambda: command, timeout_s)
+        reply = await self.send_command(lambda: command, timeout_s)
         if not reply.accepted:
             raise Malformed(
                 f"the engine rejected the request, perhaps because its release is older: {reply.reason}"

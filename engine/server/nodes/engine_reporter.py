@@ -34,10 +34,10 @@ class EngineHostReporter:
     Publishing starts once an operator has registered the engine's signing key.
     """
 
-    def __init__(self, paths: DataPaths, constitution: Callable[[], Genesis], clock: Clock) -> None:
+    def __init__(self, paths: DataPaths, epoch_config: Callable[[], Genesis], clock: Clock) -> None:
         """Create the reporter. It stays silent while all agents run on the engine's host."""
         self._paths = paths
-        self._constitution = constitution
+        self._epoch_config = epoch_config
         self._clock = clock
         self._eyes: NodeTelemetryReporter | None = None
 
@@ -54,10 +54,10 @@ class EngineHostReporter:
     async def run(self, bus: Bus) -> None:
         """Wait until the engine's signing key is registered, then publish telemetry until cancelled."""
         # Another process registers the key, so there is no event to wait for.
-        while ENGINE not in amendments_of(self._constitution()).posts:
+        while ENGINE not in amendments_of(self._epoch_config()).posts:
             await next_tick(POLL_INTERVAL_S)
         signer = reporting_key(self._paths)
         self._eyes = NodeTelemetryReporter(
-            self._constitution().cluster, ENGINE, signer, self._clock
+            self._epoch_config().cluster, ENGINE, signer, self._clock
         )
         await self._eyes.run(bus)

@@ -104,7 +104,7 @@ class Enrolment:
         return SocketReply(msgspec.json.encode(welcome).decode(), refused=False)
 
     def _welcome(self, raw: bytes) -> NodeResponse:
-        genesis, now_ms = self._replay.council.genesis, self._clock.unix_ms()
+        genesis, now_ms = self._replay.state_machine.genesis, self._clock.unix_ms()
         name = decode_unverified_request(raw).name
         amendments = amendments_of(genesis)
         post = amendments.posts.get(name)
@@ -120,7 +120,7 @@ class Enrolment:
         if post is None:
             return self._welcome_invited(raw, request)
         self._keep_request(raw, request)
-        taken = _nodes_by_service(self._replay.council.manifest)
+        taken = _nodes_by_service(self._replay.state_machine.manifest)
         if post.public_key != request.public_key:
             return NodeResponse(taken=taken, epoch=genesis.epoch)
         self._note(request, post.post)
@@ -129,7 +129,7 @@ class Enrolment:
             taken=taken,
             epoch=genesis.epoch,
             far=self._far(name),
-            promise=self._promise(),
+            probe=self._probe_address(),
             hosts=hosted_at(self._paths, name),
             word=_newest_freeze_command(self._paths),
             awaited=bool(awaited_key(self._paths, name, now_ms)),
@@ -146,12 +146,17 @@ class Enrolment:
             policy=_read_config_file(paths.policy),
             fleet=_read_config_file(paths.manifest),
         )
-        if not paths.charters.exists() or paths.charters.stat().st_size <= MAX_EPOCHS_BYTES:
-            return msgspec.structs.replace(welcome, charters=_read_config_file(paths.charters))
-        proofs = read_unverified_epoch_proofs(paths.charters)
-        missing = [it for it in proofs if it.charter.epoch > request.known]
+        if (
+            not paths.epoch_configs.exists()
+            or paths.epoch_configs.stat().st_size <= MAX_EPOCHS_BYTES
+        ):
+            return msgspec.structs.replace(
+                welcome, epoch_configs=_read_config_file(paths.epoch_configs)
+            )
+        proofs = read_unverified_epoch_proofs(paths.epoch_configs)
+        missing = [it for it in proofs if it.epoch_config.epoch > request.known]
         part = encode_epoch_proofs(missing, MAX_EPOCHS_BYTES)
-        return msgspec.structs.replace(welcome, next_charters=part.decode())
+        return msgspec.structs.replace(welcome, next_epoch_configs=part.decode())
 
     def _welcome_invited(self, raw: bytes, request: NodeRequest) -> NodeResponse:
         """Answer a node that has a one-time invitation, and store its request for the ``node add`` command."""
@@ -159,7 +164,7 @@ class Enrolment:
         if (
             awaited
             and awaited.issuer
-            and awaited.issuer not in self._replay.council.changes.operators
+            and awaited.issuer not in self._replay.state_machine.changes.operators
         ):
             raise Malformed(
                 f"this invitation is no longer valid: its issuer {awaited.issuer} was "
@@ -172,8 +177,8 @@ class Enrolment:
 
     def _welcome_by_token(self, request: NodeRequest, token: AuthorId) -> NodeResponse:
         """Answer a node that has a join token. Nothing that it sends is stored."""
-        council, name = self._replay.council, request.name
-        changes = council.changes
+        state_machine, name = self._replay.state_machine, request.name
+        changes = state_machine.changes
         due = changes.due
         if name in due.posts and due.posts[name].public_key == request.public_key:
             return self._welcome_new(request)
@@ -186,10 +191,10 @@ class Enrolment:
             )
             raise Malformed(
                 f"the name {name} is already in use. Choose another one with --name NAME"
-                f"{reinstalled if due.places.get(name) and name in due.posts else ''}"
+                f"{reinstalled if due.nodes.get(name) and name in due.posts else ''}"
             )
         welcome = self._welcome_new(request)
-        used = names_in_use(due.fleet_in(council.founding.fleet))
+        used = names_in_use(due.fleet_in(state_machine.bootstrap_policy.fleet))
         alike = {it.name: "" for it in request.what_runs().service if name_key(it.name) in used}
         return msgspec.structs.replace(welcome, taken=alike | welcome.taken)
 
@@ -198,36 +203,36 @@ class Enrolment:
 
         The response includes pending configuration changes, because other nodes may be joining too.
         """
-        council = self._replay.council
-        due = council.changes.due
+        state_machine = self._replay.state_machine
+        due = state_machine.changes.due
         post = due.posts.get(request.name)
         pending = post is not None and post.public_key == request.public_key
-        if request.name not in amendments_of(council.genesis).posts:
+        if request.name not in amendments_of(state_machine.genesis).posts:
             self._bus_servers.forget(request.name)  # Left by a removed node.
         return NodeResponse(
-            taken=_nodes_by_service(due.fleet_in(council.founding.fleet)),
-            epoch=council.genesis.epoch,
+            taken=_nodes_by_service(due.fleet_in(state_machine.bootstrap_policy.fleet)),
+            epoch=state_machine.genesis.epoch,
             pending=pending,
-            key_retired=not pending and request.public_key in council.changes.used,
+            key_retired=not pending and request.public_key in state_machine.changes.used,
         )
 
     def _keep_request(self, raw: bytes, request: NodeRequest) -> None:
-        if request.what_runs().service or request.outside:
+        if request.what_runs().service or request.is_external_monitor:
             make_private_directory(self._paths.awaited)
             replace_file(_request_path(self._paths, request.name), raw, mode=PRIVATE)
 
     def _note_progress(self, raw: bytes, progress: AgentProgress) -> NodeResponse:
-        post = amendments_of(self._replay.council.genesis).posts.get(progress.node)
+        post = amendments_of(self._replay.state_machine.genesis).posts.get(progress.node)
         if post is None or not is_signed_by(raw, post.public_key, self._verifier):
             raise Malformed("this progress report is not signed by a node")
-        if hosted_at(self._paths, progress.node).get(progress.agent) == progress.generation:
+        if hosted_at(self._paths, progress.node).get(progress.agent) == progress.key_version:
             _write_if_changed(
                 _progress(self._paths, progress.agent), msgspec.json.encode(progress).decode()
             )
         return NodeResponse()
 
     def _node_keys(self) -> dict[AuthorId, bytes]:
-        posts = amendments_of(self._replay.council.genesis).posts
+        posts = amendments_of(self._replay.state_machine.genesis).posts
         return {name: it.public_key for name, it in posts.items()}
 
     def _answer_standby(self, raw: bytes, report: StandbyReport) -> StandbySettings:
@@ -236,21 +241,27 @@ class Enrolment:
         Raises:
             Malformed: The report is stale, or does not come from the standby's node.
         """
-        keys, council, now_ms = self._node_keys(), self._replay.council, self._clock.unix_ms()
-        is_standby = report.node == self._standby.node(keys) and report.cluster == council.cluster
+        keys, state_machine, now_ms = (
+            self._node_keys(),
+            self._replay.state_machine,
+            self._clock.unix_ms(),
+        )
+        is_standby = (
+            report.node == self._standby.node(keys) and report.cluster == state_machine.cluster
+        )
         if not is_standby or not is_signed_by(raw, keys.get(report.node, b""), self._verifier):
             raise Malformed("this report is not signed by the standby's node")
         if abs(now_ms - report.at_ms) > FRESH_MS:
             raise Malformed("the node's clock and the engine's clock differ by more than a minute")
-        host, site = socket.gethostname(), _site_on_this_host(self._promise())
-        services = tuple(str(it.name) for it in council.manifest.service if not it.place)
+        host, site = socket.gethostname(), _site_on_this_host(self._probe_address())
+        services = tuple(str(it.name) for it in state_machine.manifest.service if not it.node)
         self._standby.take(report, now_ms, host, site, services)
         notify = None
-        if self._paths.teller_orders.exists():
-            notify = read_child_config(self._paths.teller_orders, NotifierProcessConfig).tell
+        if self._paths.notifier_config.exists():
+            notify = read_child_config(self._paths.notifier_config, NotifierProcessConfig).notify
         notify = notify or NotifyConfig()
         channels = standby_channels(notify, Secrets(notify.secrets, {}))
-        return StandbySettings(council.manifest.name, host, services, site, channels)
+        return StandbySettings(state_machine.manifest.name, host, services, site, channels)
 
     def _far(self, name: AuthorId) -> RemoteBusConfig:
         """Return the message bus settings for the named node.
@@ -262,11 +273,13 @@ class Enrolment:
             return far
         return msgspec.structs.replace(far, members={}, password="")
 
-    def _promise(self) -> ProbeAddress:
+    def _probe_address(self) -> ProbeAddress:
         settings = settings_of(self._paths)
-        promise = settings.promise if settings is not None else None
+        probe_config = settings.probe if settings is not None else None
         return (
-            ProbeAddress(promise.url, promise.host or "") if promise is not None else ProbeAddress()
+            ProbeAddress(probe_config.url, probe_config.host or "")
+            if probe_config is not None
+            else ProbeAddress()
         )
 
     def _note(self, request: NodeRequest, post: EnrolledRole) -> None:
@@ -277,16 +290,16 @@ class Enrolment:
         """
         paths, hosts = self._paths, hosted_at(self._paths, request.name)
         if request.server is not None:
-            if post is not EnrolledRole.HANDS:
+            if post is not EnrolledRole.EXECUTOR:
                 raise Malformed("an external monitor cannot run a bus server")
             _require_server(request.server)
         _store_bus_key(paths, request.name, request.bus_key)
         for it in request.hosted:
-            if hosts.get(it.agent) == it.generation:
+            if hosts.get(it.agent) == it.key_version:
                 _store_bus_key(paths, it.agent, it.bus_key)
                 if it.claimed:
                     _write_if_changed(
-                        paths.claim(it.agent, it.generation), it.claimed.decode(errors="replace")
+                        paths.claim(it.agent, it.key_version), it.claimed.decode(errors="replace")
                     )
         if request.server is not None:
             self._bus_servers.request(request.name, request.public_key, request.server)
@@ -302,7 +315,7 @@ def _site_on_this_host(probe: ProbeAddress) -> str:
 
 
 def _nodes_by_service(fleet: Manifest) -> dict[ServiceName, str]:
-    return {it.name: it.place for it in fleet.service}
+    return {it.name: it.node for it in fleet.service}
 
 
 def store_freeze_command(
@@ -319,9 +332,9 @@ def store_freeze_command(
         return
     for raw in entry.batch:
         with suppress(Malformed):  # Other submissions in the batch may be invalid.
-            said = submission_in(raw)
-            if (owners or {}).get(said.author, said.author) == author and isinstance(
-                said.operations[0], AutomationFrozen | AutomationUnfrozen
+            submission = submission_in(raw)
+            if (owners or {}).get(submission.author, submission.author) == author and isinstance(
+                submission.operations[0], AutomationFrozen | AutomationUnfrozen
             ):
                 replace_file(paths.awaited / _FREEZE_FILE, raw, mode=PRIVATE)
 
@@ -450,17 +463,17 @@ def server_at(paths: DataPaths, name: str) -> RemoteBusServer | None:
     return BusServers(paths).active(name)
 
 
-def reported_cpu_s(paths: DataPaths, agent: AgentId, generation: int) -> int:
+def reported_cpu_s(paths: DataPaths, agent: AgentId, key_version: int) -> int:
     """Return the CPU seconds used by the replacement process for ``agent``, as its node last reported.
 
-    Return 0 if there is no report for the replacement numbered ``generation``.
+    Return 0 if there is no report for the replacement numbered ``key_version``.
     """
     try:
         data = read_bounded_bytes(_progress(paths, agent), MAX_COMMAND_BYTES, _RETRY_HINT)
         progress = msgspec.json.decode(data, type=AgentProgress)
     except OSError, Malformed, msgspec.DecodeError:
         return 0
-    return progress.cpu_s if progress.generation == generation else 0
+    return progress.cpu_s if progress.key_version == key_version else 0
 
 
 def _hosts(paths: DataPaths, name: str) -> Path:

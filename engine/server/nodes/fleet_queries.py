@@ -45,7 +45,7 @@ from engine.stream.queries import (
 )
 from engine.stream.state import ScreenState
 
-MAX_ASKED_NODES = 8
+MAX_QUERIED_NODES = 8
 """Maximum number of machines that a query without a service is put to."""
 REQUESTS_PER_SECOND, REQUEST_BURST = 1.0, 20.0
 """The limit on each node's requests for the status and for hops."""
@@ -58,14 +58,14 @@ class FleetQueries:
 
     def __init__(
         self,
-        machine: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         reports: Mapping[str, CheckReport],
         state: Callable[[], ScreenState],
         local: Callable[[DiagnosticQuery], Awaitable[Diagnostics]],
         clock: Clock,
     ) -> None:
         """``reports`` has each machine's newest check report, and ``local`` answers for the engine's."""
-        self._machine, self._reports, self._state = machine, reports, state
+        self._state_machine, self._reports, self._state = state_machine, reports, state
         self._local, self._clock = local, clock
         self._relay = QueryRelay(self._is_reachable, self._suspects)
         self._rates: dict[str, TokenBucket] = {}
@@ -86,8 +86,8 @@ class FleetQueries:
             case (
                 SnapshotQuery(incident="") | RequestsQuery() | SessionsQuery() | InventoryQuery()
             ) if query.service:
-                spec = self._machine.manifest.spec(query.service)
-                return await self._ask(spec.place if spec else "", query)
+                spec = self._state_machine.manifest.spec(query.service)
+                return await self._ask(spec.node if spec else "", query)
             case RequestsQuery() | SessionsQuery():
                 return await self._ask_all(query)
             case _:
@@ -95,12 +95,12 @@ class FleetQueries:
 
     async def answer_node(self, raw: bytes) -> SocketReply:
         """Answer a node's signed message."""
-        genesis = self._machine.genesis
+        genesis = self._state_machine.genesis
         try:
             message = protocol.read_message(raw, genesis, Ed25519Verifier(), self._clock.unix_ms())
         except Malformed as error:
             return SocketReply(str(error), refused=True)
-        node, now_s = amendments_of(genesis).places.get(message.author, ""), time.monotonic()
+        node, now_s = amendments_of(genesis).nodes.get(message.author, ""), time.monotonic()
         rate = self._rates.setdefault(node, TokenBucket(REQUESTS_PER_SECOND, REQUEST_BURST, now_s))
         reply: object = None
         match message:
@@ -119,15 +119,15 @@ class FleetQueries:
         return SocketReply(msgspec.json.encode(reply).decode(), refused=False)
 
     def _is_reachable(self, node: str) -> bool:
-        places, rows = amendments_of(self._machine.genesis).places, self._state().nodes
-        return any(it.reachable and places.get(AuthorId(it.name)) == node for it in rows.values())
+        nodes, rows = amendments_of(self._state_machine.genesis).nodes, self._state().nodes
+        return any(it.reachable and nodes.get(AuthorId(it.name)) == node for it in rows.values())
 
     def _suspects(self, node: str) -> tuple[str, ...]:
-        if not self._machine.open_incidents:
+        if not self._state_machine.open_incidents:
             return ()
-        fleet = self._machine.manifest
-        named = incident_probe_targets(self._machine.open_incidents, fleet)
-        return tuple(it.name for it in fleet.service if it.place == node and it.name in named)
+        fleet = self._state_machine.manifest
+        named = incident_probe_targets(self._state_machine.open_incidents, fleet)
+        return tuple(it.name for it in fleet.service if it.node == node and it.name in named)
 
     async def _ask(
         self,
@@ -143,7 +143,7 @@ class FleetQueries:
     async def _ask_all(self, query: RequestsQuery | SessionsQuery) -> Diagnostics:
         """Ask each machine that has a data store or an access log, and name those that do not answer."""
         if isinstance(query, SessionsQuery):
-            found = {it.place for it in self._machine.manifest.service if it.kind != "http"}
+            found = {it.node for it in self._state_machine.manifest.service if it.kind != "http"}
         else:
             found = {node for node, it in self._reports.items() if it.traffic}
         if not (nodes := sorted(found)) or nodes == [""]:
@@ -158,17 +158,17 @@ class FleetQueries:
             lines = (f"On {name}:", *answer.lines) if answer.lines else ()
             return Diagnostics(lines, tuple(f"On {name}: {it}" for it in answer.missing))
 
-        answers = await asyncio.gather(*map(ask, nodes[:MAX_ASKED_NODES]))
+        answers = await asyncio.gather(*map(ask, nodes[:MAX_QUERIED_NODES]))
         missing = [line for it in answers for line in it.missing]
-        if others := nodes[MAX_ASKED_NODES:]:
+        if others := nodes[MAX_QUERIED_NODES:]:
             missing.append(f"Not asked: {', '.join(others)}. Name a service to ask its node.")
         return Diagnostics(tuple(line for it in answers for line in it.lines), tuple(missing))
 
     async def _walk(self, query: WalkQuery) -> Diagnostics:
         """Walk where the target runs, and continue on the other machines."""
-        spec = entry_named(self._machine.manifest, query.target)
-        if spec is not None and spec.place:
-            node, walks = spec.place, await self._hop(HopQuery(service=spec.name))
+        spec = entry_named(self._state_machine.manifest, query.target)
+        if spec is not None and spec.node:
+            node, walks = spec.node, await self._hop(HopQuery(service=spec.name))
         else:
             own = await self._local(replace(query, target=spec.name) if spec else query)
             if not (walks := _decoded(own.walks)):
@@ -187,23 +187,23 @@ class FleetQueries:
 
     async def _hop(self, query: HopQuery) -> list[Walk]:
         """Return the walk of the queried service on its machine, or nothing if it is not monitored."""
-        fleet = self._machine.manifest
+        fleet = self._state_machine.manifest
         spec = (
             self._service_at(query.address) if query.address else entry_named(fleet, query.service)
         )
         if spec is None:
             return []
-        node = spec.place or ENGINE_NODE
+        node = spec.node or ENGINE_NODE
         try:
-            found = await self._ask(spec.place, replace(query, address="", service=spec.name))
+            found = await self._ask(spec.node, replace(query, address="", service=spec.name))
             return [
-                on_node(labelled_walk(fleet, it, spec.place), node)
+                on_node(labelled_walk(fleet, it, spec.node), node)
                 for it in _decoded(found.walks)[:1]
             ]
         except QueryFailed as error:
             step = Step(f"{spec.name} was not tested", StepResult.UNKNOWN, str(error), node)
             walk = Walk(spec.name, Availability.UNKNOWN, step.name, (step,), is_site=False)
-            return [labelled_walk(fleet, walk, spec.place)]
+            return [labelled_walk(fleet, walk, spec.node)]
 
     def _service_at(self, text: str) -> ServiceSpec | None:
         """Return the service that listens on ``IP:PORT``, according to its own machine's map."""
@@ -217,7 +217,7 @@ class FleetQueries:
                 found += (
                     spec
                     for it in system_map.services
-                    if (spec := self._machine.manifest.spec(it.name)) and spec.place == node
+                    if (spec := self._state_machine.manifest.spec(it.name)) and spec.node == node
                     if any(
                         at.address.port == address.port
                         and at.address.host in (address.host, *_WILDCARDS)
@@ -225,7 +225,7 @@ class FleetQueries:
                     )
                 )
         # Several machines can have the same private address, such as that of a container bridge.
-        return found[0] if len({it.place for it in found}) == 1 else None
+        return found[0] if len({it.node for it in found}) == 1 else None
 
 
 def _decoded(walks: str) -> list[Walk]:

@@ -45,7 +45,7 @@ class HostedAgent(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_f
     """An agent that runs on a node."""
 
     agent: AgentId
-    generation: int
+    key_version: int = msgspec.field(name="generation")
     """The agent's generation number, which counts its replacements."""
     bus_key: str
     claimed: bytes = b""
@@ -73,7 +73,7 @@ class NodeRequest(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_f
     hosted: Annotated[tuple[HostedAgent, ...], msgspec.Meta(max_length=MAX_HOSTED_AGENTS)] = ()
     server: RemoteBusServer | None = None
     """The bus server that the node runs or asks to run."""
-    outside: bool = False
+    is_external_monitor: bool = msgspec.field(name="outside", default=False)
     """Whether the node is an external monitor, which runs no services of the fleet."""
 
     def what_runs(self) -> NodeInventory:
@@ -110,7 +110,7 @@ class AgentProgress(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag
 
     node: AuthorId
     agent: AgentId
-    generation: int
+    key_version: int = msgspec.field(name="generation")
     cpu_s: int
 
 
@@ -141,13 +141,13 @@ class NodeResponse(msgspec.Struct, frozen=True, omit_defaults=True):
     """The node of each service in the fleet. A node renames local services whose names are taken."""
     epoch: int = 0
     genesis: str = ""
-    """The bootstrap files (this field, ``policy``, ``fleet``) and the proofs of later epochs (``charters``)."""
+    """The bootstrap files (this field, ``policy``, ``fleet``) and the proofs of later epochs (``epoch_configs``)."""
     policy: str = ""
     fleet: str = ""
-    charters: str = ""
+    epoch_configs: str = msgspec.field(name="charters", default="")
     far: RemoteBusConfig = RemoteBusConfig()
     """The addresses of the bus, and the clients that may connect."""
-    promise: ProbeAddress = ProbeAddress()
+    probe: ProbeAddress = msgspec.field(name="promise", default=ProbeAddress())
     """The engine's user-facing probe."""
     hosts: dict[AgentId, int] = {}
     """The agents that the node must run, with their generation numbers."""
@@ -161,8 +161,8 @@ class NodeResponse(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether the node's own key was removed. A removed key cannot be reused, so the node needs a new one."""
     bus_denied: bool = False
     """Whether the node has asked to run a bus server and no operator has allowed it."""
-    next_charters: str = ""
-    """The proofs of the next epochs that the node lacks. They replace ``charters`` if that is too large."""
+    next_epoch_configs: str = msgspec.field(name="next_charters", default="")
+    """The proofs of the next epochs that the node lacks. They replace ``epoch_configs`` if that is too large."""
     bus_wanted: bool = False
     """Whether ``node spread`` has chosen this node for a bus server that it does not run yet."""
     standby: str = ""
@@ -172,7 +172,7 @@ class NodeResponse(msgspec.Struct, frozen=True, omit_defaults=True):
 def signed_request(request: NodeRequest | AgentProgress | StandbyReport, signer: Signer) -> bytes:
     """Sign a node's request to the engine, and return it as an encoded message."""
     payload = encode(request)
-    return encode(Signed(payload, signer.sign(Domain.PLACE, payload)))
+    return encode(Signed(payload, signer.sign(Domain.NODE_REPORT, payload)))
 
 
 def token_refusal(token: str) -> str:
@@ -190,7 +190,7 @@ def is_signed_by(raw: bytes, key: bytes, verifier: Verifier) -> bool:
         Malformed: The data is not a signed message.
     """
     signed = decode(raw, Signed)
-    return bool(key) and verifier.verify(key, Domain.PLACE, signed.payload, signed.signature)
+    return bool(key) and verifier.verify(key, Domain.NODE_REPORT, signed.payload, signed.signature)
 
 
 def progress_in(raw: bytes) -> AgentProgress | None:

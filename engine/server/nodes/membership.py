@@ -150,7 +150,7 @@ class NodeCredentials:
         known_epoch: int = -1,
         hosted: tuple[HostedAgent, ...] = (),
         server: RemoteBusServer | None = None,
-        outside: bool = False,
+        is_external_monitor: bool = False,
         token: AuthorId | None = None,
     ) -> NodeResponse:
         """Send a signed request to the engine and return its response.
@@ -162,7 +162,7 @@ class NodeCredentials:
             known_epoch: The newest epoch whose configuration this node has.
             hosted: The agents that run on this node.
             server: This node's bus server.
-            outside: Whether this node is an external monitor.
+            is_external_monitor: Whether this node is an external monitor.
             token: The name of the join token, if ``once`` is a token's key.
 
         Raises:
@@ -170,24 +170,24 @@ class NodeCredentials:
             Malformed: The engine rejects the request.
         """
         known, own = self.known, self.signer
-        afar = RemoteEngine(
+        remote = RemoteEngine(
             msgspec.structs.replace(known, person=token or known.person), once or own
         )
         bus_key = BusKey(self._bus_key(known)).public
 
         def make() -> SignedCommand:
-            epoch = afar.epoch or 0
+            epoch = remote.epoch or 0
             claim = sign_key_claim(known.person, known.cluster, epoch, own)
             request = NodeRequest(
                 *(known.cluster, known.person, now_ms, epoch),
                 *(own.public_key, claim, bus_key, found.packed()),
-                *(known_epoch, hosted, server, outside),
+                *(known_epoch, hosted, server, is_external_monitor),
             )
             return SignedCommand(
                 secrets.token_hex(8), signed_request(request, once or own), about=ABOUT
             )
 
-        reply = await afar.say(make)
+        reply = await remote.send_command(make)
         if not reply.accepted:
             raise Malformed(refusal_reason(reply.reason))
         try:
@@ -205,7 +205,7 @@ class NodeCredentials:
         """
         signed = signed_request(progress, self.signer)
         command = SignedCommand(secrets.token_hex(8), signed, about=ABOUT)
-        await RemoteEngine(self.known, self.signer).say(lambda: command)
+        await RemoteEngine(self.known, self.signer).send_command(lambda: command)
 
     async def report_standby(self, report: StandbyReport) -> StandbySettings:
         """Send the standby notifier's report to the engine, and return its current settings.
@@ -216,7 +216,7 @@ class NodeCredentials:
         """
         signed = signed_request(report, self.signer)
         command = SignedCommand(secrets.token_hex(8), signed, about=ABOUT)
-        reply = await RemoteEngine(self.known, self.signer).say(lambda: command)
+        reply = await RemoteEngine(self.known, self.signer).send_command(lambda: command)
         if not reply.accepted:
             raise Malformed(refusal_reason(reply.reason))
         try:
@@ -244,11 +244,11 @@ class NodeCredentials:
                 scratch.replace(paths.genesis)
             finally:
                 scratch.unlink(missing_ok=True)
-        if welcome.charters:
-            replace_file(paths.charters, welcome.charters)
-        elif welcome.next_charters:
-            append_epoch_proofs(paths.charters, welcome.next_charters.encode())
-        self.show_way(known.person, welcome.far)
+        if welcome.epoch_configs:
+            replace_file(paths.epoch_configs, welcome.epoch_configs)
+        elif welcome.next_epoch_configs:
+            append_epoch_proofs(paths.epoch_configs, welcome.next_epoch_configs.encode())
+        self.write_bus_config(known.person, welcome.far)
         kept = NodeResponse(
             taken=welcome.taken,
             epoch=welcome.epoch,
@@ -286,7 +286,7 @@ class NodeCredentials:
     def _welcome(self) -> Path:
         return self.paths.bus / "welcome.json"
 
-    def show_way(self, user: str, far: RemoteBusConfig) -> None:
+    def write_bus_config(self, user: str, far: RemoteBusConfig) -> None:
         """Write the message bus connection file for the given bus user: this node or one of its agents.
 
         The file lists the swarm's bus servers, with this node's own server first.

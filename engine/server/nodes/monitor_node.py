@@ -64,8 +64,10 @@ def check_monitor_settings(watching: MonitorSettings) -> None:
     Raises:
         Malformed: An option is missing. The message names it.
     """
-    ways = read_notify_settings(Path(watching.settings))
-    check_monitor_target(MonitorTarget("", "", watching.url, Path(), ways, also=watching.also))
+    notifier_config = read_notify_settings(Path(watching.settings))
+    check_monitor_target(
+        MonitorTarget("", "", watching.url, Path(), notifier_config, also=watching.also)
+    )
 
 
 def read_monitor_settings(paths: DataPaths) -> MonitorSettings | None:
@@ -97,9 +99,15 @@ async def run_monitor_node(paths: DataPaths, watching: MonitorSettings) -> None:
     await acquire_instance_lock(paths.actuator, "place", 0.0)
     clock = SystemClock()
     genesis, _, manifest = await wait_for_genesis(paths)
-    ways = read_notify_settings(Path(watching.settings))
+    notifier_config = read_notify_settings(Path(watching.settings))
     watched = MonitorTarget(
-        *(manifest.name, manifest.objective.subject, watching.url, paths.root / "outside", ways),
+        *(
+            manifest.name,
+            manifest.slo.subject,
+            watching.url,
+            paths.root / "outside",
+            notifier_config,
+        ),
         host=watching.host,
         also=watching.also,
     )
@@ -113,40 +121,40 @@ async def run_monitor_node(paths: DataPaths, watching: MonitorSettings) -> None:
 class _MonitorSwarmLink:
     """The monitor's bus connection to the swarm. It implements ``engine.server.external_monitor.target.SwarmLink``."""
 
-    def __init__(self, papers: NodeCredentials, genesis: Genesis, clock: Clock) -> None:
-        self._papers = papers
+    def __init__(self, credentials: NodeCredentials, genesis: Genesis, clock: Clock) -> None:
+        self._credentials = credentials
         self._genesis = genesis
         self._clock = clock
-        self._heard = AgentContacts(genesis.agent_keys(), genesis.quorum, 0)  # No contact yet.
-        self._is_telling: bool | None = None
+        self._contacts = AgentContacts(genesis.agent_keys(), genesis.quorum, 0)  # No contact yet.
+        self._is_notifying: bool | None = None
         self._engine_ms = 0
-        self._said: asyncio.Queue[Operation] = asyncio.Queue(MAX_QUEUED_REPORTS)
+        self._outbox: asyncio.Queue[Operation] = asyncio.Queue(MAX_QUEUED_REPORTS)
 
-    def heard_ms(self) -> int | None:
+    def last_seen_ms(self) -> int | None:
         """Return when both the engine and a quorum of agents were last heard from, or None if never.
 
         The result is the earlier of the two contact times, in monotonic milliseconds.
         """
-        return min(self._heard.enough_ms, self._engine_ms) or None
+        return min(self._contacts.enough_ms, self._engine_ms) or None
 
-    def is_telling(self) -> bool | None:
+    def is_notifying(self) -> bool | None:
         """Return whether the engine last reported that it is sending notifications about a failure."""
-        return self._is_telling
+        return self._is_notifying
 
-    def say(self, operation: Operation) -> None:
+    def submit(self, operation: Operation) -> None:
         """Queue ``operation`` for submission once the swarm is reachable."""
-        if self._said.full():
-            self._said.get_nowait()
-        self._said.put_nowait(operation)
+        if self._outbox.full():
+            self._outbox.get_nowait()
+        self._outbox.put_nowait(operation)
 
     def _now_ms(self) -> int:
         return self._clock.monotonic_ns() // 1_000_000
 
-    def _hear(self, subject: str, _payload: bytes) -> None:
-        self._heard.hear(AgentId(AuthorId(subject.partition(".")[2])), self._now_ms())
+    def _on_message(self, subject: str, _payload: bytes) -> None:
+        self._contacts.record_contact(AgentId(AuthorId(subject.partition(".")[2])), self._now_ms())
 
-    def _hear_trouble(self, _subject: str, payload: bytes) -> None:
-        self._is_telling, self._engine_ms = payload == b"1", self._now_ms()
+    def _on_failure_report(self, _subject: str, payload: bytes) -> None:
+        self._is_notifying, self._engine_ms = payload == b"1", self._now_ms()
 
     async def hold(self) -> None:
         """Connect to the bus, retrying until that succeeds, and stay connected."""
@@ -154,7 +162,9 @@ class _MonitorSwarmLink:
             await self._renew()
             with suppress(TimeoutError):
                 async with asyncio.timeout(BUS_CONNECT_TIMEOUT_S):
-                    bus = await connect_to_bus(self._papers.paths, self._papers.known.person)
+                    bus = await connect_to_bus(
+                        self._credentials.paths, self._credentials.known.person
+                    )
                 break
         try:
             await self._follow(bus)
@@ -162,37 +172,37 @@ class _MonitorSwarmLink:
             await bus.close()
 
     async def _follow(self, bus: NatsBus) -> None:
-        await bus.subscribe("head.*", self._hear)
-        await bus.subscribe("trouble.*", self._hear_trouble)
-        papers, verifier = self._papers, Ed25519Verifier()
-        name, charters = papers.known.person, papers.paths.charters
-        submitter = Submitter(bus, papers.signer, name, self._genesis, verifier, self._clock)
-        submitter.charters = partial(read_unverified_epoch_proofs, charters)
-        for charter in read_epoch_configs(charters, self._genesis, verifier)[1:]:
-            submitter.speak_in(charter)
+        await bus.subscribe("head.*", self._on_message)
+        await bus.subscribe("trouble.*", self._on_failure_report)
+        credentials, verifier = self._credentials, Ed25519Verifier()
+        name, epoch_configs_path = credentials.known.person, credentials.paths.epoch_configs
+        submitter = Submitter(bus, credentials.signer, name, self._genesis, verifier, self._clock)
+        submitter.epoch_proofs = partial(read_unverified_epoch_proofs, epoch_configs_path)
+        for epoch_config in read_epoch_configs(epoch_configs_path, self._genesis, verifier)[1:]:
+            submitter.speak_in(epoch_config)
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(submitter.run())
             tasks.create_task(self._speak(submitter))
             tasks.create_task(
-                publish_node_info(bus, self._genesis.cluster, name, papers.signer, {})
+                publish_node_info(bus, self._genesis.cluster, name, credentials.signer, {})
             )
             while True:
                 await asyncio.sleep(RENEW_EVERY_S)
                 await self._renew()
-                for began in read_unverified_epoch_proofs(charters):
+                for began in read_unverified_epoch_proofs(epoch_configs_path):
                     submitter.follow(began)
 
     async def _speak(self, submitter: Submitter) -> None:
         while True:
-            await submitter.submit([await self._said.get()])
+            await submitter.submit([await self._outbox.get()])
 
     async def _renew(self) -> None:
         """Fetch any new cluster configurations and the current message bus address from the engine."""
-        known = newest_stored_epoch(self._papers.paths.charters)
+        known = newest_stored_epoch(self._credentials.paths.epoch_configs)
         try:
-            welcome = await self._papers.ask(
-                NodeInventory(), self._clock.unix_ms(), known_epoch=known, outside=True
+            welcome = await self._credentials.ask(
+                NodeInventory(), self._clock.unix_ms(), known_epoch=known, is_external_monitor=True
             )
-            self._papers.take(welcome)
+            self._credentials.take(welcome)
         except (EngineUnavailable, Malformed, OSError) as error:
             log.info("engine_not_asked", why=str(error))

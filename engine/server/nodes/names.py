@@ -15,30 +15,28 @@ _BY_SERVICE = ("calls", "expect", "health", "host", "resources")
 """The settings tables whose keys are service names."""
 
 
-def unique_service_name(name: str, place: str, taken: Mapping[ServiceName, str]) -> str:
-    """Return a name for a service on the node ``place`` that no other node uses.
+def unique_service_name(name: str, node: str, taken: Mapping[ServiceName, str]) -> str:
+    """Return a name for a service on the node ``node`` that no other node uses.
 
     This is ``name`` if it is free, otherwise ``NAME-NODE``. ``taken`` maps the service names in use
     to their nodes.
     """
-    return (
-        name if taken.get(ServiceName(internal_name(name)), place) == place else f"{name}-{place}"
-    )
+    return name if taken.get(ServiceName(internal_name(name)), node) == node else f"{name}-{node}"
 
 
-def resolve_name_conflicts(text: str, place: str, taken: Mapping[ServiceName, str]) -> str:
+def resolve_name_conflicts(text: str, node: str, taken: Mapping[ServiceName, str]) -> str:
     """Return a node's settings ``text`` with services renamed to avoid clashes with other nodes.
 
-    ``place`` is the node's name, and ``taken`` maps the service names in use to their nodes.
+    ``node`` is the node's name, and ``taken`` maps the service names in use to their nodes.
     """
     written = [str(it.get("name", "")) for it in EditableToml(text).rows("service")]
     inside = {internal_name(name) for name in written}
     for name in written:
-        first = name.removesuffix(f"-{place}")
-        has_moved_here = taken.get(ServiceName(internal_name(first))) == place
+        first = name.removesuffix(f"-{node}")
+        has_moved_here = taken.get(ServiceName(internal_name(first))) == node
         if first != name and has_moved_here and internal_name(first) not in inside:
             text = _rename_service(text, name, first)
-        elif (other := unique_service_name(name, place, taken)) != name:
+        elif (other := unique_service_name(name, node, taken)) != name:
             text = _rename_service(text, name, other)
     return text
 

@@ -47,8 +47,8 @@ class NodeMonitor:
     def __init__(
         self,
         paths: DataPaths,
-        council: IncidentStateMachine,
-        founding: Manifest,
+        state_machine: IncidentStateMachine,
+        bootstrap_fleet: Manifest,
         verifier: Verifier,
         clock: Clock,
     ) -> None:
@@ -57,16 +57,16 @@ class NodeMonitor:
         The caller also passes the service list with which the cluster was created.
         """
         self._paths = paths
-        self._council = council
+        self._state_machine = state_machine
         self._verifier = verifier
         self._clock = clock
-        self._registry = NodeRegistry(founding, version_running())
+        self._registry = NodeRegistry(bootstrap_fleet, version_running())
         self._bus_servers: set[str] = set()
         self._last_error = ""
 
     @property
     def _current(self) -> NodeRegistry:
-        self._registry.follow(self._council.constitutions)
+        self._registry.follow(self._state_machine.epoch_configs)
         return self._registry
 
     async def run(self, bus: Bus, refresh: Callable[[], None]) -> None:
@@ -83,7 +83,11 @@ class NodeMonitor:
             await next_tick(REFRESH_EVERY_S)
 
     def _receive(self, subject: str, payload: bytes) -> None:
-        genesis, verifier, now_ms = self._council.genesis, self._verifier, self._clock.unix_ms()
+        genesis, verifier, now_ms = (
+            self._state_machine.genesis,
+            self._verifier,
+            self._clock.unix_ms(),
+        )
         try:
             if subject.startswith(f"{FREEZE_SUBJECT}."):
                 status = read_status(payload, FreezeStatus, genesis, verifier)
@@ -96,10 +100,12 @@ class NodeMonitor:
                 log.warning("node_status_refused", subject=subject, why=self._last_error)
 
     def _read_files(self) -> None:
-        posts = amendments_of(self._council.genesis).posts
+        posts = amendments_of(self._state_machine.genesis).posts
         servers = read_remote_bus(self._paths).servers if posts else ()
         self._bus_servers = {it for it in posts if server_at(self._paths, it) in servers}
-        for monitor in (name for name, it in posts.items() if it.post is EnrolledRole.WATCHER):
+        for monitor in (
+            name for name, it in posts.items() if it.post is EnrolledRole.EXTERNAL_MONITOR
+        ):
             with suppress(Malformed):  # No request is stored.
                 request = decode_unverified_request(request_of(self._paths, monitor))
                 # Requests made while joining have no epoch yet, and do not prove that the monitor
@@ -132,7 +138,7 @@ class NodeMonitor:
     def shown(self, state: ScreenState) -> ScreenState:
         """Return the UI state with each node's status added, and any freeze that is not in the ledger yet."""
         registry, now_ms = self._current, self._clock.unix_ms()
-        frozen = self._council.frozen or registry.active_freeze(now_ms) is not None
+        frozen = self._state_machine.frozen or registry.active_freeze(now_ms) is not None
         rows = registry.rows(now_ms, frozen=frozen, bus_servers=self._bus_servers)
         swarm = replace(state.swarm, frozen=frozen) if state.swarm is not None else None
         own = registry.notices(rows, now_ms, frozen=frozen)[: MAX_NOTICES // 2]
@@ -144,6 +150,6 @@ class NodeMonitor:
         registry, now_ms = self._current, situation.at_ms
         return replace(
             situation,
-            troubles=(*situation.troubles, *registry.troubles(now_ms)),
+            problems=(*situation.problems, *registry.open_problems(now_ms)),
             alarms=(*registry.alarms(now_ms), *situation.alarms),
         )

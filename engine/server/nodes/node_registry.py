@@ -34,13 +34,13 @@ DIFFERS_AFTER_MS = 5_000
 class NodeRegistry:
     """The newest status of every node. Callers have checked the signatures."""
 
-    def __init__(self, founding: Manifest, version: str) -> None:
+    def __init__(self, bootstrap_fleet: Manifest, version: str) -> None:
         """Start with the cluster's initial service list and the engine's software version."""
-        self._founding = self._fleet = founding
+        self._bootstrap_fleet = self._fleet = bootstrap_fleet
         self._version = version
         self._epochs = 0
         self._posts: dict[AuthorId, EnrolledRole] = {}
-        self._places: Mapping[AuthorId, str] = {}
+        self._node_by_author: Mapping[AuthorId, str] = {}
         self._actuators: Collection[AuthorId] = ()
         self._contact_ms: dict[AuthorId, int] = {}
         self._freezes: dict[AuthorId, tuple[FreezeStatus, int]] = {}
@@ -48,25 +48,25 @@ class NodeRegistry:
         self._bindings: dict[str, Mapping[str, Binding]] = {}
         """Resource bindings by node. The empty name is the engine's host."""
         self._agreed_ms: dict[str, int] = {}
-        self._duplicates = DuplicateServiceDetector(founding)
+        self._duplicates = DuplicateServiceDetector(bootstrap_fleet)
 
-    def follow(self, constitutions: Sequence[Genesis]) -> None:
+    def follow(self, epoch_configs: Sequence[Genesis]) -> None:
         """Update the known nodes from the cluster configurations, and forget nodes that were removed."""
-        if constitutions[-1].epoch < self._epochs:
+        if epoch_configs[-1].epoch < self._epochs:
             return
-        for constitution in (it for it in constitutions if it.epoch >= self._epochs):
-            amendments = amendments_of(constitution)
-            self._fleet = amendments.fleet_in(self._founding)
+        for epoch_config in (it for it in epoch_configs if it.epoch >= self._epochs):
+            amendments = amendments_of(epoch_config)
+            self._fleet = amendments.fleet_in(self._bootstrap_fleet)
             self._duplicates.follow(self._fleet)
             self._posts = {name: it.post for name, it in amendments.posts.items() if name != ENGINE}
-            self._places = amendments.places
-            self._actuators = actuator_keys(constitution).keys()
+            self._node_by_author = amendments.nodes
+            self._actuators = actuator_keys(epoch_config).keys()
             for gone in self._contact_ms.keys() - self._posts.keys() - {ACTUATOR}:
                 for known in (self._contact_ms, self._freezes, self._infos):
                     known.pop(gone, None)
                 self._bindings.pop(gone, None)
                 self._agreed_ms.pop(gone, None)
-        self._epochs = constitutions[-1].epoch + 1
+        self._epochs = epoch_configs[-1].epoch + 1
 
     # --- Input ------------------------------------------------------------------------------------
 
@@ -88,7 +88,7 @@ class NodeRegistry:
         self.contact(info.author, now_ms)
         if info != self._infos.get(info.author) and info.author != ACTUATOR:
             self._infos[info.author] = info
-            self.take_bindings(self._place(info.author), dict(_decode(info.bindings)))
+            self.take_bindings(self._node_of(info.author), dict(_decode(info.bindings)))
 
     def take_bindings(self, node: str, bindings: Mapping[str, Binding]) -> None:
         """Record how ``node`` controls its services."""
@@ -97,7 +97,7 @@ class NodeRegistry:
 
     def take_services(self, author: AuthorId, status: FleetStatus, now_ms: int) -> None:
         """Record which services run on the given node, to detect copies left behind after a move."""
-        node = "" if author == ENGINE else self._place(author)
+        node = "" if author == ENGINE else self._node_of(author)
         shared = [
             name
             for name, binding in self._bindings.get(node, {}).items()
@@ -105,8 +105,8 @@ class NodeRegistry:
         ]
         self._duplicates.observe(node, status, now_ms, shared)
 
-    def _place(self, author: AuthorId) -> str:
-        return self._places.get(author) or author
+    def _node_of(self, author: AuthorId) -> str:
+        return self._node_by_author.get(author) or author
 
     # --- Output -----------------------------------------------------------------------------------
 
@@ -114,9 +114,9 @@ class NodeRegistry:
         """Return how each service is controlled (systemd unit, container and so on), where that is known."""
         found = dict(self._bindings.get("", {}))
         for spec in self._fleet.service:
-            if spec.place:
+            if spec.node:
                 found.pop(spec.name, None)
-                if (binding := self._bindings.get(spec.place, {}).get(spec.name)) is not None:
+                if (binding := self._bindings.get(spec.node, {}).get(spec.name)) is not None:
                     found[spec.name] = binding
         return found
 
@@ -167,7 +167,10 @@ class NodeRegistry:
         if self._contact_ms.get(author, 0) > now_ms:  # The clock was set back.
             self._contact_ms[author] = now_ms
         info, contact_ms = self._infos.get(author), self._contact_ms.get(author, 0)
-        is_monitor, node = self._posts[author] is EnrolledRole.WATCHER, self._place(author)
+        is_monitor, node = (
+            self._posts[author] is EnrolledRole.EXTERNAL_MONITOR,
+            self._node_of(author),
+        )
         timeout_ms = OLD_MONITOR_TIMEOUT_MS if is_monitor and info is None else PARTITION_AFTER_MS
         return NodeRow(
             author,
@@ -185,7 +188,7 @@ class NodeRegistry:
         return self._freezes[author][0].frozen if author in self._freezes else None
 
     def _services(self, node: str) -> tuple[str, ...]:
-        return tuple(str(it.name) for it in self._fleet.service if it.place == node)
+        return tuple(str(it.name) for it in self._fleet.service if it.node == node)
 
     def notices(self, rows: Mapping[str, NodeRow], now_ms: int, *, frozen: bool) -> list[str]:
         """Return console notices about frozen nodes and about moved services still on their old node.
@@ -207,11 +210,11 @@ class NodeRegistry:
                 found.append(
                     f"{row.name} is {state}, unlike the rest of the fleet; run {COMMAND} doctor"
                 )
-        return [*found, *(f"{it.title}; {it.do}" for it in self._duplicate_troubles())]
+        return [*found, *(f"{it.title}; {it.do}" for it in self._duplicate_problems())]
 
-    def troubles(self, now_ms: int) -> tuple[OpenProblem, ...]:
+    def open_problems(self, now_ms: int) -> tuple[OpenProblem, ...]:
         """Return a problem to notify for each moved service still on its old node after ``NOTIFY_AFTER_MS``."""
-        found = self._duplicate_troubles()
+        found = self._duplicate_problems()
         return tuple(it for it in found if now_ms - it.since_ms >= NOTIFY_AFTER_MS)
 
     def alarms(self, now_ms: int) -> tuple[EscalationAlarm, ...]:
@@ -220,11 +223,11 @@ class NodeRegistry:
             EscalationAlarm(
                 it.key, "handed-over", it.title, service=ServiceName(it.fault), remedy=it.do
             )
-            for it in self.troubles(now_ms)
+            for it in self.open_problems(now_ms)
         )
 
-    def _duplicate_troubles(self) -> Iterator[OpenProblem]:
-        for node in ("", *map(self._place, sorted(self._posts))):
+    def _duplicate_problems(self) -> Iterator[OpenProblem]:
+        for node in ("", *map(self._node_of, sorted(self._posts))):
             for it in self._duplicates.on(node):
                 old, new = it.node or ENGINE, it.moved_to or ENGINE
                 yield OpenProblem(

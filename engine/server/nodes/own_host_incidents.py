@@ -21,14 +21,14 @@ class OwnHostIncidents:
 
     def held_back(self, status: EngineStatusReport, now_ms: int) -> EngineStatusReport:
         """Return ``status`` without such incidents, for ``HOLD_MS`` each. ``now_ms`` is monotonic."""
-        own = (it.key for it in status.troubles if self._is_own(it))
+        own = (it.key for it in status.problems if self._is_own(it))
         self._first_seen_ms = {key: self._first_seen_ms.get(key, now_ms) for key in own}
         held = {key for key, ms in self._first_seen_ms.items() if now_ms - ms < HOLD_MS}
         if not held:
             return status
         return replace(
             status,
-            troubles=tuple(it for it in status.troubles if it.key not in held),
+            problems=tuple(it for it in status.problems if it.key not in held),
             alarms=tuple(it for it in status.alarms if it.incident not in held),
         )
 

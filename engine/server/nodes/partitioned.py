@@ -63,12 +63,12 @@ class PartitionedResponder:
     """A node's fallback while it cannot reach the swarm: restarts dead services, where permitted."""
 
     def __init__(
-        self, file: Path, place: str, heard: AgentContacts, executor: Executor, reporter: Reporter
+        self, file: Path, node: str, contacts: AgentContacts, executor: Executor, reporter: Reporter
     ) -> None:
-        """Set up for the node ``place``. Its restarts are saved in ``file``, to be reported to the swarm later."""
+        """Set up for the node ``node``. Its restarts are saved in ``file``, to be reported to the swarm later."""
         self._file = file
-        self._place = place
-        self._heard = heard
+        self._node = node
+        self._contacts = contacts
         self._executor = executor
         self._reporter = reporter
         self._gone: dict[str, int] = {}
@@ -90,7 +90,7 @@ class PartitionedResponder:
 
         This runs until cancelled. ``fleet`` returns the current service list, which includes the permissions.
         """
-        told = asyncio.create_task(self._tell())
+        report_task = asyncio.create_task(self._report_restarts())
         try:
             while True:
                 await asyncio.sleep(POLL_INTERVAL_S)
@@ -100,32 +100,32 @@ class PartitionedResponder:
                 self._gone = {name: self._gone.get(name, now_ms) for name in names}
                 if self.is_dismissed or is_frozen():
                     continue
-                if self._heard.is_cut_off(now_ms):
+                if self._contacts.is_cut_off(now_ms):
                     for action in permitted_restarts(
-                        *(now_ms, fleet(), self._place, self.status, self._gone, self._done)
+                        *(now_ms, fleet(), self._node, self.status, self._gone, self._done)
                     ):
                         if self.before_action is not None:
                             await self.before_action("", action)
                         if not is_frozen():
                             await self._act(action, now_ms)
         finally:
-            told.cancel()
-            await asyncio.wait([told])
+            report_task.cancel()
+            await asyncio.wait([report_task])
 
     async def _act(self, action: RestartService, now_ms: int) -> None:
         key = ActionKey(digest_of("alone", action.service.encode(), str(now_ms).encode()), 0)
         log.warning(
             "acts_alone", service=action.service, why="the node is disconnected and has a permit"
         )
-        deed = ActedWhilePartitioned(action.service, tag_of(action), now_ms, OutcomeKind.UNKNOWN)
+        record = ActedWhilePartitioned(action.service, tag_of(action), now_ms, OutcomeKind.UNKNOWN)
         # Record the action first, so that it counts against the permit even if this process dies.
-        self._keep([*self._done, deed])
+        self._keep([*self._done, record])
         try:
             report = await self._executor.perform(key, action)
         except OSError as error:
             log.warning("executor_unreachable", why=str(error))
         else:
-            self._keep([*self._done[:-1], msgspec.structs.replace(deed, outcome=report.outcome)])
+            self._keep([*self._done[:-1], msgspec.structs.replace(record, outcome=report.outcome)])
         # The last known service state may predate the restart.
         self._gone.pop(action.service, None)
         self._untold.set()
@@ -134,7 +134,7 @@ class PartitionedResponder:
         self._done = done[-MAX_STORED_ACTIONS:]
         replace_file(self._file, msgspec.json.encode(self._done), mode=PRIVATE)
 
-    async def _tell(self) -> None:
+    async def _report_restarts(self) -> None:
         """Report the restarts made while disconnected, once the swarm is reachable. Repeats are ignored."""
         while True:
             await self._untold.wait()

@@ -24,18 +24,18 @@ class AgentContacts:
 
         Callers pass either a quorum or one more than the number of faulty agents tolerated.
         """
-        self._heard = dict.fromkeys(agents, now_ms)
+        self._last_seen_ms = dict.fromkeys(agents, now_ms)
         self._enough = enough
 
-    def hear(self, agent: AgentId, now_ms: int) -> None:
+    def record_contact(self, agent: AgentId, now_ms: int) -> None:
         """Record the time of the latest message from ``agent``, to detect a network partition."""
-        if agent in self._heard:
-            self._heard[agent] = now_ms
+        if agent in self._last_seen_ms:
+            self._last_seen_ms[agent] = now_ms
 
     @property
     def enough_ms(self) -> int:
         """The most recent time at which the required number of agents had all been heard from."""
-        return sorted(self._heard.values(), reverse=True)[self._enough - 1]
+        return sorted(self._last_seen_ms.values(), reverse=True)[self._enough - 1]
 
     def is_cut_off(self, now_ms: int) -> bool:
         """Check whether too few agents have been in contact for longer than ``PARTITION_AFTER_MS``."""
@@ -45,7 +45,7 @@ class AgentContacts:
 def permitted_restarts(
     now_ms: int,
     fleet: Manifest,
-    place: str,
+    node: str,
     status: FleetStatus,
     gone: Mapping[str, int],
     done: Sequence[ActedWhilePartitioned],
@@ -59,11 +59,11 @@ def permitted_restarts(
     found = []
     for it in status.services:
         permit, spec = permits.get(it.name), fleet.spec(it.name)
-        if permit is None or spec is None or spec.place != place or it.generation is None:
+        if permit is None or spec is None or spec.node != node or it.process_instance is None:
             continue
         is_gone = now_ms - gone.get(it.name, now_ms) >= DEAD_AFTER_MS
         if is_gone and _needs_restart(it) and _has_uses_left(permit, now_ms, done):
-            found.append(RestartService(it.name, it.generation))
+            found.append(RestartService(it.name, it.process_instance))
     return found
 
 

@@ -73,18 +73,18 @@ async def run_node(paths: DataPaths) -> None:
     log_to_stderr("place")
     release_running()  # Cached now, before an upgrade can replace the files.
     await acquire_instance_lock(paths.actuator, "place", 0.0)
-    papers, founding = NodeCredentials(paths), await wait_for_genesis(paths)
-    charters: Sequence[Genesis] = read_epoch_configs(
-        paths.charters, founding[0], Ed25519Verifier()
+    credentials, bootstrap_config = NodeCredentials(paths), await wait_for_genesis(paths)
+    epoch_configs: Sequence[Genesis] = read_epoch_configs(
+        paths.epoch_configs, bootstrap_config[0], Ed25519Verifier()
     )[1:]
-    hosting = HostedProcesses(papers, SystemClock())
+    hosting = HostedProcesses(credentials, SystemClock())
     evidence = EvidenceRecorder(paths.actuator, SystemClock())
     monitor = MachineMonitor(paths, SystemClock(), evidence)
     try:
         while True:
             # Start over after each fleet change, since the local services may need other executors.
-            charters = await _run_until_fleet_changes(
-                papers, hosting, founding, charters, evidence, monitor
+            epoch_configs = await _run_until_fleet_changes(
+                credentials, hosting, bootstrap_config, epoch_configs, evidence, monitor
             )
     finally:
         await monitor.aclose()
@@ -92,10 +92,10 @@ async def run_node(paths: DataPaths) -> None:
 
 
 async def _run_until_fleet_changes(
-    papers: NodeCredentials,
+    credentials: NodeCredentials,
     hosting: HostedProcesses,
-    founding: tuple[Genesis, Rules, Manifest],
-    charters: Sequence[Genesis],
+    bootstrap_config: tuple[Genesis, Rules, Manifest],
+    epoch_configs: Sequence[Genesis],
     evidence: EvidenceRecorder,
     monitor: MachineMonitor,
 ) -> Sequence[Genesis]:
@@ -103,56 +103,65 @@ async def _run_until_fleet_changes(
 
     Return all cluster configurations after the initial one, so that the caller can start again with them.
     """
-    paths, clock, ordered = papers.paths, SystemClock(), DeferredReporter()
-    place = _node_name_in(charters[-1] if charters else founding[0], papers.known.person)
-    evidence.node, changes = place, ChangeSender(place)
-    async with open_executor(paths, clock, evidence, changes, None, monitor) as hands:
-        executor = SerializedExecutor(hands)
+    paths, clock, ordered = credentials.paths, SystemClock(), DeferredReporter()
+    node = _node_name_in(
+        epoch_configs[-1] if epoch_configs else bootstrap_config[0], credentials.known.person
+    )
+    evidence.node, changes = node, ChangeSender(node)
+    async with open_executor(paths, clock, evidence, changes, None, monitor) as base_executor:
+        executor = SerializedExecutor(base_executor)
         with closing(ActionJournal(paths.actuator / "journal.sqlite")) as journal:
             actuator = Actuator(
-                *(*founding, Ed25519Verifier(), journal, executor, ordered, clock), place=place
+                *(*bootstrap_config, Ed25519Verifier(), journal, executor, ordered, clock),
+                node=node,
             )
-            actuator.resume(charters)
-            bus = await _connect_bus(papers, hosting)
+            actuator.resume(epoch_configs)
+            bus = await _connect_bus(credentials, hosting)
             try:
-                heard = AgentContacts(founding[0].agent_keys(), founding[0].f + 1, clock.unix_ms())
+                contacts = AgentContacts(
+                    bootstrap_config[0].agent_keys(), bootstrap_config[0].f + 1, clock.unix_ms()
+                )
                 await bus.subscribe(
                     "head.*",
-                    lambda subject, _: heard.hear(_agent_in(subject), clock.unix_ms()),
+                    lambda subject, _: contacts.record_contact(_agent_in(subject), clock.unix_ms()),
                 )
                 alone = PartitionedResponder(
-                    paths.actuator / "alone.json", place, heard, executor, ordered
+                    paths.actuator / "alone.json", node, contacts, executor, ordered
                 )
                 actuator.before_action = alone.before_action = evidence.before_action
                 config = partial(config_of, actuator)
                 async with asyncio.TaskGroup() as tasks:
                     mapping = tasks.create_task(
-                        monitor.exchange.run(bus, papers.known.person, papers.signer, config)
+                        monitor.exchange.run(
+                            bus, credentials.known.person, credentials.signer, config
+                        )
                     )
-                    await _work(papers, hosting, actuator, ordered, bus, alone, evidence, changes)
+                    await _work(
+                        credentials, hosting, actuator, ordered, bus, alone, evidence, changes
+                    )
                     mapping.cancel()
             finally:
                 await bus.close()
-    return actuator.constitutions[1:]
+    return actuator.epoch_configs[1:]
 
 
-async def _connect_bus(papers: NodeCredentials, hosting: HostedProcesses) -> NatsBus:
+async def _connect_bus(credentials: NodeCredentials, hosting: HostedProcesses) -> NatsBus:
     """Connect to the bus, first asking the engine for its address, which may have changed."""
-    await hosting.follow(papers.last_welcome)
+    await hosting.follow(credentials.last_welcome)
     while True:
         try:
-            await _fetch_config(papers, hosting)
+            await _fetch_config(credentials, hosting)
         except (EngineUnavailable, Malformed, OSError) as error:
             log.info("engine_not_asked", why=str(error))
         try:
             async with asyncio.timeout(BUS_CONNECT_TIMEOUT_S):
-                return await connect_to_bus(papers.paths, papers.known.person)
+                return await connect_to_bus(credentials.paths, credentials.known.person)
         except TimeoutError:
-            log.warning("bus_not_reached", at=papers.last_welcome.far.urls)
+            log.warning("bus_not_reached", at=credentials.last_welcome.far.urls)
 
 
 async def _fetch_config(
-    papers: NodeCredentials, hosting: HostedProcesses
+    credentials: NodeCredentials, hosting: HostedProcesses
 ) -> tuple[HostedAgent, ...]:
     """Fetch the node's configuration from the engine and apply it.
 
@@ -165,20 +174,20 @@ async def _fetch_config(
     hosted = hosting.hosted
     # Use the epochs in the file. One learnt over the bus is only in memory, and both ``freeze``
     # and a restart without the engine depend on the file.
-    epoch = newest_stored_epoch(papers.paths.charters)
-    welcome = await papers.ask(
+    epoch = newest_stored_epoch(credentials.paths.epoch_configs)
+    welcome = await credentials.ask(
         *(NodeInventory(), SystemClock().unix_ms()),
         known_epoch=epoch,
         hosted=hosted,
         server=hosting.server,
     )
-    papers.take(welcome)
+    credentials.take(welcome)
     await hosting.follow(welcome)
     return hosted
 
 
-def _node_name_in(charter: Genesis, name: AuthorId) -> str:
-    return amendments_of(charter).places.get(name, name)
+def _node_name_in(epoch_config: Genesis, name: AuthorId) -> str:
+    return amendments_of(epoch_config).nodes.get(name, name)
 
 
 def _agent_in(subject: str) -> AgentId:
@@ -186,7 +195,7 @@ def _agent_in(subject: str) -> AgentId:
 
 
 async def _work(
-    papers: NodeCredentials,
+    credentials: NodeCredentials,
     hosting: HostedProcesses,
     actuator: Actuator,
     ordered: DeferredReporter,
@@ -196,14 +205,19 @@ async def _work(
     changes: ChangeSender,
 ) -> None:
     """Publish this node's telemetry, and execute the quorum-signed fixes that arrive over the bus."""
-    paths, name, signer, clock = papers.paths, papers.known.person, papers.signer, SystemClock()
-    settings, genesis = settings_of(paths), actuator.constitutions[0]
+    paths, name, signer, clock = (
+        credentials.paths,
+        credentials.known.person,
+        credentials.signer,
+        SystemClock(),
+    )
+    settings, genesis = settings_of(paths), actuator.epoch_configs[0]
     actuator.bound = binding_digests(settings)
     submitter = Submitter(bus, signer, name, genesis, Ed25519Verifier(), clock)
-    submitter.charters = partial(read_unverified_epoch_proofs, paths.charters)
-    for charter in actuator.constitutions[1:]:
-        submitter.speak_in(charter)
-    submitter.on_charter = lambda began: actuator.begin(began.charter)
+    submitter.epoch_proofs = partial(read_unverified_epoch_proofs, paths.epoch_configs)
+    for epoch_config in actuator.epoch_configs[1:]:
+        submitter.speak_in(epoch_config)
+    submitter.on_epoch_start = lambda began: actuator.begin(began.epoch_config)
     ordered.reached_by(submitter)
     news, eyes = asyncio.Event(), NodeTelemetryReporter(genesis.cluster, name, signer, clock)
     await bus.subscribe("freeze.*", lambda _, raw: _on_freeze_command(actuator, raw))
@@ -220,12 +234,12 @@ async def _work(
         is_shared=settings is None or settings.checks.share_diagnostics,
     )
     work = [
-        responder.run(papers),
+        responder.run(credentials),
         eyes.run(bus),
         evidence.run(bus, name, submitter, lambda: actuator.records_evidence),
         changes.run(bus, name),
         hosting.standby.listen(bus, genesis),
-        _renew(papers, hosting, actuator, submitter, news, alone),
+        _renew(credentials, hosting, actuator, submitter, news, alone),
         publish_node_info(
             bus, genesis.cluster, name, signer, resources, settings.action if settings else ()
         ),
@@ -261,11 +275,11 @@ async def _work(
 
 def _on_freeze_command(actuator: Actuator, raw: bytes) -> None:
     """Pass a freeze or unfreeze command to the actuator, which logs whether it is valid."""
-    actuator.freeze_or_thaw(raw)
+    actuator.freeze_or_unfreeze(raw)
 
 
 async def _renew(
-    papers: NodeCredentials,
+    credentials: NodeCredentials,
     hosting: HostedProcesses,
     actuator: Actuator,
     submitter: Submitter,
@@ -279,13 +293,13 @@ async def _renew(
     obeyed = b""
     while True:
         try:
-            told = await _fetch_config(papers, hosting)
+            reported_agents = await _fetch_config(credentials, hosting)
             alone.is_dismissed = False
-            if papers.follow_names(papers.last_welcome):
+            if credentials.follow_names(credentials.last_welcome):
                 actuator.another_fleet.set()
-            for began in read_unverified_epoch_proofs(papers.paths.charters):
+            for began in read_unverified_epoch_proofs(credentials.paths.epoch_configs):
                 submitter.follow(began)
-            word = papers.last_welcome.word
+            word = credentials.last_welcome.word
             # A refused command is tried again: a clock or a missing epoch may be the reason.
             if word not in (b"", obeyed) and not parse_reply(actuator.catch_up(word)).refused:
                 obeyed = word
@@ -293,13 +307,13 @@ async def _renew(
             # A removed node also gets no messages from agents, but its permits must not apply.
             alone.is_dismissed = isinstance(error, NotAdmitted) or alone.is_dismissed
             log.info("engine_not_asked", why=str(error))
-            told = hosting.hosted
+            reported_agents = hosting.hosted
         due_s = time.monotonic() + RENEW_EVERY_S
         # A hosted agent signs a new claim in each epoch, and the engine needs it at once.
-        while time.monotonic() < due_s and hosting.hosted == told and not news.is_set():
+        while time.monotonic() < due_s and hosting.hosted == reported_agents and not news.is_set():
             with suppress(TimeoutError):
                 async with asyncio.timeout(
-                    CLAIM_POLL_INTERVAL_S if told or hosting.hosted else RENEW_EVERY_S
+                    CLAIM_POLL_INTERVAL_S if reported_agents or hosting.hosted else RENEW_EVERY_S
                 ):
                     await news.wait()
         news.clear()

@@ -88,7 +88,7 @@ class QueryResponder:
         received = deque[str](maxlen=8 * MAX_PENDING)
         async with asyncio.TaskGroup() as tasks:
             while True:
-                pause_s = MIN_POLL_GAP_S
+                delay_s = MIN_POLL_GAP_S
                 try:
                     link = EngineLink(credentials)
                     poll = partial(
@@ -101,11 +101,11 @@ class QueryResponder:
                         received.append(key)
                         tasks.create_task(self._reply(link, key, bytes(queries[key])))
                 except EngineUnavailable, OSError:
-                    pause_s, self.suspects = RETRY_S, ()
+                    delay_s, self.suspects = RETRY_S, ()
                 except (Malformed, KeyFileError, msgspec.DecodeError) as error:
                     log.info("queries_not_fetched", why=str(error))
-                    pause_s, self.suspects = REJECTED_RETRY_S, ()
-                await asyncio.sleep(pause_s)
+                    delay_s, self.suspects = REJECTED_RETRY_S, ()
+                await asyncio.sleep(delay_s)
 
     async def _reply(self, link: EngineLink, key: str, encoded: bytes) -> None:
         packed, error = b"", ""

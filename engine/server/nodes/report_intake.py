@@ -38,7 +38,7 @@ class ReportIntake:
 
     def __init__(
         self,
-        law: Callable[[], tuple[Genesis, Manifest]],
+        effective_policy: Callable[[], tuple[Genesis, Manifest]],
         verifier: Verifier,
         clock: Clock,
         see: Callable[[Observation], None],
@@ -51,7 +51,7 @@ class ReportIntake:
         The given function returns the effective configuration, which determines which node may
         report on which services.
         """
-        self._law = law
+        self._effective_policy = effective_policy
         self._verifier = verifier
         self._clock = clock
         self._see = see
@@ -68,39 +68,39 @@ class ReportIntake:
 
     async def listen(self, bus: Bus) -> None:
         """Subscribe to the nodes' telemetry reports on ``bus``."""
-        await bus.subscribe("seen.*", self._heard)
+        await bus.subscribe("seen.*", self._on_message)
 
     def await_all(self) -> None:
         """Register every node as an expected telemetry source, so that a silent node is noticed."""
         if self._register is None:
             return
-        amendments = amendments_of(self._law()[0])
+        amendments = amendments_of(self._effective_policy()[0])
         # Skip the engine's own reporting key, which belongs to no node.
-        for name in amendments.places.keys() & amendments.posts.keys() - self._sources.keys():
+        for name in amendments.nodes.keys() & amendments.posts.keys() - self._sources.keys():
             self._sources[name] = self._register.add(f"place {name}", REPORT_INTERVAL_MS)
 
     def silent(self) -> tuple[UnreachableNode, ...]:
         """Return the nodes that have been silent for long enough to notify people."""
-        constitution, fleet = self._law()
-        amendments = amendments_of(constitution)
-        hands = {it: amendments.places.get(it, "") for it in amendments.posts}
-        return tuple(self.absences.silent(fleet, hands, self._clock.unix_ms()))
+        epoch_config, fleet = self._effective_policy()
+        amendments = amendments_of(epoch_config)
+        node_names = {it: amendments.nodes.get(it, "") for it in amendments.posts}
+        return tuple(self.absences.silent(fleet, node_names, self._clock.unix_ms()))
 
     def forget_all(self) -> None:
         """Forget which nodes are registered as telemetry sources. Call this after the register is reset."""
         self._sources.clear()
 
-    def _heard(self, _subject: str, payload: bytes) -> None:
-        constitution, fleet = self._law()
+    def _on_message(self, _subject: str, payload: bytes) -> None:
+        epoch_config, fleet = self._effective_policy()
         now_ms = self._clock.unix_ms()
         try:
-            report = read_report(payload, constitution, self._verifier)
+            report = read_report(payload, epoch_config, self._verifier)
             if not self._clocks.is_new(report):
                 return
-            if report.author == ENGINE and self._listener not in amendments_of(constitution).places:
+            if report.author == ENGINE and self._listener not in amendments_of(epoch_config).nodes:
                 return  # Processes on the engine's host observe it directly.
             behind_ms = self._clocks.behind_ms(report, now_ms)
-            seen, records = unpack_report(report, constitution, fleet, behind_ms)
+            seen, records = unpack_report(report, epoch_config, fleet, behind_ms)
         except Malformed as error:
             if str(error) != self._refused:
                 self._refused = str(error)
@@ -110,7 +110,7 @@ class ReportIntake:
             self._see(it)
         for record in records:
             self._remember(record)
-        self.absences.hear(report.author, now_ms)
+        self.absences.record_contact(report.author, now_ms)
         if self.on_report is not None:
             self.on_report(report.author, statuses_in(report))
         self.await_all()

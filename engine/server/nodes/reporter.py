@@ -35,7 +35,7 @@ class NodeTelemetryReporter:
         self._seen: deque[Observation] = deque(maxlen=MAX_REPORT_ITEMS)
         self._records: deque[MetricPoint | TraceSpan] = deque(maxlen=MAX_REPORT_ITEMS)
         self._dropped = 0
-        self._said_ms = 0
+        self._reported_ms = 0
         self._news = asyncio.Event()
 
     def see(self, seen: Observation) -> None:
@@ -73,11 +73,11 @@ class NodeTelemetryReporter:
         The data is split over several reports if it exceeds the maximum message size.
         """
         # Keep report times increasing, even if the clock was set back.
-        self._said_ms = max(self._said_ms + 1, self._clock.unix_ms())
+        self._reported_ms = max(self._reported_ms + 1, self._clock.unix_ms())
         report = NodeTelemetryReport(
             self._cluster,
             self._author,
-            self._said_ms,
+            self._reported_ms,
             encode_observations(seen),
             tuple(it for it in records if isinstance(it, MetricPoint)),
             tuple(it for it in records if isinstance(it, TraceSpan)),

@@ -76,7 +76,7 @@ class NodeTelemetryReport(msgspec.Struct, frozen=True, array_like=True, forbid_u
 
     cluster: Digest
     author: AuthorId
-    said_ms: int
+    reported_ms: int = msgspec.field(name="said_ms")
     """The time of the report by the node's clock. It increases strictly."""
     seen: Annotated[tuple[tuple[int, bytes], ...], msgspec.Meta(max_length=MAX_REPORT_ITEMS)] = ()
     points: Annotated[tuple[MetricPoint, ...], msgspec.Meta(max_length=MAX_REPORT_ITEMS)] = ()
@@ -116,7 +116,7 @@ def signed_report(report: NodeTelemetryReport, signer: Signer) -> bytes:
     return encode(Signed(payload, signer.sign(Domain.REPORT, payload)))
 
 
-def read_report(raw: bytes, constitution: Genesis, verifier: Verifier) -> NodeTelemetryReport:
+def read_report(raw: bytes, epoch_config: Genesis, verifier: Verifier) -> NodeTelemetryReport:
     """Decode a telemetry report, and check that a node of this cluster has signed it.
 
     Raises:
@@ -129,8 +129,8 @@ def read_report(raw: bytes, constitution: Genesis, verifier: Verifier) -> NodeTe
         report = msgspec.msgpack.decode(signed.payload, type=NodeTelemetryReport)
     except (msgspec.DecodeError, RecursionError, UnicodeDecodeError) as error:
         raise Malformed(f"invalid report: {error}") from None
-    post = amendments_of(constitution).posts.get(report.author)
-    if post is None or report.cluster != constitution.cluster:
+    post = amendments_of(epoch_config).posts.get(report.author)
+    if post is None or report.cluster != epoch_config.cluster:
         raise Malformed(f"{report.author[:64]!r} is not a node of this cluster")
     if not verifier.verify(post.public_key, Domain.REPORT, signed.payload, signed.signature):
         raise Malformed("the signature is invalid")
@@ -142,13 +142,13 @@ class NodeClockOffsets:
 
     def __init__(self) -> None:
         self._behind: dict[AuthorId, int] = {}
-        self._said: dict[AuthorId, int] = {}
+        self._reported_ms: dict[AuthorId, int] = {}
 
     def is_new(self, report: NodeTelemetryReport) -> bool:
         """Check whether ``report`` is later than its author's previous one, and record its time if so."""
-        if report.said_ms <= self._said.get(report.author, 0):
+        if report.reported_ms <= self._reported_ms.get(report.author, 0):
             return False
-        self._said[report.author] = report.said_ms
+        self._reported_ms[report.author] = report.reported_ms
         return True
 
     def behind_ms(self, report: NodeTelemetryReport, now_ms: int) -> int:
@@ -157,7 +157,7 @@ class NodeClockOffsets:
         ``now_ms`` is when the report arrived. The smallest observed clock difference is the best
         estimate, because network delay only adds to it.
         """
-        behind = now_ms - report.said_ms
+        behind = now_ms - report.reported_ms
         known = self._behind.get(report.author, behind)
         if behind < known or behind > known + JUMP_MS:
             known = behind
@@ -166,7 +166,7 @@ class NodeClockOffsets:
 
 
 def unpack_report(
-    report: NodeTelemetryReport, constitution: Genesis, fleet: Manifest, behind_ms: int
+    report: NodeTelemetryReport, epoch_config: Genesis, fleet: Manifest, behind_ms: int
 ) -> tuple[list[Observation], list[MetricPoint | TraceSpan]]:
     """Return the observations, metric samples and spans in a node's report, converted to the local clock.
 
@@ -175,24 +175,24 @@ def unpack_report(
     Raises:
         Malformed: An observation cannot be decoded.
     """
-    place = amendments_of(constitution).places.get(report.author, "")
-    is_known = place or report.author == ENGINE
-    here = set(fleet.services_on(place) if is_known else ())
+    node = amendments_of(epoch_config).nodes.get(report.author, "")
+    is_known = node or report.author == ENGINE
+    here = set(fleet.services_on(node) if is_known else ())
     reported = list(_observations(report.seen))
     # Clamp future times, which would make all other sources' data look out of date.
     seen = [
         moved
         for it in reported
-        if (moved := _if_local(it, here, min(it.at_ms, report.said_ms) + behind_ms)) is not None
+        if (moved := _if_local(it, here, min(it.at_ms, report.reported_ms) + behind_ms)) is not None
     ]
     seen += [
-        _checks_of_node(it, place, here, min(it.at_ms, report.said_ms) + behind_ms)
+        _checks_of_node(it, node, here, min(it.at_ms, report.reported_ms) + behind_ms)
         for it in reported
         if is_known and isinstance(it, ChecksObservation)
     ]
     seen += [
         ChangesObservation(
-            min(it.at_ms, report.said_ms) + behind_ms, _changes_of_node(it.report, place, here)
+            min(it.at_ms, report.reported_ms) + behind_ms, _changes_of_node(it.report, node, here)
         )
         for it in reported
         if is_known and isinstance(it, ChangesObservation)
@@ -208,12 +208,12 @@ def unpack_report(
         # This mark names no service. Without it, the engine's metrics and spans would count as
         # first-hand even if they were sent with the shared token.
         seen += [
-            RelayMarker(min(it.at_ms, report.said_ms) + behind_ms, "", "")
+            RelayMarker(min(it.at_ms, report.reported_ms) + behind_ms, "", "")
             for it in reported
             if isinstance(it, RelayMarker) and not it.callee
         ]
     records: tuple[MetricPoint | TraceSpan, ...] = (*report.points, *report.spans)
-    return seen, [*_records(records, here, report.said_ms / 1_000, behind_ms / 1_000)]
+    return seen, [*_records(records, here, report.reported_ms / 1_000, behind_ms / 1_000)]
 
 
 def statuses_in(report: NodeTelemetryReport) -> list[StatusObservation]:
@@ -226,14 +226,14 @@ def statuses_in(report: NodeTelemetryReport) -> list[StatusObservation]:
     return [it for it in _observations(frames) if isinstance(it, StatusObservation)]
 
 
-def without_moved(seen: Observation, fleet: Manifest, place: str) -> Observation:
+def without_moved(seen: Observation, fleet: Manifest, node: str) -> Observation:
     """Return a node's observation without the status of services that are assigned to other nodes.
 
     The stopped old copy of a moved service would otherwise make the service look dead.
     """
     if not isinstance(seen, StatusObservation):
         return seen
-    away = {it.name for it in fleet.service if it.place != place}
+    away = {it.name for it in fleet.service if it.node != node}
     if not away:
         return seen
     left = tuple(it for it in seen.status.services if it.name not in away)
@@ -343,8 +343,8 @@ def _changes_of_node(report: ChangeReport, node: str, here: set[str]) -> ChangeR
 
 
 def _records(
-    records: Iterable[MetricPoint | TraceSpan], here: set[str], said_s: float, behind_s: float
+    records: Iterable[MetricPoint | TraceSpan], here: set[str], reported_s: float, behind_s: float
 ) -> Iterator[MetricPoint | TraceSpan]:
     for it in records:
         if it.service in here:
-            yield msgspec.structs.replace(it, t=min(it.t, said_s) + behind_s)
+            yield msgspec.structs.replace(it, t=min(it.t, reported_s) + behind_s)

@@ -51,8 +51,8 @@ log = structlog.get_logger()
 class StandbyRole:
     """Runs the standby notifier while the engine names this node, and publishes the node's witness reports."""
 
-    def __init__(self, papers: NodeCredentials, clock: Clock) -> None:
-        self._papers, self._clock = papers, clock
+    def __init__(self, credentials: NodeCredentials, clock: Clock) -> None:
+        self._credentials, self._clock = credentials, clock
         self._has_standby = False
         self._engine_ms: int | None = None
         self._standby: _Standby | None = None
@@ -62,11 +62,11 @@ class StandbyRole:
     async def follow(self, standby: str) -> None:
         """Start the standby notifier if ``standby`` names this node. Otherwise stop it and delete its secrets."""
         self._has_standby = bool(standby)
-        if standby != self._papers.known.person:
+        if standby != self._credentials.known.person:
             await self.stop()
-            shutil.rmtree(self._papers.standby_directory, ignore_errors=True)
+            shutil.rmtree(self._credentials.standby_directory, ignore_errors=True)
         elif self._task is None or self._task.done():
-            self._standby = _Standby(self._papers, self._clock, self._has_quorum)
+            self._standby = _Standby(self._credentials, self._clock, self._has_quorum)
             self._task = asyncio.create_task(self._standby.run())
 
     async def stop(self) -> None:
@@ -78,7 +78,7 @@ class StandbyRole:
 
     async def listen(self, bus: Bus, genesis: Genesis) -> None:
         """Follow the engine's messages on ``bus``, and publish whether they arrive, until cancelled."""
-        name = self._papers.known.person
+        name = self._credentials.known.person
         await bus.subscribe("trouble.*", self._on_engine)
         # An engine of an older release names no standby, and its bus rejects the subject.
         while not self._has_standby:  # noqa: ASYNC110
@@ -101,7 +101,9 @@ class StandbyRole:
 
     def _on_agent(self, subject: str, _payload: bytes) -> None:
         if self._agents is not None:
-            self._agents.hear(AgentId(AuthorId(subject.partition(".")[2])), self._now_ms())
+            self._agents.record_contact(
+                AgentId(AuthorId(subject.partition(".")[2])), self._now_ms()
+            )
 
     def _on_engine(self, _subject: str, _payload: bytes) -> None:
         self._engine_ms = self._now_ms()
@@ -110,7 +112,7 @@ class StandbyRole:
 
     def _on_witness(self, subject: str, payload: bytes) -> None:
         node = subject.partition(".")[2]
-        if self._standby is None or node == self._papers.known.person:
+        if self._standby is None or node == self._credentials.known.person:
             return
         if payload == _IN_CONTACT:
             self._standby.detector.engine_contact(self._now_ms())
@@ -122,10 +124,10 @@ class _Standby:
     """The standby notifier's tasks: fetch its settings, detect an outage and send the page."""
 
     def __init__(
-        self, papers: NodeCredentials, clock: Clock, has_quorum: Callable[[], bool]
+        self, credentials: NodeCredentials, clock: Clock, has_quorum: Callable[[], bool]
     ) -> None:
-        self._papers, self._clock, self._has_quorum = papers, clock, has_quorum
-        self._directory = papers.standby_directory
+        self._credentials, self._clock, self._has_quorum = credentials, clock, has_quorum
+        self._directory = credentials.standby_directory
         self._settings = _read(self._directory / "settings.json", StandbySettings)
         self._saved = _read(self._directory / "outages.json", tuple[EngineOutage, ...]) or ()
         self.detector = StandbyDetector(self._saved, self._now_ms())
@@ -156,14 +158,14 @@ class _Standby:
     async def _report(self) -> None:
         """Send the outages to the engine and take the current settings, until this node is removed."""
         while True:
-            known, settings = self._papers.known, self._settings
+            known, settings = self._credentials.known, self._settings
             report = StandbyReport(
                 *(known.cluster, known.person, self._clock.unix_ms()),
                 can_page=settings is not None and settings.channels.can_page,
                 outages=tuple(self.detector.outages),
             )
             try:
-                received = await self._papers.report_standby(report)
+                received = await self._credentials.report_standby(report)
                 self.detector.engine_contact(self._now_ms())
                 if received != settings:
                     self._store(received)
@@ -194,7 +196,7 @@ class _Standby:
 
     async def _host_responds(self) -> bool:
         """Check whether the engine's host accepts or refuses a connection to the engine's port."""
-        address = urlsplit(self._papers.known.url)
+        address = urlsplit(self._credentials.known.url)
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT_S):
                 _, writer = await asyncio.open_connection(address.hostname, address.port)
@@ -224,7 +226,7 @@ class _Standby:
     def _status(self, settings: StandbySettings, sender: str) -> EngineStatusReport:
         newest = self.detector.outages[-1] if self.detector.outages else None
         return standby_status(
-            *(newest, settings, self._papers.known.person, sender, self._clock.unix_ms()),
+            *(newest, settings, self._credentials.known.person, sender, self._clock.unix_ms()),
             has_quorum=self._has_quorum(),
         )
 

@@ -45,11 +45,11 @@ class EngineWatch:
 
     def __init__(self, paths: DataPaths, clock: Clock) -> None:
         self._paths, self._clock = paths, clock
-        self._stopped_ms = read_exits(paths.teller, "engine").stopped_ms
+        self._stopped_ms = read_exits(paths.notifier_dir, "engine").stopped_ms
         self._services: dict[str, WatchedService] = {}
         self._pids: dict[str, int] = {}
         """The last process of each service that was seen running."""
-        self._heard_ms: int | None = None
+        self._last_seen_ms: int | None = None
         self._is_catching_up = False
         self._actuator_ms = self._now_ms()
         """When the actuator last responded or was not needed."""
@@ -61,9 +61,9 @@ class EngineWatch:
         self.assumed_report = _assumed_report(paths, clock.unix_ms())
         """The status that takes the place of the engine's until its first report."""
 
-    def hear(self, report: EngineStatusReport) -> None:
+    def receive(self, report: EngineStatusReport) -> None:
         """Take the engine's view of the services."""
-        self._heard_ms, self._is_catching_up = self._now_ms(), report.is_catching_up
+        self._last_seen_ms, self._is_catching_up = self._now_ms(), report.is_catching_up
         self._services = {it.name: it for it in report.services}
 
     async def run(self) -> None:
@@ -75,7 +75,7 @@ class EngineWatch:
     async def poll(self) -> None:
         """Update ``observed``."""
         now_ms = self._now_ms()
-        is_silent = self._heard_ms is None or now_ms - self._heard_ms >= ENGINE_SILENCE_MS
+        is_silent = self._last_seen_ms is None or now_ms - self._last_seen_ms >= ENGINE_SILENCE_MS
         unread = {it.name for it in self._services.values() if it.is_unread}
         status = await self._ask_actuator() if is_silent or unread or self._is_catching_up else None
         if status is not None or not unread:
@@ -89,7 +89,7 @@ class EngineWatch:
         if now_ms - self._tested_ms >= RESOURCE_TEST_INTERVAL_MS:
             self._tested_ms = now_ms
             self._shortage = (
-                _disk_problem(self._paths.teller, is_silent=is_silent) or _pid_problem()
+                _disk_problem(self._paths.notifier_dir, is_silent=is_silent) or _pid_problem()
             )
         is_lost = now_ms - self._actuator_ms >= ACTUATOR_SILENCE_MS and not is_silent
         self.observed = Observed(
@@ -100,7 +100,7 @@ class EngineWatch:
         )
 
     def _restart_loop(self) -> str:
-        records = read_all_exits(self._paths.teller)
+        records = read_all_exits(self._paths.notifier_dir)
         if "engine" in records and records["engine"].stopped_ms > self._stopped_ms:
             self.is_engine_stopped = True
         # The other processes end with the engine, so its loop comes first.
@@ -138,7 +138,7 @@ class EngineWatch:
         read = _watched(status) if status is not None else {}
         for name, service in read.items():
             # The engine leaves out a muted service.
-            if name in self._services or self._heard_ms is None:
+            if name in self._services or self._last_seen_ms is None:
                 self._services[name] = service
         return set(read)
 
@@ -174,16 +174,16 @@ def _is_running(pid: int) -> bool:
     return read_process_state(pid) not in (None, "Z", "X")
 
 
-def _disk_problem(folder: Path, *, is_silent: bool) -> str:
+def _disk_problem(directory: Path, *, is_silent: bool) -> str:
     """Return why the data cannot be written. A full disk is left to the engine, unless that is silent."""
     try:
-        if is_silent and free_bytes(folder) < MIN_FREE_BYTES:
-            return f"the disk of {folder.parent} is full"
+        if is_silent and free_bytes(directory) < MIN_FREE_BYTES:
+            return f"the disk of {directory.parent} is full"
         # A file system that has failed may still be mounted as writable.
-        tempfile.TemporaryFile(dir=folder).close()
+        tempfile.TemporaryFile(dir=directory).close()
     except OSError as error:
         if error.errno in (errno.EROFS, errno.EIO):
-            return f"the disk of {folder.parent} cannot be written ({error.strerror})"
+            return f"the disk of {directory.parent} cannot be written ({error.strerror})"
     return ""
 
 

@@ -107,7 +107,7 @@ def write_notifier_config(paths: DataPaths, orders: NotifierProcessConfig) -> No
     with suppress(Malformed):
         if read_notifier_config(paths) == orders:
             return  # The disk may be full.
-    write_child_config(paths.teller_orders, orders)
+    write_child_config(paths.notifier_config, orders)
 
 
 def read_notifier_config(paths: DataPaths) -> NotifierProcessConfig:
@@ -116,7 +116,7 @@ def read_notifier_config(paths: DataPaths) -> NotifierProcessConfig:
     Raises:
         Malformed: The file is missing or invalid.
     """
-    return read_child_config(paths.teller_orders, NotifierProcessConfig)
+    return read_child_config(paths.notifier_config, NotifierProcessConfig)
 
 
 async def run_notifier(paths: DataPaths) -> None:
@@ -129,9 +129,9 @@ async def run_notifier(paths: DataPaths) -> None:
         Malformed: Another notifier is running, or a file is invalid.
     """
     # Allow only one notifier, because two would send everything twice.
-    await init_locked_process(paths.teller, "teller")
+    await init_locked_process(paths.notifier_dir, "teller")
     # systemd starts the notifier without a channel too.
-    while not paths.teller_orders.exists():  # noqa: ASYNC110
+    while not paths.notifier_config.exists():  # noqa: ASYNC110
         await asyncio.sleep(ENGINE_POLL_INTERVAL_S)
     orders = read_notifier_config(paths)
     try:
@@ -141,11 +141,13 @@ async def run_notifier(paths: DataPaths) -> None:
     await AWS_SECRETS.prefetch(*SECRET_VARIABLES, timeout_s=SECRETS_WAIT_S)
     clock = SystemClock()
     watch = EngineWatch(paths, clock)
-    with closing(open_journal(paths.teller_journal)) as journal:
+    with closing(open_journal(paths.notifier_journal)) as journal:
         async with http_session() as session, asyncio.TaskGroup() as tasks:
-            teller = Notifier(paths, orders, _load_key(paths), journal, session, clock, watch=watch)
+            notifier = Notifier(
+                paths, orders, _load_key(paths), journal, session, clock, watch=watch
+            )
             current_scheduler().allow_idle()
-            running = tasks.create_task(teller.run())
+            running = tasks.create_task(notifier.run())
             await _until_outdated(paths, orders, watch)
             running.cancel()
 
@@ -153,7 +155,7 @@ async def run_notifier(paths: DataPaths) -> None:
 def _load_key(paths: DataPaths) -> Signer:
     """Return the notifier's key, or else a temporary one. Only the ledger's records need the real one."""
     try:
-        return Ed25519Signer.load_or_create(paths.teller / "key")
+        return Ed25519Signer.load_or_create(paths.notifier_dir / "key")
     except (KeyFileError, OSError) as error:
         log.error("key_not_used", why=str(error))
         return Ed25519Signer.from_seed(os.urandom(32))
@@ -162,7 +164,7 @@ def _load_key(paths: DataPaths) -> Signer:
 async def _until_outdated(
     paths: DataPaths, orders: NotifierProcessConfig, watch: EngineWatch
 ) -> None:
-    while not watch.is_engine_stopped and paths.teller_orders.exists():
+    while not watch.is_engine_stopped and paths.notifier_config.exists():
         with suppress(Malformed):
             if read_notifier_config(paths) != orders:
                 return
@@ -179,7 +181,7 @@ async def until_replaced(paths: DataPaths, engine_pid: int = 0) -> None:
         await asyncio.sleep(ENGINE_POLL_INTERVAL_S)
         holders.append(pid := lock_holder_pid(paths.engine))
         is_replaced = pid not in (0, engine_pid) and holders.count(pid) == NEW_ENGINE_POLLS
-        if is_replaced or not paths.teller.exists():
+        if is_replaced or not paths.notifier_dir.exists():
             return
 
 
@@ -206,70 +208,74 @@ class Notifier:
         self._signer = signer
         self._journal = journal
         self._clock = clock
-        self._tell = tell = orders.tell or NotifyConfig()
-        secrets = secrets or ReferencedSecrets(tell.secrets)
+        self._notify_config = notify = orders.notify or NotifyConfig()
+        secrets = secrets or ReferencedSecrets(notify.secrets)
         self._watch = watch
         hosts = partial(channel_hosts, orders, secrets)
-        self._addresses = AddressBook(paths.teller / "addresses.json", hosts, clock)
+        self._addresses = AddressBook(paths.notifier_dir / "addresses.json", hosts, clock)
         crew = list(
-            build_channels(tell, secrets, session, clock, journal.newest_receipt, orders.handover)
+            build_channels(notify, secrets, session, clock, journal.newest_receipt, orders.handover)
         )
         self.senders = {
-            it.member.name: Sender(it.member.name, it.way, journal, clock, it.gap_s, self._called)
+            it.member.name: Sender(
+                it.member.name, it.channel, journal, clock, it.gap_s, self._called
+            )
             for it in crew
         }
         self._startup_check = StartupCheck(
             os.environ.get(TEST_VARIABLE, ""),
-            build_channels(tell, secrets, session, clock),
-            paths.teller / "channel_tests.json",
+            build_channels(notify, secrets, session, clock),
+            paths.notifier_dir / "channel_tests.json",
             clock,
         )
         self._dispatcher = self._go_on([it.member for it in crew])
         self._persons = {it.member.name: it.member.person for it in crew}
         self._to = {it.member.name: it.member.to for it in crew}
-        self._told_once = {it.member.name for it in crew if it.member.habit is DeliveryMode.ONCE}
-        self._told_before = previously_delivered_alarms(paths.engine / "handover.jsonl")
+        self._send_once_channels = {
+            it.member.name for it in crew if it.member.delivery_mode is DeliveryMode.ONCE
+        }
+        self._previously_delivered = previously_delivered_alarms(paths.engine / "handover.jsonl")
         self.pages = None
-        if tell.public_url:
-            self.pages = IncidentWebPages(tell, paths.links_key, journal, self.take, clock, paths)
+        if notify.public_url:
+            self.pages = IncidentWebPages(notify, paths.links_key, journal, self.take, clock, paths)
         self._situation = watch.assumed_report if watch is not None else None
         self._has_report = asyncio.Event()
-        self._heard_ms = self._monotonic_ms()
+        self._last_seen_ms = self._monotonic_ms()
         self._knows_messages = False
         self._early: deque[NotificationResponse] = deque(maxlen=MAX_EARLY_RESPONSES)
-        self._heartbeat = Heartbeat(secrets, session) if tell.heartbeat else None
+        self._heartbeat = Heartbeat(secrets, session) if notify.heartbeat else None
         self._questions: SlackQuestionHandler | None = None
         self._ears: dict[str, _ResponseSource] = {}
         """The response listener of each channel, by channel name."""
         self._with_warnings: list[TelegramResponseListener | DiscordChannel] = []
         for one in crew:
-            if isinstance(one.way, SlackChannel) and _has_secret(secrets, "slack-app-token"):
-                asking, has_model = AskRunner(paths.private), paths.scribe_socket.exists
+            if isinstance(one.channel, SlackChannel) and _has_secret(secrets, "slack-app-token"):
+                ask_runner, has_model = AskRunner(paths.private), paths.llm_worker_socket.exists
                 self._questions = SlackQuestionHandler(
-                    one.way, asking, self.incident_at, has_model, clock
+                    one.channel, ask_runner, self.incident_at, has_model, clock
                 )
-                clicks = SlackClicks(one.way, session, self.take, self._questions.take)
+                clicks = SlackClicks(one.channel, session, self.take, self._questions.take)
                 self._ears["Slack"] = clicks
-            elif isinstance(one.way, TelegramChannel):
-                message_at = partial(journal.standing_below, "telegram")
+            elif isinstance(one.channel, TelegramChannel):
+                message_at = partial(journal.notification_for_message, "telegram")
                 self._ears["Telegram"] = telegram = TelegramResponseListener(
-                    one.way, self.take, message_at
+                    one.channel, self.take, message_at
                 )
                 self._with_warnings.append(telegram)
-            elif isinstance(one.way, DiscordChannel):
-                self._ears["Discord"] = DiscordClicks(one.way, secrets, session, self.take)
-                self._with_warnings.append(one.way)
+            elif isinstance(one.channel, DiscordChannel):
+                self._ears["Discord"] = DiscordClicks(one.channel, secrets, session, self.take)
+                self._with_warnings.append(one.channel)
         if "pagerduty" in self.senders and _has_secret(secrets, "pagerduty-api-token"):
-            answers = PagerDutyResponsePoller(tell, secrets, session, self._alerts, self.take)
+            answers = PagerDutyResponsePoller(notify, secrets, session, self._alerts, self.take)
             self._ears["PagerDuty"] = answers
 
     def _go_on(self, members: list[ChannelProfile]) -> Dispatcher:
         try:
-            return Dispatcher(self._tell, members, self._journal.state)
+            return Dispatcher(self._notify_config, members, self._journal.state)
         except Malformed as error:
             # Notification names are deterministic, so the channels still recognize the open ones.
             log.warning("memory_not_used", why=str(error))
-            return Dispatcher(self._tell, members)
+            return Dispatcher(self._notify_config, members)
 
     async def run(self) -> None:
         """Serve the engine's socket, dispatch and send notifications until cancelled."""
@@ -277,7 +283,7 @@ class Notifier:
             await self._run_tasks()
 
     async def _serve_engine(self) -> None:
-        async with serve_engine(self._paths.teller_socket, self.hear):
+        async with serve_engine(self._paths.notifier_socket, self.receive):
             await asyncio.Event().wait()
 
     async def _run_tasks(self) -> None:
@@ -301,37 +307,39 @@ class Notifier:
             if self._questions is not None:
                 tasks.create_task(_keep_restarting(self._questions.run))
             if self._heartbeat is not None:
-                tasks.create_task(_keep_restarting(partial(self._heartbeat.run, self._is_well)))
+                tasks.create_task(_keep_restarting(partial(self._heartbeat.run, self._is_healthy)))
 
     # --- engine status ----------------------------------------------------------------------------
 
-    def hear(self, situation: EngineStatusReport) -> NotifierReply:
+    def receive(self, situation: EngineStatusReport) -> NotifierReply:
         """Store the engine's status report, and return the notifier's reply.
 
         The reply holds warnings for the UI, and people's responses to submit to the ledger.
         """
         situation = situation.without_history(self._situation)
-        self._situation, self._heard_ms = situation, self._monotonic_ms()
+        self._situation, self._last_seen_ms = situation, self._monotonic_ms()
         self._has_report.set()
         if self._watch is not None:
-            self._watch.hear(situation)
-        said = self._dispatcher.say(situation, self._signer, self._clock.unix_ms())
-        return NotifierReply(self.notices, said, self._startup_check.results)
+            self._watch.receive(situation)
+        submissions = self._dispatcher.due_submissions(
+            situation, self._signer, self._clock.unix_ms()
+        )
+        return NotifierReply(self.notices, submissions, self._startup_check.results)
 
     @property
     def notices(self) -> tuple[str, ...]:
         """The notifier's status messages, such as delivery failures, that every UI client must show."""
-        zone, found = zone_of(self._tell), []
+        zone, found = zone_of(self._notify_config), []
         for name, sender in self.senders.items():
-            if sender.stuck_ms and name not in self._told_once:
+            if sender.stuck_ms and name not in self._send_once_channels:
                 since = time_of_day(sender.stuck_ms, zone)
                 found.append(f"{FAILING_CHANNEL} {name} have FAILED since {since}: {sender.why}")
         if self._dispatcher.passed_over:
-            steps = self._tell.steps
-            ways = ", ".join(
+            steps = self._notify_config.steps
+            failed_channels = ", ".join(
                 dict.fromkeys(steps[it].by for it in sorted(self._dispatcher.passed_over))
             )
-            found.append(f"paging via {ways} failed, so the next step was paged instead")
+            found.append(f"paging via {failed_channels} failed, so the next step was paged instead")
         if self._heartbeat is not None and self._heartbeat.why:
             found.append(f"the heartbeat failed: {self._heartbeat.why}")
         found += [
@@ -354,7 +362,10 @@ class Notifier:
 
     def _of_handover(self) -> tuple[str, ...]:
         """Return a UI notice on whether the newest alarm reached the ``[handover]`` command or webhook."""
-        senders, situation = [self.senders[it] for it in sorted(self._told_once)], self._situation
+        senders, situation = (
+            [self.senders[it] for it in sorted(self._send_once_channels)],
+            self._situation,
+        )
         alarms = (*situation.alarms, *self._dispatcher.alarms) if situation is not None else ()
         if situation is None or not senders or not alarms:
             return ()
@@ -362,8 +373,10 @@ class Notifier:
         if why := "; ".join(it.why for it in senders if it.why):
             return (f"{newest.id}: {FAILING_HANDOVER}: {why}",)
         message = message_of(newest, situation.fleet, situation.cluster)
-        is_told = newest.id in self._told_before or all(it.has(message) for it in senders)
-        return (f"{newest.id}: escalation delivered",) if is_told else ()
+        is_delivered = newest.id in self._previously_delivered or all(
+            it.has(message) for it in senders
+        )
+        return (f"{newest.id}: escalation delivered",) if is_delivered else ()
 
     def _monotonic_ms(self) -> int:
         return self._clock.monotonic_ns() // 1_000_000
@@ -377,7 +390,7 @@ class Notifier:
             self.think()
             self._has_report.clear()  # The external monitor reports to itself while it thinks.
             if [*self._dispatcher.messages] != before or (
-                self._situation and self._situation.troubles
+                self._situation and self._situation.problems
             ):
                 scheduler.keep_active()
             await scheduler.wait(self._has_report, DISPATCH_INTERVAL_S, IDLE_DISPATCH_INTERVAL_S)
@@ -389,10 +402,10 @@ class Notifier:
         now_ms, monotonic_ms = self._clock.unix_ms(), self._monotonic_ms()
         wanted = self._dispatcher.step(
             self._situation,
-            monotonic_ms - self._heard_ms,
+            monotonic_ms - self._last_seen_ms,
             now_ms,
             monotonic_ms,
-            self._journal.standing(),
+            self._journal.open_notifications(),
             lambda channel, message: self.senders[channel].page_state(message),
             self._watch.observed if self._watch is not None else NOTHING_OBSERVED,
         )
@@ -408,31 +421,31 @@ class Notifier:
             for answer in early:
                 self.pages.answer(answer)
         for name, rows in wanted.items():
-            if name in self._told_once:
+            if name in self._send_once_channels:
                 if not self._situation.is_assumed:
                     self._journal.let_go(name, but={it.name for it, _ in rows})
-                letters = [
+                notifications = [
                     DesiredNotification(it, how)
                     for it, how in rows
-                    if it.alarm and it.alarm.id not in self._told_before
+                    if it.alarm and it.alarm.id not in self._previously_delivered
                 ]
             else:
-                letters = [
+                notifications = [
                     DesiredNotification(self._linked(it, self._persons[name]), how)
                     for it, how in rows
                 ]
-            self.senders[name].want(letters)
+            self.senders[name].want(notifications)
 
     def _linked(self, message: NotificationMessage, person: str) -> NotificationMessage:
         if self.pages is None or message.warnings or message.is_notice:
             return message
         return self.pages.linked(message, person)
 
-    def _called(self, way: str, message: NotificationMessage) -> None:
-        if self._situation is not None and way not in self._told_once:
-            self._dispatcher.called(way, message, self._situation, self._clock.unix_ms())
+    def _called(self, channel: str, message: NotificationMessage) -> None:
+        if self._situation is not None and channel not in self._send_once_channels:
+            self._dispatcher.called(channel, message, self._situation, self._clock.unix_ms())
             if self.pages is not None:
-                self.pages.call(way, message, self._to[way])
+                self.pages.call(channel, message, self._to[channel])
             # Save immediately, because the page will not be sent again just to be recorded.
             self._journal.keep(self._dispatcher.state)
 
@@ -444,19 +457,19 @@ class Notifier:
         elif self._dispatcher.take(answer, self._clock.unix_ms()):
             if self.pages is not None:
                 self.pages.answer(answer)
-            log.info("answered", way=answer.way, message=answer.message, note=bool(answer.text))
+            log.info("answered", way=answer.channel, message=answer.message, note=bool(answer.text))
             self.think()
 
-    def incident_at(self, place: str) -> str:
+    def incident_at(self, message_ts: str) -> str:
         """Return the number of the incident that a Slack message reports, given the message's timestamp."""
-        message = self._journal.standing_below("slack", place)
+        message = self._journal.notification_for_message("slack", message_ts)
         return self._dispatcher.incident_of(message).rpartition("#")[2]
 
     def _alerts(self) -> dict[str, str]:
-        standing = self._journal.standing_at("pagerduty")
-        return {name: receipt.get("key", name) for name, receipt in standing.items()}
+        open_receipts = self._journal.open_on_channel("pagerduty")
+        return {name: receipt.get("key", name) for name, receipt in open_receipts.items()}
 
-    def _is_well(self) -> bool:
+    def _is_healthy(self) -> bool:
         """Check whether the system is healthy enough to send a heartbeat.
 
         The agents must have a quorum, the engine must be reporting, no alarm about the swarm may be
@@ -464,6 +477,6 @@ class Notifier:
         """
         if self._situation is None or self._dispatcher.alarms:
             return False
-        silent_ms = self._monotonic_ms() - self._heard_ms
+        silent_ms = self._monotonic_ms() - self._last_seen_ms
         stuck = any(it.is_page_stuck for it in self.senders.values())
         return self._situation.ready and silent_ms < ENGINE_SILENCE_MS and not stuck

@@ -34,15 +34,15 @@ class CommandOutcomeTracker:
         self._replay = replay
         self._fates: dict[CommandId, OperatorCommandOutcome] = {}
 
-    def followed(self, happenings: Sequence[StateEvent]) -> None:
+    def followed(self, events: Sequence[StateEvent]) -> None:
         """Record whether each operator command in the newest ledger entry was accepted or rejected."""
-        for happening in happenings:
-            command = getattr(happening.operation, "command", None)
+        for event in events:
+            command = getattr(event.operation, "command", None)
             # Later events also name the command, but only the first says whether it was accepted.
             if command is not None and command not in self._fates:
-                objection = happening.note if happening.kind == "ignored" else ""
+                objection = event.note if event.kind == "ignored" else ""
                 self._fates[command] = OperatorCommandOutcome(
-                    self._replay.council.genesis.epoch, objection
+                    self._replay.state_machine.genesis.epoch, objection
                 )
         while len(self._fates) > MAX_OUTCOMES:
             del self._fates[next(iter(self._fates))]
@@ -51,7 +51,7 @@ class CommandOutcomeTracker:
         """Return the outcome of ``command``, or None if it is not among the ledger's recent commands."""
         return self._fates.get(command)
 
-    def standing(
+    def policy_status(
         self,
         command: CommandId,
         older: Sequence[AgentId],
@@ -60,33 +60,39 @@ class CommandOutcomeTracker:
         has_upgrade_backup: bool = False,
     ) -> str:
         """Return the effective configuration and the outcome of ``command``, as JSON."""
-        council, epochs = self._replay.council, self._replay.epochs
+        state_machine, epochs = self._replay.state_machine, self._replay.epochs
         fate = self._fates.get(command)
-        amendments = amendments_of(council.genesis)
-        ordered, duties = amendments.fleet, amendments.duties
-        standing = ClusterConfigStatus(
-            epoch=council.genesis.epoch,
+        amendments = amendments_of(state_machine.genesis)
+        ordered, roles = amendments.fleet, amendments.roles
+        status = ClusterConfigStatus(
+            epoch=state_machine.genesis.epoch,
             executed=epochs.head[0],
             boundary=epochs.boundary or 0,
-            fold=council.law.fold,
-            fleet=council.manifest,
-            paused={name: timed.order.until_ms for name, timed in council.planned.items()},
+            format_version=state_machine.effective_policy.format_version,
+            fleet=state_machine.manifest,
+            maintenance_until_ms={
+                name: timed.order.until_ms for name, timed in state_machine.planned.items()
+            },
             older=tuple(older),
             answered=fate is not None,
             objection=fate.objection if fate else "",
             ordered_in=fate.epoch if fate else None,
-            policy=council.rules.in_words(),
+            policy=state_machine.rules.in_words(),
             results=newest_results(
-                (it for it in council.memory if it.incident not in council.probation),
+                (it for it in state_machine.memory if it.incident not in state_machine.probation),
                 REQUIRED_SUCCESSES,
-                council.law,
+                state_machine.effective_policy,
             ),
-            catalogue=encode(council.law.catalogue),
-            founding=b"" if ordered is not None else encode(council.founding.fleet),
-            people={it: duties.get(it, OperatorRole.GOVERN) for it in council.genesis.operators},
+            catalogue=encode(state_machine.effective_policy.catalogue),
+            bootstrap_fleet=b""
+            if ordered is not None
+            else encode(state_machine.bootstrap_policy.fleet),
+            people={
+                it: roles.get(it, OperatorRole.GOVERN) for it in state_machine.genesis.operators
+            },
             invited={name: it.until_ms for name, it in amendments.invitations.items()},
-            agents={it: amendments.places.get(it, "") for it in council.genesis.agent_keys()},
-            posts={name: amendments.places.get(name, "") for name in amendments.posts},
+            agents={it: amendments.nodes.get(it, "") for it in state_machine.genesis.agent_keys()},
+            posts={name: amendments.nodes.get(name, "") for name in amendments.posts},
             issuers=amendments.issuers,
             join_tokens=amendments.join_tokens,
             devices={
@@ -96,11 +102,11 @@ class CommandOutcomeTracker:
             clients=amendments.clients,
             settings_digest=settings_digest,
             has_upgrade_backup=has_upgrade_backup,
-            has_upgrade_quorum=council.genesis.n - len(older) >= council.genesis.quorum,
+            has_upgrade_quorum=state_machine.genesis.n - len(older) >= state_machine.genesis.quorum,
             node_keys={
                 name: it.public_key
                 for name, it in amendments.posts.items()
-                if it.post is EnrolledRole.HANDS
+                if it.post is EnrolledRole.EXECUTOR
             },
         )
-        return msgspec.json.encode(standing).decode()
+        return msgspec.json.encode(status).decode()

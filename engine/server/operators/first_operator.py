@@ -34,7 +34,7 @@ class FirstOperator:
     def __init__(
         self,
         paths: DataPaths,
-        council: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         named: Mapping[AuthorId, bytes],
         clock: Clock,
         relay: Callable[[Submission, bytes], str],
@@ -44,7 +44,7 @@ class FirstOperator:
         The given callback submits a command to the agents.
         """
         self._paths = paths
-        self._council = council
+        self._state_machine = state_machine
         self._named = named
         self._clock = clock
         self._relay = relay
@@ -66,26 +66,26 @@ class FirstOperator:
         return SocketReply(format_refusal(why) if why else "", refused=bool(why))
 
     def _appoint(self, request: FirstOperatorClaim) -> str:
-        council, name = self._council, request.name
+        state_machine, name = self._state_machine, request.name
         key, operator = self._named.get(name), self._sole_operator()
         if key is None or operator is None:
             return (
                 f"this instance already has operators; ask one of them to run {COMMAND} "
                 "access invite NAME"
             )
-        if council.changes.operators.get(name) == key:
+        if state_machine.changes.operators.get(name) == key:
             return ""  # It takes effect with the next epoch.
         if name == operator.name:
             return f"the name {name} belongs to the engine's own key; choose another name"
-        if council.law.fold < RoleGranted.SINCE:
+        if state_machine.effective_policy.format_version < RoleGranted.SINCE:
             return "a ledger of format 1 cannot add an operator; destroy the deployment and deploy it again"
 
         def appointed(command: CommandId) -> RoleGranted:
             return RoleGranted(command, name, key, request.claim, OperatorRole.GOVERN)
 
-        command = operator.order(appointed, self._clock.unix_ms())
-        objection = council.changes.objection(
-            council.sequence_number + 1,
+        command = operator.sign_command(appointed, self._clock.unix_ms())
+        objection = state_machine.changes.objection(
+            state_machine.sequence_number + 1,
             operator.name,
             operator.epoch,
             appointed(CommandId(command.id)),
@@ -97,14 +97,14 @@ class FirstOperator:
 
     def _sole_operator(self) -> Operator | None:
         """Return the engine's built-in operator identity if it is the only operator, otherwise None."""
-        constitution = self._council.genesis
-        if len(constitution.operators) != 1:
+        epoch_config = self._state_machine.genesis
+        if len(epoch_config.operators) != 1:
             return None
         try:
             signer = Ed25519Signer.load(self._paths.operator_key)
         except KeyFileError:
             return None
-        ((name, key),) = constitution.operators.items()
+        ((name, key),) = epoch_config.operators.items()
         if key != signer.public_key:
             return None
-        return Operator(name, signer, constitution.cluster, constitution.epoch)
+        return Operator(name, signer, epoch_config.cluster, epoch_config.epoch)

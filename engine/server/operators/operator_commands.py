@@ -91,7 +91,7 @@ class OperatorCommandRouter:
         self._clock = clock
         self._deployer = deployer
         self._drills = drills
-        self._orders = DirectCommandVerifier(replay.council.genesis, verifier)
+        self._orders = DirectCommandVerifier(replay.state_machine.genesis, verifier)
         self._limiter = RequestLimiter()
         self._relays: set[asyncio.Task[None]] = set()
         self.grant: Callable[[bytes], str] = lambda _: format_refusal(
@@ -175,21 +175,21 @@ class OperatorCommandRouter:
         the key of the invitation or join token. A device or an API client uses its own key, but only
         for the operations that it may sign.
         """
-        constitution, author = self._replay.council.genesis, submission.author
+        epoch_config, author = self._replay.state_machine.genesis, submission.author
         match submission.operations:
             case (InvitationAccepted(),):
-                invited = amendments_of(constitution).invitations.get(author)
+                invited = amendments_of(epoch_config).invitations.get(author)
                 return invited.public_key if invited is not None else None
             case (NodeJoined(),):
-                token = amendments_of(constitution).join_tokens.get(author)
+                token = amendments_of(epoch_config).join_tokens.get(author)
                 if token is None or self._clock.unix_ms() >= token.until_ms:
                     return None
                 return token.public_key
-            case operations if author_kind_of(author, constitution) in _LIMITED_AUTHORS:
-                is_allowed = all(may_sign(it, author, constitution) for it in operations)
-                return constitution.author_keys()[author] if operations and is_allowed else None
+            case operations if author_kind_of(author, epoch_config) in _LIMITED_AUTHORS:
+                is_allowed = all(may_sign(it, author, epoch_config) for it in operations)
+                return epoch_config.author_keys()[author] if operations and is_allowed else None
             case _:
-                return constitution.operators.get(author)
+                return epoch_config.operators.get(author)
 
     def _why_no_guest(self, submission: Submission) -> str:
         """Return why a request to accept an invitation or join as a node would be rejected, or "".
@@ -199,9 +199,9 @@ class OperatorCommandRouter:
         """
         match submission.operations:
             case (InvitationAccepted() | NodeJoined() as accepted,):
-                changes = self._replay.council.changes
+                changes = self._replay.state_machine.changes
                 return changes.objection(
-                    self._replay.council.sequence_number + 1,
+                    self._replay.state_machine.sequence_number + 1,
                     submission.author,
                     submission.epoch,
                     accepted,
@@ -214,7 +214,7 @@ class OperatorCommandRouter:
         for operation in submission.operations:
             if not isinstance(operation, IncidentClosedManually):
                 continue
-            incident = self._replay.council.incidents.get(operation.incident)
+            incident = self._replay.state_machine.incidents.get(operation.incident)
             if incident is not None and (attempt := draining_attempt(incident)) is not None:
                 return (
                     f"{active_drains(attempt)[0].service} would stay out of rotation. Undo the fix "
@@ -234,9 +234,9 @@ class OperatorCommandRouter:
             stops = any(
                 isinstance(operation, AutomationFrozen) for operation in submission.operations
             )
-            told = stops and not self.bring_in(submission, payload)
+            is_sent = stops and not self.bring_in(submission, payload)
             why = "the actuator is not responding" + (
-                "; the freeze was sent to the agents" if told else ""
+                "; the freeze was sent to the agents" if is_sent else ""
             )
             return SocketReply(format_refusal(why), refused=True)
 
@@ -245,18 +245,18 @@ class OperatorCommandRouter:
 
         Return the reason if it is refused, otherwise "".
         """
-        epoch = self._replay.council.genesis.epoch
+        epoch = self._replay.state_machine.genesis.epoch
         if submission.epoch != epoch:
             return (
                 f"the command was signed for epoch {submission.epoch}, but the current epoch "
                 f"is {epoch}: {RETRY_HINT}"
             )
         # Nodes must not be able to crowd out the operators' commands.
-        kind = author_kind_of(submission.author, self._replay.council.genesis)
-        if len(self._relays) >= (MAX_RELAYS // 2 if kind is AuthorKind.HANDS else MAX_RELAYS):
+        kind = author_kind_of(submission.author, self._replay.state_machine.genesis)
+        if len(self._relays) >= (MAX_RELAYS // 2 if kind is AuthorKind.EXECUTOR else MAX_RELAYS):
             return f"{Rejection.BUSY} commands are pending"
         now_ms = self._clock.monotonic_ns() // 1_000_000
-        if why := self._limiter.admit(submission, self._replay.council, now_ms):
+        if why := self._limiter.admit(submission, self._replay.state_machine, now_ms):
             return why
         task = asyncio.create_task(self._relay(submission, payload))
         self._relays.add(task)
@@ -267,13 +267,13 @@ class OperatorCommandRouter:
         """Verify an operator's signed deployment command, and pass it to the component that deploys to AWS."""
         if self._deployer is None:
             return CommandReply(command.id, accepted=False, reason="this engine cannot deploy")
-        self._orders.follow(self._replay.council.genesis)
+        self._orders.follow(self._replay.state_machine.genesis)
         try:
-            order = self._orders.take(command.payload, command.seen, self._clock.unix_ms())
-            self._require_governing(order.author)
+            deploy_command = self._orders.take(command.payload, command.seen, self._clock.unix_ms())
+            self._require_governing(deploy_command.author)
         except Malformed as error:
             return CommandReply(command.id, accepted=False, reason=str(error))
-        reason = await self._deployer.order(order)
+        reason = await self._deployer.submit(deploy_command)
         return CommandReply(command.id, accepted=not reason, reason=reason)
 
     async def _drill(self, command: SignedCommand) -> CommandReply:
@@ -283,22 +283,22 @@ class OperatorCommandRouter:
         """
         if self._drills is None:
             return CommandReply(command.id, accepted=False, reason="this engine cannot run drills")
-        self._orders.follow(self._replay.council.genesis)
+        self._orders.follow(self._replay.state_machine.genesis)
         try:
-            order = self._orders.take_drill(command.payload, self._clock.unix_ms())
-            self._require_governing(order.author)
+            drill_command = self._orders.take_drill(command.payload, self._clock.unix_ms())
+            self._require_governing(drill_command.author)
         except Malformed as error:
             return CommandReply(command.id, accepted=False, reason=str(error))
-        reason = await self._drills.order(order)
+        reason = await self._drills.order(drill_command)
         return CommandReply(command.id, accepted=not reason, reason=reason)
 
     def _require_governing(self, author: AuthorId) -> None:
-        if not self._replay.council.law.lets(author, OperatorRole.GOVERN):
+        if not self._replay.state_machine.effective_policy.lets(author, OperatorRole.GOVERN):
             raise Malformed("this operator's role does not allow the operation")
 
     async def _relay(self, submission: Submission, payload: bytes) -> None:
         # The bus has subjects only for the bootstrap operators. Agents check only the signature.
-        known = self._replay.council.constitutions[0].operators
+        known = self._replay.state_machine.epoch_configs[0].operators
         user = submission.author if submission.author in known else next(iter(known))
         for _ in range(RELAY_TRIES):
             if self._replay.holds(submission.author, submission.counter):

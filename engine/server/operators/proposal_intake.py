@@ -37,7 +37,7 @@ class ProposalIntake:
     def __init__(
         self,
         ledger: Path,
-        machine: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         window: SlidingWindow,
         verifier: Verifier,
         clock: Clock,
@@ -47,7 +47,7 @@ class ProposalIntake:
     ) -> None:
         """Keep the texts next to ``ledger``. ``relay`` submits to the agents, or returns why it does not."""
         self._ledger = ledger
-        self._machine = machine
+        self._state_machine = state_machine
         self._window = window
         self._verifier = verifier
         self._clock = clock
@@ -70,16 +70,18 @@ class ProposalIntake:
         return msgspec.json.encode(reply).decode()
 
     def _authenticate(self, request: ClientRequest, signed: Signed) -> AuthorId:
-        clients = amendments_of(self._machine.genesis).clients
+        clients = amendments_of(self._state_machine.genesis).clients
         name = next((it for it in clients if clients[it].public_key == request.public_key), None)
-        is_known = name is not None and request.cluster == self._machine.cluster
+        is_known = name is not None and request.cluster == self._state_machine.cluster
         if name is None or not is_known or ClientScope.PROPOSE not in clients[name].scopes:
             raise Malformed(
                 "this key may not propose actions, or it was revoked. An admin creates a key "
                 f"with: {COMMAND} access authorize NAME"
             )
         key = request.public_key
-        if not self._verifier.verify(key, Domain.WISH, signed.payload, signed.signature):
+        if not self._verifier.verify(
+            key, Domain.OPERATOR_REQUEST, signed.payload, signed.signature
+        ):
             raise Malformed("the signature is invalid")
         if abs(self._clock.unix_ms() - request.at_ms) > MAX_REQUEST_AGE_MS:
             raise Malformed("the request has expired; check the clock and try again")
@@ -89,7 +91,7 @@ class ProposalIntake:
         match request.body:
             case PlanQuery() as query:
                 now_ms = self._clock.unix_ms()
-                return prepare_plan(query, client, self._machine, self._window, now_ms)
+                return prepare_plan(query, client, self._state_machine, self._window, now_ms)
             case SignedProposal() as proposal:
                 self._submit(proposal, client, request.public_key)
                 return True
@@ -115,8 +117,8 @@ class ProposalIntake:
     def _results(self, command: CommandId, client: AuthorId) -> list[ProposalResult]:
         """Return the result of the client's proposal, or nothing while it is not in the ledger."""
         found = [
-            proposal_result(it, self._machine)
-            for handling in self._machine.handling.values()
+            proposal_result(it, self._state_machine)
+            for handling in self._state_machine.handling.values()
             for it in handling.requests
             if (it.author, it.operation.command) == (client, command)
         ]

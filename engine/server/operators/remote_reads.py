@@ -38,13 +38,13 @@ class RemoteReadRunner:
     async def answer(self, raw: bytes) -> SocketReply:
         """Run the read-only command in an operator's signed request. Return its output or the reason for refusal."""
         try:
-            constitution, now_ms = self._replay.council.genesis, self._clock.unix_ms()
-            wish = read_operator_request(raw, constitution, self._verifier, now_ms)
-            if not isinstance(wish, ReadOnlyCommandRequest):
+            epoch_config, now_ms = self._replay.state_machine.genesis, self._clock.unix_ms()
+            request = read_operator_request(raw, epoch_config, self._verifier, now_ms)
+            if not isinstance(request, ReadOnlyCommandRequest):
                 raise Malformed("the request is not a read-only command")
-            if why := remote_query_error(wish.words):
+            if why := remote_query_error(request.words):
                 raise Malformed(why)
-            if abs(wish.minutes_east) > MAX_UTC_OFFSET_MINUTES:
+            if abs(request.minutes_east) > MAX_UTC_OFFSET_MINUTES:
                 raise Malformed("invalid time zone")
             if self._running >= MAX_CONCURRENT:
                 raise Malformed("too many queries are running; try again in a moment")
@@ -52,17 +52,17 @@ class RemoteReadRunner:
             return SocketReply(format_refusal(str(error)), refused=True)
         self._running += 1
         try:
-            return await self._run(wish)
+            return await self._run(request)
         finally:
             self._running -= 1
 
-    async def _run(self, wish: ReadOnlyCommandRequest) -> SocketReply:
-        zone = zone_name(timedelta(minutes=wish.minutes_east))
+    async def _run(self, request: ReadOnlyCommandRequest) -> SocketReply:
+        zone = zone_name(timedelta(minutes=request.minutes_east))
         where = ("--data-dir", str(self._paths.private))
-        terminal = (f"TZ={zone}", f"{CLIENT_COLUMNS_ENV}={wish.columns or ''}")
-        argv = ("nice", "env", *terminal, sys.executable, str(MAIN), *wish.words, *where)
+        terminal = (f"TZ={zone}", f"{CLIENT_COLUMNS_ENV}={request.columns or ''}")
+        argv = ("nice", "env", *terminal, sys.executable, str(MAIN), *request.words, *where)
         try:
-            code, text, complaint = await query_tool(*argv, within_s=TIMEOUT_S)
+            code, text, error_output = await query_tool(*argv, timeout_s=TIMEOUT_S)
         except (
             ToolQueryError,
             FileNotFoundError,
@@ -72,7 +72,7 @@ class RemoteReadRunner:
             return SocketReply(format_refusal(why), refused=True)
         if len(text) > MAX_OUTPUT_CHARACTERS:
             text, code = "", 1
-            complaint = (
+            error_output = (
                 "the output is too long to send; narrow the query, or run it on the engine's host"
             )
-        return SocketReply(text or complaint.strip(), refused=bool(code) and not text)
+        return SocketReply(text or error_output.strip(), refused=bool(code) and not text)

@@ -31,7 +31,9 @@ class RequestLimiter:
         self._proposals: deque[_Request] = deque()
         self._manual: deque[_Request] = deque()
 
-    def admit(self, submission: Submission, machine: IncidentStateMachine, now_ms: int) -> str:
+    def admit(
+        self, submission: Submission, state_machine: IncidentStateMachine, now_ms: int
+    ) -> str:
         """Count the requests in ``submission`` and return "", or return why they are refused.
 
         ``now_ms`` is a time on a monotonic clock.
@@ -42,8 +44,8 @@ class RequestLimiter:
             for it in submission.operations
             if isinstance(it, PlanRequested)
         ]
-        if author in machine.genesis.operators:
-            total = machine.rules.limits.actions_per_ten_minutes
+        if author in state_machine.genesis.operators:
+            total = state_machine.rules.limits.actions_per_ten_minutes
             return self._admit_manual(requests, total - total // RESERVED_SHARE, now_ms)
         _expire(self._proposals, now_ms - MINUTE_MS)
         own = [it for it in self._proposals if it.author == author]

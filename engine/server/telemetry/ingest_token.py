@@ -19,7 +19,7 @@ async def ingest_token(paths: DataPaths, settings: EngineSettings) -> str | Call
     Raises:
         Malformed: A token without a reference is missing or invalid.
     """
-    ingest = settings.doors or IngestConfig()
+    ingest = settings.ingest or IngestConfig()
     variable, reported = ingest.token_variable, ""
     if not (references := settings.secret_references("ingest")):
         return sender_token(paths, ingest.token_file, variable)

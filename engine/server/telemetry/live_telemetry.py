@@ -88,7 +88,7 @@ class LiveTelemetrySources:
         self,
         settings: EngineSettings,
         paths: DataPaths,
-        place: int,
+        agent_index: int,
         process: str,
         see: Callable[[Observation], None],
         clock: Clock,
@@ -110,7 +110,7 @@ class LiveTelemetrySources:
         Args:
             settings: The settings that define the sources.
             paths: The paths of the data directory.
-            place: The process's index, which determines its ingest port and its polling offset.
+            agent_index: The process's index, which determines its ingest port and its polling offset.
             process: The process's name.
             see: Receives each observation.
             clock: The source of time.
@@ -143,7 +143,7 @@ class LiveTelemetrySources:
         self._served = ServedServices()
         self._sites: dict[str, tuple[Site, ...]] = {}
         self._numbers = ProcessSampler()
-        self._told_levels = {(bound.service, str(bound.kind)) for bound in settings.limit}
+        self._configured_levels = {(bound.service, str(bound.kind)) for bound in settings.limit}
         """The levels for which the settings name a metric, which takes precedence over process statistics."""
         self._drained = asyncio.Event()
         self._relay: IngestRelay | None = None
@@ -156,31 +156,31 @@ class LiveTelemetrySources:
         self._on_release = on_release
         self._settings = settings
         self._paths = paths
-        self._place = place
+        self._agent_index = agent_index
         self._process = process
         self.see = see
         """The callback that receives each observation."""
-        self.phase_ms = 1_000 * place // ((agents or settings.agents) + 1)
+        self.phase_ms = 1_000 * agent_index // ((agents or settings.agents) + 1)
         """This process's polling offset within each second."""
         self._sample_every_ms = EVERY_MS
         self._clock = clock
         self._in_question, self._suspected = in_question, suspected
         self._agents = agents or settings.agents
         self._answered = HealthyOnceUrls(answered)
-        self._rng = random.Random(place)
+        self._rng = random.Random(agent_index)
         self._exceptions = ExceptionWatch(see)
-        self._hearing = Ingest(
+        self._ingest = Ingest(
             {(bound.service, bound.metric): bound for bound in settings.limit},
             manifest,
             Sinks(self._exceptions, keep, remember, on_line),
         )
-        names = self._hearing.names if manifest is not None else None
+        names = self._ingest.names if manifest is not None else None
         if names is not None:
             names.environments = EnvironmentFilter(settings.environment)
             for service, url in settings.health.items():
                 names.note_host(settings.host.get(service) or host_in(url), service)
-            if settings.promise is not None:
-                names.note_host(settings.promise.host or host_in(settings.promise.url))
+            if settings.probe is not None:
+                names.note_host(settings.probe.host or host_in(settings.probe.url))
             for service, binding in settings.resources.items():
                 if isinstance(binding, OrchestratorBinding) and binding.cluster_namespace:
                     names.set_namespace(service, binding.cluster_namespace)
@@ -191,11 +191,11 @@ class LiveTelemetrySources:
             )
             for it in settings.limit
         }
-        promised = settings.promise.url if settings.promise is not None else ""
+        probe_url = settings.probe.url if settings.probe is not None else ""
         self._entry = (
-            entry_service(manifest, promised, settings.health) if manifest is not None else ""
+            entry_service(manifest, probe_url, settings.health) if manifest is not None else ""
         )
-        self._latency_ms = manifest.objective.latency_ms if manifest is not None else 0
+        self._latency_ms = manifest.slo.latency_ms if manifest is not None else 0
         is_beside = paths.apart is None and bool(on_this_machine(settings.resources))
         sources = LogSources(
             settings, clock, paths.log_socket if is_beside else None, is_sandboxed=paths.is_isolated
@@ -223,7 +223,7 @@ class LiveTelemetrySources:
                 tasks.create_task(PrometheusQueries(*inputs).run())
                 if server.discovers:
                     tasks.create_task(DiscoveredMetrics(*inputs, self._on_release).run())
-            if settings.doors is not None:
+            if settings.ingest is not None:
                 tasks.create_task(self._listen())
             if settings.cloudwatch is not None or on_aws(settings.resources):
                 self._watch_aws(tasks)
@@ -255,17 +255,17 @@ class LiveTelemetrySources:
         phase_ms = self.phase_ms if interval_ms else 2 * self.phase_ms
         settings, questions = self._settings, list[UrlCheck]()
         page = ""
-        if settings.promise is not None and self._entry:
+        if settings.probe is not None and self._entry:
             first = settings.prometheus[0] if settings.prometheus else None
-            promise = SyntheticProbe(
-                settings.promise.asked(first),
-                (settings.promise.service or self._entry, self._latency_ms),
+            probe = SyntheticProbe(
+                settings.probe.probe_source(first),
+                (settings.probe.service or self._entry, self._latency_ms),
                 *(self.see, self._clock, phase_ms, self.register, self._answered),
             )
-            page = settings.promise.url
-            questions += promise.questions()
+            page = settings.probe.url
+            questions += probe.questions()
             if not page:
-                tasks.create_task(promise.run())
+                tasks.create_task(probe.run())
         # The probe's URL measures user impact and does not identify a faulty service.
         urls = {service: url for service, url in settings.health.items() if url != page}
         health = HealthChecker(
@@ -277,11 +277,13 @@ class LiveTelemetrySources:
         else:
             questions += health.questions()
         if questions:
-            place = RotationSlot(self._place, self._agents)
-            in_turn = CheckRunner(questions, place, self._clock, self._in_question, self._suspected)
-            in_turn.served = self._served.at
-            in_turn.sites = partial(self._known_sites, self._clock.monotonic_ns())
-            tasks.create_task(in_turn.run())
+            slot = RotationSlot(self._agent_index, self._agents)
+            check_runner = CheckRunner(
+                questions, slot, self._clock, self._in_question, self._suspected
+            )
+            check_runner.served = self._served.at
+            check_runner.sites = partial(self._known_sites, self._clock.monotonic_ns())
+            tasks.create_task(check_runner.run())
 
     def _known_sites(self, started_ns: int) -> list[Site] | None:
         """Return the sites on the maps, or None while the first map may still be on its way."""
@@ -300,12 +302,12 @@ class LiveTelemetrySources:
         from engine.observe.telemetry.adapters.listener import serve_ingest
         from engine.observe.telemetry.relay import IngestRelay, receive_relayed
 
-        doors = self._settings.doors
-        assert doors is not None
+        ingest = self._settings.ingest
+        assert ingest is not None
         token = await ingest_token(self._paths, self._settings)
         names = self._fleet_names
         shared = self._paths.apart is None
-        async with AsyncExitStack() as doors_open, asyncio.TaskGroup() as tasks:
+        async with AsyncExitStack() as listeners, asyncio.TaskGroup() as tasks:
             if shared and self._relays_to:
                 relay = IngestRelay([self._paths.relay_socket(it) for it in range(self._relays_to)])
                 tasks.create_task(relay.run())
@@ -319,31 +321,31 @@ class LiveTelemetrySources:
                 )
                 tasks.create_task(_keep_open(everybodys, self._address(0).port))
             elif shared:
-                socket = self._paths.relay_socket(self._place)
-                await doors_open.enter_async_context(receive_relayed(socket, self._take_copy))
-            if self._place or not shared:
-                own = self._address(self._place)
+                socket = self._paths.relay_socket(self._agent_index)
+                await listeners.enter_async_context(receive_relayed(socket, self._take_copy))
+            if self._agent_index or not shared:
+                own = self._address(self._agent_index)
                 # On a host of its own, a generated token is known to this process alone.
-                is_shared = shared or doors.token_file or doors.token_variable
-                door = partial(
+                is_shared = shared or ingest.token_file or ingest.token_variable
+                open_endpoint = partial(
                     serve_ingest,
                     self._sent_with_shared_token if is_shared else self._sent,
                     *(token, own, self._clock, names, self.register),
                     trusted=(agent_token(self._paths, self._process), self._sent),
                     api=self._api,
                 )
-                tasks.create_task(_keep_open(door, own.port))
+                tasks.create_task(_keep_open(open_endpoint, own.port))
             await asyncio.Event().wait()
 
-    def _address(self, place: int) -> ListenConfig:
-        doors = self._settings.doors
-        assert doors is not None
+    def _address(self, agent_index: int) -> ListenConfig:
+        ingest = self._settings.ingest
+        assert ingest is not None
         return ListenConfig(
-            doors.host,
-            doors.port + place if doors.port else 0,
-            granted(Path(doors.certificate)) if doors.certificate else None,
-            granted(Path(doors.key)) if doors.key else None,
-            doors.names,
+            ingest.host,
+            ingest.port + agent_index if ingest.port else 0,
+            granted(Path(ingest.certificate)) if ingest.certificate else None,
+            granted(Path(ingest.key)) if ingest.key else None,
+            ingest.names,
         )
 
     async def _take_copy(self, sent: RawIngestRequest) -> None:
@@ -395,11 +397,11 @@ class LiveTelemetrySources:
             return
         processes = {str(it.name): it.process for it in seen.status.services if it.process > 1}
         every_ms = IDLE_SAMPLE_EVERY_MS if current_scheduler().is_idle else self._sample_every_ms
-        points, levels = self._numbers.look(processes, seen.at_ms, every_ms)
+        points, levels = self._numbers.poll(processes, seen.at_ms, every_ms)
         if points:
             self.intake.offer(Batch(tuple(points)))
         for level in levels:
-            if (level.service, str(level.kind)) not in self._told_levels:
+            if (level.service, str(level.kind)) not in self._configured_levels:
                 self.see(level)
 
     # --- from records to observations -------------------------------------------------------------
@@ -418,10 +420,10 @@ class LiveTelemetrySources:
             self._drained.set()
             records = [*self.intake.take(MAX_RECORDS_PER_DRAIN), *sent]
             try:
-                self.hear(records, now_ms, copied)
+                self.ingest(records, now_ms, copied)
             except Exception as error:
-                self._hearing.errors.record(error, len(records) + len(copied))
-            self._tell_losses(now_ms)
+                self._ingest.errors.record(error, len(records) + len(copied))
+            self._report_dropped_records(now_ms)
             if self.intake or self._logs.is_busy:
                 self._keep_draining()
             # Call counts become stale within seconds, and those of these sources arrive by polling.
@@ -437,16 +439,16 @@ class LiveTelemetrySources:
             self._has_backlog.set()
         self._busy_until_ms = now_ms + BUSY_AFTER_RECORDS_MS
 
-    def _tell_losses(self, now_ms: int) -> None:
+    def _report_dropped_records(self, now_ms: int) -> None:
         """Update the telemetry sources' status with the number of records dropped since the last call.
 
         Also mark each ``[[limit]]`` setting whose metric has now arrived.
         """
-        for limit in self._limits.keys() & self._hearing.limits_met:
+        for limit in self._limits.keys() & self._ingest.limits_met:
             self._limits.pop(limit).spoke(now_ms)
         copies = self._relay.dropped if self._relay is not None else {}
         lost = {f"door {path}": (count, "an agent is too slow") for path, count in copies.items()}
-        lost |= self._hearing.lost
+        lost |= self._ingest.lost
         for name, (count, why) in lost.items():
             more, self._lost[name] = count - self._lost.get(name, 0), count
             if more > 0:
@@ -458,30 +460,34 @@ class LiveTelemetrySources:
             if not self.intake.offer(batch):
                 self.register.add("logs").drop(now_ms, len(batch.records), "the queue was full")
 
-    def hear(self, records: Sequence[Record], now_ms: int, relayed: Sequence[Record] = ()) -> None:
+    def ingest(
+        self, records: Sequence[Record], now_ms: int, relayed: Sequence[Record] = ()
+    ) -> None:
         """Process telemetry records and pass the resulting observations to the registered callbacks.
 
         ``records`` reached this process directly; ``relayed`` were forwarded or sent with the shared token.
         """
-        self._hearing.hear(records, now_ms, relayed)
+        self._ingest.ingest(records, now_ms, relayed)
 
     def observations(self, records: Sequence[Record], now_ms: int) -> list[Observation]:
         """Convert ``records`` to observations: alerts, log templates and resource usage as fractions."""
-        return self._hearing.observations(records, now_ms)
+        return self._ingest.observations(records, now_ms)
 
 
-async def _keep_open(door: Callable[[], AbstractAsyncContextManager[object]], port: int) -> None:
+async def _keep_open(
+    open_endpoint: Callable[[], AbstractAsyncContextManager[object]], port: int
+) -> None:
     """Keep an ingest endpoint open. While its port is in use, retry without affecting other sources."""
-    is_told = False
+    is_logged = False
     while True:
         try:
-            async with door():
+            async with open_endpoint():
                 await asyncio.Event().wait()
         except OSError as error:
             if error.errno != errno.EADDRINUSE:
                 raise
-        if not is_told:
-            is_told = True
+        if not is_logged:
+            is_logged = True
             hint = "stop the process that uses the port, or change port in [ingest]"
             log.warning("door_is_taken", port=port, mend=hint)
         await asyncio.sleep(BIND_RETRY_S)

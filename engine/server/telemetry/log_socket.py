@@ -43,17 +43,19 @@ async def serve_log_socket(
     }
     callers = 0
 
-    async def attend(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def handle_connection(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         nonlocal callers
         callers += 1
         try:
             async with asyncio.timeout(REQUEST_TIMEOUT_S):
-                wish = parse_log_request(await reader.readline())
-            if wish.log not in logs or callers > MAX_CONNECTIONS:
-                log.warning("log_not_told", log=wish.log, callers=callers)
+                request = parse_log_request(await reader.readline())
+            if request.log not in logs or callers > MAX_CONNECTIONS:
+                log.warning("log_not_told", log=request.log, callers=callers)
                 return
             # A log may be silent for days, so only EOF shows that the client has disconnected.
-            await run_until_disconnect(shared[wish.log].tell(wish.since_s, writer), reader.read())
+            await run_until_disconnect(
+                shared[request.log].stream_lines(request.since_s, writer), reader.read()
+            )
         except (OSError, TimeoutError, ValueError) as error:
             log.warning("log_not_told", why=str(error) or type(error).__name__)
         finally:
@@ -61,7 +63,11 @@ async def serve_log_socket(
 
     tapped = [asyncio.create_task(shared[name].follow_for_tap()) for name in taps]
     try:
-        async with serve_socket(paths.log_socket, attend, shared=True) if logs else nullcontext():
+        async with (
+            serve_socket(paths.log_socket, handle_connection, shared=True)
+            if logs
+            else nullcontext()
+        ):
             yield
     finally:
         for task in tapped:

@@ -59,7 +59,7 @@ class LogSources:
         self._actuator = actuator
         self._bindings = settings.resources
         self._is_sandboxed = is_sandboxed
-        self.behind_rights: dict[str, Argv] = {}
+        self.privileged_commands: dict[str, Argv] = {}
         """The log commands that the actuator runs for all readers, by name.
 
         Those for containers are privileged: reading access also allows changes.
@@ -100,10 +100,10 @@ class LogSources:
                 chosen = partial(speaks, service) if speaks is not None else None
                 name, argv = logs_module(binding).follow(binding, chosen)
                 _, any_instance = logs_module(binding).follow(binding, None)
-                if binding.is_in_cluster and name in self.behind_rights:
+                if binding.is_in_cluster and name in self.privileged_commands:
                     name += f" ({service})"  # Another namespace has a workload of this name.
                 self._ask(name, service, argv, shown=any_instance)
-                stream = LOG_STREAMS.of(binding.folder)
+                stream = LOG_STREAMS.of(binding.package_name)
                 if stream is not None and (opener := stream(binding, argv, chosen)):
                     self.openers[name] = opener
         for (user, owner), units in self._units.items():
@@ -147,7 +147,7 @@ class LogSources:
 
     def _share(self, name: str, argv: Argv) -> LogOpener | None:
         """Have the actuator follow a log, and return how to open it there if it can be reached."""
-        self.behind_rights[name] = argv
+        self.privileged_commands[name] = argv
         return log_of_actuator(self._actuator, name) if self._actuator is not None else None
 
     def _access_stream(self, service: str, command: str) -> AccessLogStream:

@@ -91,7 +91,7 @@ class SharedLog:
         self._ends = 0
         """Number of times that the command has exited since it last ran for a long time."""
 
-    async def tell(self, since_s: int, writer: asyncio.StreamWriter) -> None:
+    async def stream_lines(self, since_s: int, writer: asyncio.StreamWriter) -> None:
         """Stream log lines to ``writer``, from the Unix time ``since_s`` until the log command ends."""
         if self._following is not None and since_s:
             writer.write(b"".join(line for at_s, line in self._kept if at_s >= since_s))
@@ -140,9 +140,9 @@ class SharedLog:
                     self._again_s = began_s + SOURCE_CHECK_INTERVAL_S
                     since_s = int(time.time())
                     continue
-                trouble = await self._hear(argv, chosen, since_s)
+                error_line = await self._forward_output(argv, chosen, since_s)
                 if self._tap is not None:
-                    message = (trouble or b"").removeprefix(TOOL_MESSAGE_PREFIX)[:200]
+                    message = (error_line or b"").removeprefix(TOOL_MESSAGE_PREFIX)[:200]
                     self._tap.set_error(message.decode(errors="replace") or f"{argv[0]} exited")
                 ended_s = time.monotonic()
                 is_other = tuple(self._argv(0)) != chosen
@@ -151,14 +151,16 @@ class SharedLog:
                     ended_s + RESTART_DELAYS_S[min(self._ends, len(RESTART_DELAYS_S) - 1)]
                 )
                 since_s = int(time.time()) - (LOOKBACK_S if is_other else 0)
-                if trouble is not None and self._ends >= MAX_CONSECUTIVE_EXITS:
-                    self._pass_on([trouble] if trouble else [])
+                if error_line is not None and self._ends >= MAX_CONSECUTIVE_EXITS:
+                    self._pass_on([error_line] if error_line else [])
                     return
         finally:
             if self._following is asyncio.current_task():
                 self._following = None
 
-    async def _hear(self, argv: Sequence[str], chosen: Sequence[str], since_s: int) -> bytes | None:
+    async def _forward_output(
+        self, argv: Sequence[str], chosen: Sequence[str], since_s: int
+    ) -> bytes | None:
         """Run the log command ``argv`` and forward its output to the clients.
 
         Stop when it exits, or when the service has a new process whose log must be followed

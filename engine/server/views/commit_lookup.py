@@ -29,7 +29,7 @@ class CommitLookup:
 
         Release changes that have not been looked up yet are queued for lookup.
         """
-        changes = [it for account in accounts for it in account.changes if it.old and it.new]
+        changes = [it for summary in accounts for it in summary.changes if it.old and it.new]
         self._wanted = {(it.service, it.old, it.new): None for it in changes if it.is_release}
         self._known = {key: it for key, it in self._known.items() if key in self._wanted}
         return tuple(commits for commits, _ in self._known.values())
@@ -38,9 +38,9 @@ class CommitLookup:
         """Look up the git commits for each queued release change, until cancelled."""
         while self._repository is not None:
             now_s = asyncio.get_running_loop().time()
-            for asked in tuple(self._wanted):
-                known = self._known.get(asked)
+            for lookup_key in tuple(self._wanted):
+                known = self._known.get(lookup_key)
                 if known is None or (known[0].why_not and now_s - known[1] > RETRY_AFTER_S):
-                    found = await asyncio.to_thread(commits_between, self._repository, *asked)
-                    self._known[asked] = found, now_s
+                    found = await asyncio.to_thread(commits_between, self._repository, *lookup_key)
+                    self._known[lookup_key] = found, now_s
             await next_tick(POLL_INTERVAL_S)

@@ -29,7 +29,7 @@ def deployment_report(
         unread=_bounded(unread),
         gaps=_bounded(it.error for it in collectors if not (it.is_unsupported or it.is_omission)),
         channels=tuple(it.channel for it in notifier.tests)
-        or tuple(NotifierProcessConfig(settings.tell).ways),
+        or tuple(NotifierProcessConfig(settings.notify).channel_names),
         delivered_ms={it.channel: it.delivered_ms for it in notifier.tests if it.delivered_ms},
         undelivered={it.channel: _short(it.error) for it in notifier.tests if it.error},
         notifier_problems=_bounded(notifier.notices),

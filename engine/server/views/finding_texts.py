@@ -35,9 +35,9 @@ def _with_walk_of(finding: ShownFinding, other: ShownFinding) -> ShownFinding:
 class FindingTexts:
     """The newest text of each finding, and the first and the worst text of each incident's findings."""
 
-    def __init__(self, ledger: Path, council: IncidentStateMachine) -> None:
+    def __init__(self, ledger: Path, state_machine: IncidentStateMachine) -> None:
         """Load the texts that are stored next to the ledger file ``ledger``."""
-        self._council = council
+        self._state_machine = state_machine
         self._store = FindingStore(ledger)
         self.reports: dict[str, CheckReport] = {}
         """The newest check report of each machine, by node."""
@@ -64,7 +64,9 @@ class FindingTexts:
         """Record the newest texts of ``findings``, each with the node that it is about."""
         for node, finding in findings:
             if finding.severity > FindingSeverity.INFO:
-                shown = labelled_finding(self._council.manifest, reported_finding(finding, node))
+                shown = labelled_finding(
+                    self._state_machine.manifest, reported_finding(finding, node)
+                )
                 self.newest.pop(shown.id, None)
                 self.newest[shown.id] = shown
         for key in list(self.newest)[:-MAX_RECENT]:
@@ -72,13 +74,15 @@ class FindingTexts:
 
     def update(self, now_ms: int) -> None:
         """Assign the newest texts to the open incidents whose findings they are, and store them."""
-        known = self._council.incidents
+        known = self._state_machine.incidents
         self._stored = {key: it for key, it in self._stored.items() if key in known}
         self._unsaved = {key: it for key, it in self._unsaved.items() if key[0] in known}
         has_new = False
-        for incident in self._council.open_incidents:
+        for incident in self._state_machine.open_incidents:
             stored = self._stored.setdefault(incident.key, {})
-            cited = (finding_digest(it).hex() for it in ledger_findings(incident, self._council))
+            cited = (
+                finding_digest(it).hex() for it in ledger_findings(incident, self._state_machine)
+            )
             for key in dict.fromkeys((*cited, *stored)):
                 shown, before = self.newest.get(key), stored.get(key)
                 if shown is None:
@@ -107,15 +111,15 @@ class FindingTexts:
     @property
     def notified(self) -> dict[str, tuple[ShownFinding, ...]]:
         """The findings for notifications, by incident: as first seen, or at their worst once it is closed."""
-        is_open = {it.key for it in self._council.open_incidents}
+        is_open = {it.key for it in self._state_machine.open_incidents}
         found = {
             key: tuple(it.first if key in is_open else it.worst for it in findings.values())
             for key, findings in self._stored.items()
             if findings
         }
-        for it in self._council.open_incidents:
+        for it in self._state_machine.open_incidents:
             # Advice on a failover is never stored, because it holds only while the primary is lost.
-            if replicas := failover_findings(it, self._council, self.reports.values()):
+            if replicas := failover_findings(it, self._state_machine, self.reports.values()):
                 found[it.key] = (*found.get(it.key, ()), *replicas)
         return found
 

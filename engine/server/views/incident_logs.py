@@ -54,11 +54,11 @@ class IncidentLogs:
     from another log that counts as evidence.
     """
 
-    def __init__(self, ledger: Path, council: IncidentStateMachine, clock: Clock) -> None:
+    def __init__(self, ledger: Path, state_machine: IncidentStateMachine, clock: Clock) -> None:
         """Keep the example log lines in a database next to the ledger file ``ledger``."""
         self._path = ledger.with_name(FILE_NAME)
         self._store = LogExampleStore(self._path)
-        self._council = council
+        self._state_machine = state_machine
         self._clock = clock
         self._recent = RecentExamples()
         self._selected: dict[str, dict[tuple[str, str], LogExample]] = {}
@@ -69,7 +69,7 @@ class IncidentLogs:
         """When this engine first saw each incident."""
         self._earliest_ms: dict[str, int] = {}
         """For each incident, when the one before it closed. Older lines belong to that one."""
-        self._closed, self._closed_ms = council.closed, 0
+        self._closed, self._closed_ms = state_machine.closed, 0
 
     def add(self, service: str, level: str, template: str, text: str, stack: str) -> None:
         """Record a log line that the engine has just read, as a possible example of its log template."""
@@ -89,7 +89,7 @@ class IncidentLogs:
         self._select()
         return replace(
             situation,
-            troubles=tuple(map(self._in_trouble, situation.troubles)),
+            problems=tuple(map(self._problem_with_logs, situation.problems)),
             alarms=tuple(map(self._in_alarm, situation.alarms)),
         )
 
@@ -107,16 +107,16 @@ class IncidentLogs:
         return replace(state, incident=incident, beside=beside, notices=notices)
 
     def _select(self) -> None:
-        known = self._council.incidents.values()
+        known = self._state_machine.incidents.values()
         keys = {it.key for it in known}
         self._selected = {key: it for key, it in self._selected.items() if key in keys}
         self._unsaved = {key: it for key, it in self._unsaved.items() if key[0] in keys}
         self._opened_ms = {key: it for key, it in self._opened_ms.items() if key in keys}
         self._earliest_ms = {key: it for key, it in self._earliest_ms.items() if key in keys}
         now_ms = self._clock.unix_ms()
-        if self._closed != self._council.closed:
-            self._closed, self._closed_ms = self._council.closed, now_ms
-        for incident in self._council.open_incidents:
+        if self._closed != self._state_machine.closed:
+            self._closed, self._closed_ms = self._state_machine.closed, now_ms
+        for incident in self._state_machine.open_incidents:
             self._earliest_ms.setdefault(incident.key, self._closed_ms)
             self._opened_ms.setdefault(incident.key, now_ms)
             if incident.key not in self._selected:
@@ -150,8 +150,8 @@ class IncidentLogs:
         new_since_ms = self._opened_ms[incident.key] - LEAD_MS
         since_ms = max(now_ms - CURRENT_MS, self._earliest_ms[incident.key])
         logs, proxies = (
-            _relevant_logs(incident, self._council),
-            _proxy_logs(incident, self._council),
+            _relevant_logs(incident, self._state_machine),
+            _proxy_logs(incident, self._state_machine),
         )
         for service in dict.fromkeys((*logs, *proxies)):
             template = self._recent.newest_error(
@@ -170,7 +170,7 @@ class IncidentLogs:
         return self._clock.unix_ms() - logged_ms <= CURRENT_MS
 
     def _incident(self, key: str) -> IncidentLifecycleState | None:
-        return next((it for it in self._council.incidents.values() if it.key == key), None)
+        return next((it for it in self._state_machine.incidents.values() if it.key == key), None)
 
     def _quoted(self, key: str, template: str = "") -> LogExample | None:
         """Return the example log line to show for the incident with ID ``key``, or None.
@@ -183,8 +183,8 @@ class IncidentLogs:
         found = [cited] if cited is not None else []
         if incident is not None:
             for service in (
-                *_relevant_logs(incident, self._council),
-                *_proxy_logs(incident, self._council),
+                *_relevant_logs(incident, self._state_machine),
+                *_proxy_logs(incident, self._state_machine),
             ):
                 found += [it for it in reversed(selected) if it.service == service]
         return next(filter(self._is_current, found), found[0] if found else None)
@@ -195,7 +195,7 @@ class IncidentLogs:
         Return "" if that service is the incident's main suspect.
         """
         incident = self._incident(key)
-        suspect = incident_cause(self._council, incident).suspect if incident else None
+        suspect = incident_cause(self._state_machine, incident).suspect if incident else None
         is_suspect = suspect is not None and example.service == suspect.service
         return "" if is_suspect else f" (log of {example.service})"
 
@@ -213,28 +213,28 @@ class IncidentLogs:
         found = (selected[it] for it in cited if it in selected and template in ("", it[1]))
         return next(found, None)
 
-    def _in_trouble(self, trouble: OpenProblem) -> OpenProblem:
-        example = self._quoted(trouble.key, trouble.template)
+    def _problem_with_logs(self, problem: OpenProblem) -> OpenProblem:
+        example = self._quoted(problem.key, problem.template)
         if example is None:
-            return trouble
-        is_current = self._is_current(example) and not trouble.well_since_ms
+            return problem
+        is_current = self._is_current(example) and not problem.healthy_since_ms
         label: str = LOG_LINE if is_current else OLD_LOG_LINE
-        facts = list(trouble.facts)
+        facts = list(problem.facts)
         at = next(
             (n for n, it in enumerate(facts) if it.is_log_text or it.label == FieldLabel.STATUS),
             len(facts),
         )
         if at < len(facts) and facts[at].is_log_text:
             replaced = facts.pop(at)
-            label = replaced.label if example.template == trouble.template else label
+            label = replaced.label if example.template == problem.template else label
         facts.insert(
-            at, NotificationField(label, f"“{example.line}”{self._source(trouble.key, example)}")
+            at, NotificationField(label, f"“{example.line}”{self._source(problem.key, example)}")
         )
         if example.trace:
             # Last, because a channel cuts a long message off at its end.
             trace = shortened_trace(example.trace, NOTIFIED_TRACE_LINES)
             facts.append(NotificationField(TRACE, "\n".join(trace)))
-        return replace(trouble, facts=tuple(facts))
+        return replace(problem, facts=tuple(facts))
 
     def _in_alarm(self, alarm: EscalationAlarm) -> EscalationAlarm:
         example = self._example(alarm.incident, alarm.line) if alarm.line else None
@@ -249,13 +249,13 @@ class IncidentLogs:
 
 
 def _relevant_logs(
-    incident: IncidentLifecycleState, machine: IncidentStateMachine
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
 ) -> dict[str, bool]:
     """Return the services whose error logs are relevant to the incident, with the main suspect first.
 
     Each service maps to whether its log is part of the incident's evidence.
     """
-    suspect = incident_cause(machine, incident).suspect
+    suspect = incident_cause(state_machine, incident).suspect
     hypotheses = () if suspect is None else (suspect,)
     signals = [it.signal for hypothesis in hypotheses for it in hypothesis.evidence]
     for anomalies in (incident.anomalies, *incident.witnesses.values()):
@@ -265,13 +265,15 @@ def _relevant_logs(
     return found
 
 
-def _proxy_logs(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> dict[str, str]:
+def _proxy_logs(
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
+) -> dict[str, str]:
     """Return the proxies of the incident's sites, each with a site's name. PHP logs through them."""
     return {
         proxy: it.object.name
-        for it in ledger_findings(incident, machine)
+        for it in ledger_findings(incident, state_machine)
         if it.check == SITE_DOWN.id
-        for proxy in machine.manifest.callers_of(it.service)
+        for proxy in state_machine.manifest.callers_of(it.service)
     }
 
 

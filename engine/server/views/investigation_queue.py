@@ -45,7 +45,7 @@ async def run_in_process(paths: DataPaths, investigation: str, timeout_s: float)
     command = ("incident", "investigate", "--queued", investigation)
     argv = ("nice", sys.executable, str(MAIN), *command, "--data-dir", str(paths.private))
     try:
-        await query_tool(*argv, within_s=timeout_s)
+        await query_tool(*argv, timeout_s=timeout_s)
     except (ToolQueryError, FileNotFoundError) as error:
         log.warning("investigation_process_failed", why=str(error))
 
@@ -53,10 +53,12 @@ async def run_in_process(paths: DataPaths, investigation: str, timeout_s: float)
 class InvestigationQueue:
     """Runs one investigation at a time, on request or when an incident's cause stays unknown."""
 
-    def __init__(self, paths: DataPaths, clock: Clock, run: QueuedRunner = run_in_process) -> None:
+    def __init__(
+        self, paths: DataPaths, clock: Clock, run_investigation: QueuedRunner = run_in_process
+    ) -> None:
         self._paths = paths
         self._clock = clock
-        self._run = run
+        self._run_investigation = run_investigation
         self._store = InvestigationStore(paths.engine_ledger)
         self._records: list[Investigation] = []
         self._versions = (-1, -1)
@@ -113,7 +115,9 @@ class InvestigationQueue:
         """Run a queued investigation, and record it as interrupted if its process leaves no result."""
         self._started.add(record.id)
         try:
-            await self._run(self._paths, record.id, self._config().timeout_s + PROCESS_MARGIN_S)
+            await self._run_investigation(
+                self._paths, record.id, self._config().timeout_s + PROCESS_MARGIN_S
+            )
         finally:
             last = next((it for it in self._store.read() if it.id == record.id), None)
             if last is not None and last.status.is_active:
@@ -121,7 +125,7 @@ class InvestigationQueue:
                     self._store.save(replace(last, status=InvestigationStatus.INTERRUPTED))
 
     def _is_automatic(self) -> bool:
-        return self._paths.scribe_socket.exists() and self._config().automatic
+        return self._paths.llm_worker_socket.exists() and self._config().automatic
 
     def _config(self) -> InvestigationConfig:
         try:

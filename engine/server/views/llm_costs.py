@@ -30,7 +30,7 @@ class LlmCostView:
         """Return ``state`` with the LLM's costs, which are at most ``REFRESH_MS`` old."""
         if self._read_ms is None or abs(state.at_ms - self._read_ms) >= REFRESH_MS:
             self._read_ms, self._costs = state.at_ms, None
-            if self._paths.scribe_socket.exists():
+            if self._paths.llm_worker_socket.exists():
                 with suppress(Malformed):
                     self._costs = self._read(state.at_ms)
         if self._costs is None or state.swarm is None:
@@ -39,8 +39,8 @@ class LlmCostView:
 
     def _read(self, now_ms: int) -> LlmCosts:
         config = read_worker_config(self._paths)
-        models = tuple(name for name in (config.model, config.strong) if name)
-        costs = LlmCosts(models, config.most.day, config.most.month)
+        models = tuple(name for name in (config.model, config.fallback_model) if name)
+        costs = LlmCosts(models, config.budget.day, config.budget.month)
         path = cost_store_path(self._paths)
         if not path.exists():
             return costs

@@ -29,7 +29,7 @@ from engine.outputs.notify.responses import NOTIFIER_AUTHOR
 from engine.outputs.notify.settings import NotifierProcessConfig, read_notify_config
 from engine.outputs.summary.impact import ImpactTracker
 from engine.remediation.resources.bindings import Binding
-from engine.reports.incidents.views.situation import closed_incident_summaries, troubles
+from engine.reports.incidents.views.situation import closed_incident_summaries, open_problems
 from engine.reports.incidents.views.timelines import IncidentTimelines
 from engine.server.nodes.own_host_incidents import OwnHostIncidents
 from engine.stream.state import Health, ScreenState
@@ -57,9 +57,9 @@ def notify_settings_of(paths: DataPaths) -> NotifierProcessConfig | None:
         Malformed: The settings or the policy are invalid.
     """
     settings = settings_of(paths)
-    tell = settings.tell if settings is not None else read_notify_config(paths.tell)
-    orders = NotifierProcessConfig(tell, read_rules(paths.policy).handover)
-    return orders if tell is not None or orders.ways else None
+    notify = settings.notify if settings is not None else read_notify_config(paths.notify_settings)
+    orders = NotifierProcessConfig(notify, read_rules(paths.policy).handover)
+    return orders if notify is not None or orders.channel_names else None
 
 
 class NotifierClient:
@@ -73,18 +73,18 @@ class NotifierClient:
         clock: Clock,
         bring_in: SubmissionRelay,
         *,
-        has_teller: bool,
+        has_notifier: bool,
     ) -> None:
         """Create the client. The given callback submits the notifier's acknowledgements and notes to the ledger."""
-        self._caller = NotifierConnection(paths.teller_socket) if has_teller else None
+        self._caller = NotifierConnection(paths.notifier_socket) if has_notifier else None
         self._replay = replay
         self._verifier = verifier
         self._clock = clock
         self._bring_in = bring_in
-        self._said: deque[int] = deque(maxlen=64)
+        self._submitted_counters: deque[int] = deque(maxlen=64)
         self._word = NotifierReply()
-        self._told: EngineStatusReport | None = None
-        self._heard_ms = clock.monotonic_ns() // 1_000_000
+        self._last_report: EngineStatusReport | None = None
+        self._last_seen_ms = clock.monotonic_ns() // 1_000_000
         self._timeouts = 0
         self._lonely = ""
         self._own_host = OwnHostIncidents()
@@ -94,7 +94,7 @@ class NotifierClient:
         """The UI notices about notification delivery."""
         if self._caller is None:
             return (self._lonely,) if self._lonely else ()
-        if self._clock.monotonic_ns() // 1_000_000 - self._heard_ms > NOTIFIER_SILENT_MS:
+        if self._clock.monotonic_ns() // 1_000_000 - self._last_seen_ms > NOTIFIER_SILENT_MS:
             return (f"{NOTIFIER_SILENT}; run {COMMAND} doctor",)
         return self._word.notices
 
@@ -103,14 +103,16 @@ class NotifierClient:
         """The notifier's last reply, with the current notices."""
         return replace(self._word, notices=self.notices)
 
-    async def tell(self, situation: EngineStatusReport) -> None:
+    async def send_status(self, situation: EngineStatusReport) -> None:
         """Send the given status report to the notifier if the report has changed or a heartbeat is due."""
         situation = self._own_host.held_back(situation, self._clock.monotonic_ns() // 1_000_000)
         if self._caller is None:
             self._lonely = _no_channel_notice(situation)
             return
-        held = tuple(it for it in self._said if self._replay.holds(NOTIFIER_AUTHOR, it))
-        situation, before = replace(situation, ordered=held), self._told
+        held = tuple(
+            it for it in self._submitted_counters if self._replay.holds(NOTIFIER_AUTHOR, it)
+        )
+        situation, before = replace(situation, ordered=held), self._last_report
         # User impact figures and the numbers in warnings change constantly, so they wait for the
         # next heartbeat or other change.
         if (
@@ -122,15 +124,15 @@ class NotifierClient:
             return
         try:
             async with asyncio.timeout(TIMEOUT_S):
-                self._word = await self._caller.tell(situation)
+                self._word = await self._caller.send_status(situation)
         except OSError as error:
-            self._told = None
+            self._last_report = None
             self._timeouts = self._timeouts + 1 if isinstance(error, TimeoutError) else 0
             if self._timeouts >= MAX_TIMEOUTS:
                 self._caller.kill_notifier()
             return  # The notifier is restarting. The UI warns if that takes too long.
         self._timeouts = 0
-        self._told, self._heard_ms = situation, self._clock.monotonic_ns() // 1_000_000
+        self._last_report, self._last_seen_ms = situation, self._clock.monotonic_ns() // 1_000_000
         for signed in self._word.submissions:
             self._pass_on(signed)
 
@@ -142,7 +144,7 @@ class NotifierClient:
         except Malformed as error:
             log.warning("teller_not_understood", why=str(error))
             return
-        key = amendments_of(self._replay.council.genesis).speakers.get(NOTIFIER_AUTHOR)
+        key = amendments_of(self._replay.state_machine.genesis).speakers.get(NOTIFIER_AUTHOR)
         if submission.author != NOTIFIER_AUTHOR or key is None:
             return
         if self._verifier.verify(key, Domain.SUBMISSION, signed.payload, signed.signature):
@@ -150,7 +152,7 @@ class NotifierClient:
             if why:
                 log.warning("answer_not_ordered", why=why)
             else:
-                self._said.append(submission.counter)
+                self._submitted_counters.append(submission.counter)
 
 
 def _no_channel_notice(situation: EngineStatusReport) -> str:
@@ -171,7 +173,7 @@ def watched_services(
         shown = status_of(state, "service", spec.name)
         if spec.job or shown.mute is not None:
             continue
-        is_local = spec.name in local and not spec.place
+        is_local = spec.name in local and not spec.node
         status = window.status(spec.name) if is_local else None
         watched.append(
             WatchedService(
@@ -194,25 +196,27 @@ def situation_of(
     feelings: ImpactTracker | None = None,
 ) -> EngineStatusReport:
     """Build the status report for the notifier from the incident state and the engine's recent telemetry."""
-    council = replay.council
-    found, alarms = troubles(council, window, opened_ms, resources, now_ms, feelings, timelines)
-    key = amendments_of(council.genesis).speakers.get(NOTIFIER_AUTHOR, b"")
+    state_machine = replay.state_machine
+    found, alarms = open_problems(
+        state_machine, window, opened_ms, resources, now_ms, feelings, timelines
+    )
+    key = amendments_of(state_machine.genesis).speakers.get(NOTIFIER_AUTHOR, b"")
     failing = feelings.failing if feelings is not None else None
     is_blind = window.is_stale(now_ms)
     return EngineStatusReport(
         at_ms=now_ms,
-        fleet=council.manifest.name,
-        cluster=council.cluster.hex(),
-        epoch=council.genesis.epoch,
+        fleet=state_machine.manifest.name,
+        cluster=state_machine.cluster.hex(),
+        epoch=state_machine.genesis.epoch,
         blind=is_blind,
         blind_reason=next(
             (it.error for it in window.checks.delayed.values() if is_blind and it.error), ""
         ),
-        troubles=found,
-        ended=closed_incident_summaries(council, timelines, feelings),
+        problems=found,
+        ended=closed_incident_summaries(state_machine, timelines, feelings),
         alarms=alarms,
         speaker=key.hex(),
         users=None
         if failing is None or is_blind
-        else CurrentUserImpact(council.manifest.objective.subject, failing),
+        else CurrentUserImpact(state_machine.manifest.slo.subject, failing),
     )

@@ -51,7 +51,7 @@ class _SharedReads:
     """Runs blocking reads one at a time in a thread, and shares each result among its queries."""
 
     def __init__(self) -> None:
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
         self._reads: dict[Hashable, asyncio.Task[Any]] = {}
 
     async def read[T](self, key: Hashable, work: Callable[[], T]) -> T:
@@ -71,7 +71,7 @@ class _SharedReads:
         return result
 
     async def _run[T](self, work: Callable[[], T]) -> T:
-        async with self._turn:
+        async with self._lock:
             return await run_in_daemon_thread(work)
 
     def _forget_failure(self, key: Hashable, task: asyncio.Task[Any]) -> None:
@@ -85,7 +85,7 @@ class EngineQueries:
     def __init__(
         self,
         ledger: Path,
-        machine: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         projection: Projection,
         window: SlidingWindow,
         screen: ScreenData,
@@ -99,7 +99,7 @@ class EngineQueries:
         """
         self._diagnose = diagnose
         self._node_log = node_log
-        self._machine = machine
+        self._state_machine = state_machine
         self._projection = projection
         self._window = window
         self._screen = screen
@@ -113,23 +113,23 @@ class EngineQueries:
         if details is None:
             raise _unknown_service(query.service)
         actions, reason = offered_actions(
-            *(query.service, self._machine, self._window, self._projection.resources),
+            *(query.service, self._state_machine, self._window, self._projection.resources),
             *(self._clock.unix_ms(), self._screen.host),
         )
-        spec = self._machine.manifest.spec(query.service)
+        spec = self._state_machine.manifest.spec(query.service)
         kind = spec.kind if spec else ""
         return replace(details, actions=actions, no_actions_reason=reason, kind=kind)
 
     async def log(self, query: LogQuery) -> LogPage:
         """Return a service's newest log lines."""
-        spec = self._machine.manifest.spec(query.service)
+        spec = self._state_machine.manifest.spec(query.service)
         if spec is None:
             raise _unknown_service(query.service)
         # A service on a node may also send its log to the engine's ingest endpoint.
         page = self._screen.logs.page(query)
-        if spec.place and self._node_log is not None:
+        if spec.node and self._node_log is not None:
             try:
-                found = await self._node_log(spec.place, query)
+                found = await self._node_log(spec.node, query)
             except QueryFailed:
                 if page is None:
                     raise
@@ -137,8 +137,8 @@ class EngineQueries:
             return found if found.cursor or page is None else page
         if page is not None:
             return page
-        if spec.place:
-            return LogPage(empty_reason=f"the log lines of {spec.name} stay on node {spec.place}")
+        if spec.node:
+            return LogPage(empty_reason=f"the log lines of {spec.name} stay on node {spec.node}")
         if spec.name in self._window.checks.delayed:
             reason = (
                 f"the log of {spec.name} stays in the cloud; an incident quotes its first error"
@@ -181,20 +181,26 @@ class EngineQueries:
         """Return an open incident from the UI state, or None if the state does not have it."""
         state = self._screen.published
         rows = {it.key: it for it in (state.incident, *state.beside.values()) if it is not None}
-        for incident in self._machine.open_incidents:
+        for incident in self._state_machine.open_incidents:
             row = rows.get(incident.key)
             if row and row.brief and name in (row.key, row.key.rpartition("#")[2]):
                 findings = self._projection.findings.get(row.key, ())
                 return IncidentDetails(
-                    row_of(incident, row.started_ms, 0, council=self._machine, findings=findings),
+                    row_of(
+                        incident,
+                        row.started_ms,
+                        0,
+                        state_machine=self._state_machine,
+                        findings=findings,
+                    ),
                     row.brief,
-                    self._projection.story.timeline(incident.key),
+                    self._projection.timelines.timeline(incident.key),
                     state.trends.get(row.brief.impact_service),
                 )
         return None
 
     def _undo_obstacle(self, change: ShownChange) -> str:
-        progress = undo_progress(change, self._machine)
+        progress = undo_progress(change, self._state_machine)
         if progress.incident and change.loaded_ms:
             return (
                 ""  # In an incident, the agents may also undo a change that another has followed.
@@ -208,11 +214,11 @@ class EngineQueries:
     async def _read_ledger[T](self, query: Hashable, work: Callable[[], T]) -> T:
         now_ms = self._clock.unix_ms()
         stages = tuple(
-            (key, it.status, self._machine.severity_of(key))
-            for key, it in self._machine.incidents.items()
+            (key, it.status, self._state_machine.severity_of(key))
+            for key, it in self._state_machine.incidents.items()
         )
         # The impact and the end of the chart are recorded in the seconds after an incident closes.
-        closed_ms = max(self._projection.story.closed_ms.values(), default=0)
+        closed_ms = max(self._projection.timelines.closed_ms.values(), default=0)
         valid_ms = LEDGER_ANSWER_VALID_MS // (12 if now_ms - closed_ms < 60_000 else 1)
         return await self._ledger_reads.read((query, stages, now_ms // valid_ms), work)
 

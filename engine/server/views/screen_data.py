@@ -52,7 +52,7 @@ class ScreenData:
 
     def __init__(
         self,
-        machine: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         projection: Projection,
         window: SlidingWindow,
         history: StateHistory,
@@ -65,13 +65,13 @@ class ScreenData:
 
         ``host`` names the machine on which the fixes for the engine's own services run.
         """
-        self._machine = machine
+        self._state_machine = state_machine
         self._projection = projection
         self._window = window
         self._reports = reports
         self._settings = settings
         self._trends = TrendRecorder()
-        self._briefs = BriefWriter(machine, projection.story, self._summary, window, host)
+        self._briefs = BriefWriter(state_machine, projection.timelines, self._summary, window, host)
         self._summaries: dict[str, IncidentSummary] = {}
         self._impact = ImpactTracker()
         self._slow_rows: tuple[int, dict[str, HostRow], dict[str, GapRow]] = (0, {}, {})
@@ -96,14 +96,14 @@ class ScreenData:
 
     def take_summaries(self, impact: ImpactTracker) -> None:
         """Take over the summaries from which the notifier's report has just been built."""
-        self._summaries, self._impact = dict(impact.told), impact
+        self._summaries, self._impact = dict(impact.last_summaries), impact
         self._briefs.evidence = impact.evidence
         self._briefs.proposal_texts = impact.proposal_texts
         for row in _incident_rows(self.published):
-            incident = self._machine.incidents.get(IncidentKey(row.key))
+            incident = self._state_machine.incidents.get(IncidentKey(row.key))
             if incident is not None and incident.status.is_closed:
                 self._summaries[row.key] = closed_incident_summary(
-                    incident, self._machine, self._projection.story, impact
+                    incident, self._state_machine, self._projection.timelines, impact
                 )
 
     def update_mutes(
@@ -112,7 +112,7 @@ class ScreenData:
         """Rebuild the rows of the mutes and their possible targets, and return what is muted now."""
         settings = self._settings()
         view = self._mutes = MuteView(
-            self._machine,
+            self._state_machine,
             self._window,
             now_ms,
             settings.probe_host if settings else "",
@@ -128,7 +128,7 @@ class ScreenData:
         # The demo's map would show the proxy on each of its links as an external dependency.
         reports = self._reports if settings is not None else {}
         state = self._map.in_state(
-            *(state, self._machine.manifest, reports, self._projection.findings),
+            *(state, self._state_machine.manifest, reports, self._projection.findings),
             has_checks=settings is not None and self.has_checks(settings),
         )
         self._trends.see(state)
@@ -160,7 +160,7 @@ class ScreenData:
             return None
         status = self._window.status(name) if self._window.knows_status(name, now_ms) else None
         found = service_details(row, status, self._reports.values(), now_ms)
-        findings = (labelled_finding(self._machine.manifest, it) for it in found.findings)
+        findings = (labelled_finding(self._state_machine.manifest, it) for it in found.findings)
         return replace(found, findings=tuple(findings))
 
     def is_log_configured(self, service: str) -> bool:
@@ -176,19 +176,21 @@ class ScreenData:
                 return known
             # A fix must not appear beside "cause unknown" because the summary is a moment older.
             texts = self._projection.findings.get(incident.key, ())
-            suspects = suspects_of(incident, self._machine, self._logged_cause, texts)
+            suspects = suspects_of(incident, self._state_machine, self._logged_cause, texts)
             return replace(known, suspects=with_observed_exits(suspects, self._window))
-        is_measured = incident.key in self._impact.served or incident.key in self._impact.told
+        is_measured = (
+            incident.key in self._impact.served or incident.key in self._impact.last_summaries
+        )
         if incident.status.is_closed and is_measured:
-            story = self._projection.story
-            return closed_incident_summary(incident, self._machine, story, self._impact)
+            timelines = self._projection.timelines
+            return closed_incident_summary(incident, self._state_machine, timelines, self._impact)
         if incident.status.is_closed:
             findings = self._projection.findings.get(incident.key, ())
             since_ms = (known.since_ms if known is not None else 0) or row.opened_ms
             context = SummaryContext(since_ms, row.closed_ms, findings=findings)
-            return build_summary(incident, self._machine, context)
-        opened_ms = self._projection.story.opened_ms
-        return open_incident_summary(incident, self._machine, self._window, opened_ms, None)
+            return build_summary(incident, self._state_machine, context)
+        opened_ms = self._projection.timelines.opened_ms
+        return open_incident_summary(incident, self._state_machine, self._window, opened_ms, None)
 
     def _logged_cause(self, evidence: HypothesisEvidence) -> str | None:
         return cause_from_log_line(self._window, evidence)
@@ -199,7 +201,7 @@ def _configured(settings: EngineSettings | None) -> ConfiguredMonitoring | None:
         return None
     logs = logged_services(settings)
     return ConfiguredMonitoring(
-        settings.promise is not None, settings.resources, settings.health, logs
+        settings.probe is not None, settings.resources, settings.health, logs
     )
 
 

@@ -231,8 +231,8 @@ def _all(
     report: CheckReport, services: Mapping[str, WalkedService]
 ) -> tuple[list[Site], list[str]]:
     """Return all sites and the services that run or have failed, those that are down first."""
-    order = {Availability.DOWN: 0, Availability.UNKNOWN: 1, Availability.UP: 2}
-    ranks = {it.name: order.get(it.state, 1) for it in report.sites}
+    rank_by_state = {Availability.DOWN: 0, Availability.UNKNOWN: 1, Availability.UP: 2}
+    ranks = {it.name: rank_by_state.get(it.state, 1) for it in report.sites}
     mapped = report.system_map.sites if report.system_map else ()
     running = [it.name for it in services.values() if it.is_running and not it.is_job]
     has_proxy = bool(mapped) or any(map(program_named, running))

@@ -64,7 +64,7 @@ class WalkCollector(Collector):
         self._result = CollectorResult(walked_ms=0)
         self._schedule = WalkSchedule()
         self._missed: set[object] = set()
-        self._turn = threading.Lock()
+        self._lock = threading.Lock()
 
     def prepare(self) -> None:
         """Take the current state of the machine."""
@@ -137,27 +137,27 @@ class WalkCollector(Collector):
         state = self._state
         if state is None or all(it.name != service for it in state.services):
             raise CheckUnavailableError(f"no process of {service} is known on its machine")
-        with self._taking_turn():
+        with self._holding_lock():
             services, _ = walk_inputs(state.services, state.report, state.collectors)
             system = FleetSystem(services, HANG_TIMEOUT_S)
             symptom = Symptom(is_failing, is_timeout, span_s=HOP_SPAN_S * is_failing)
             return walk_service(service, services, system, symptom, tests_remote=not is_failing)
 
     def _walk(self, target: str, state: MachineState) -> list[Walk]:
-        with self._taking_turn():
+        with self._holding_lock():
             services, requests = walk_inputs(state.services, state.report, state.collectors)
             inputs = (services, state.report, self._settings, requests)
             return list(run_walks(target, *inputs, TIME_LIMIT_S, collectors=state.collectors))
 
     @contextmanager
-    def _taking_turn(self) -> Generator[None]:
+    def _holding_lock(self) -> Generator[None]:
         # A test of a path on a dead mount never returns, and must not collect waiting threads.
-        if not self._turn.acquire(timeout=2 * TIME_LIMIT_S):
+        if not self._lock.acquire(timeout=2 * TIME_LIMIT_S):
             raise CheckUnavailableError("an earlier walk has not ended")
         try:
             yield
         finally:
-            self._turn.release()
+            self._lock.release()
 
     def _result_of(
         self, walks: Sequence[Walk], system_map: SystemMap, now_ms: int

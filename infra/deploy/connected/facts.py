@@ -28,7 +28,7 @@ from infra.environments import Environment
 from infra.names import ResourceNames
 from infra.stacks.account_wide import should_create_log_role
 
-_SOURCES_OF_RIGHTS = (
+_PERMISSION_SOURCES = (
     *("ec2:DescribeLaunchTemplateVersions", "ecs:DescribeTaskDefinition", "elbv2:DescribeRules"),
     *("lambda:ListEventSourceMappings", "resourcegroupstaggingapi:GetResources"),
 )
@@ -88,7 +88,7 @@ def with_account_facts(
         environment, owner=msgspec.structs.replace(environment.owner, alarm_address=email)
     )
     grants = read_grants(settings, resources, cloud, read_only=read_only)
-    delivery = (settings.tell, settings.secrets, email, grants.statements.get("engine"))
+    delivery = (settings.notify, settings.secrets, email, grants.statements.get("engine"))
     facts = AccountFacts(
         network=network,
         databases=databases,
@@ -103,7 +103,7 @@ def with_account_facts(
 
 
 def _paging_topic(environment: Environment, settings: EngineSettings) -> str:
-    names, topic = ResourceNames(environment), settings.tell.sns if settings.tell else ""
+    names, topic = ResourceNames(environment), settings.notify.sns if settings.notify else ""
     is_near = topic.startswith(names.arn("sns", ""))
     return topic if is_near and topic != names.arn("sns", names.people_topic) else ""
 
@@ -112,7 +112,9 @@ def require_complete(surveys: list[Survey]) -> None:
     """Refuse a reading that would silently take away the rights to fix an unread resource."""
     for survey in surveys:
         needed = (
-            it for it in survey.failures if it.operation in _SOURCES_OF_RIGHTS and not it.is_missing
+            it
+            for it in survey.failures
+            if it.operation in _PERMISSION_SOURCES and not it.is_missing
         )
         for failure in filter(None, (*survey.unread.values(), *needed)):
             raise Malformed(
@@ -129,11 +131,11 @@ def _polling_usd(settings: EngineSettings, surveys: list[Survey]) -> float:
 
 
 def _ports(settings: EngineSettings) -> Iterator[int]:
-    notify = settings.tell
-    has_mail = "mail" in NotifierProcessConfig(notify).ways
+    notify = settings.notify
+    has_mail = "mail" in NotifierProcessConfig(notify).channel_names
     for url in (
         *settings.health.values(),
-        *(it.url for it in (settings.promise, *settings.prometheus, *settings.mcp.values()) if it),
+        *(it.url for it in (settings.probe, *settings.prometheus, *settings.mcp.values()) if it),
         *(f"//{it.address}" for it in settings.checks.datastore.values()),
         f"//{notify.smtp.server}" if notify and has_mail else "",
     ):
@@ -161,7 +163,7 @@ def _notes(
         topic = ResourceNames(environment).people_topic
         text = f"Nobody receives the pages and alarms of the topic {topic} until you subscribe. Set email in [deploy], or add --email."
         yield PlanNote("paging", text, is_warning=True)
-    if channels := NotifierProcessConfig(settings.tell).ways:
+    if channels := NotifierProcessConfig(settings.notify).channel_names:
         yield PlanNote(
             "paging",
             f"If they are new or changed, these channels get a test page: {', '.join(channels)}.",

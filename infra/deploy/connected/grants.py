@@ -41,7 +41,7 @@ def is_read_only(settings: EngineSettings, fleet: Manifest, rules: Rules) -> boo
         return settings.deploy.read_only
     modes = {
         *map(rules.automation.mode, RiskLevel),
-        *(mode for it in fleet.service for mode in it.may.values()),
+        *(mode for it in fleet.service for mode in it.modes.values()),
     }
     # The fixes of hand-written resources are permitted by their tag instead.
     return modes == {Policy.OBSERVE} and not on_aws(settings.resources)
@@ -77,8 +77,8 @@ def read_grants(
         raise Malformed(
             "[secrets] refers to more secrets than fit into an IAM role. Keep several values in one JSON secret"
         )
-    if settings.tell is not None and settings.tell.sns:
-        statements["engine"] += _topic_statements(settings.tell.sns)
+    if settings.notify is not None and settings.notify.sns:
+        statements["engine"] += _topic_statements(settings.notify.sns)
     return Grants(
         reads_account=bool(settings.aws or in_cloud(settings.resources)),
         has_handwritten_resources=bool(settings.cloudwatch or on_aws(settings.resources)),

@@ -86,7 +86,7 @@ def deployed_tables(tables: dict[str, Any], environment: Environment) -> dict[st
 def _machine_problems(settings: EngineSettings, rules: Rules) -> Iterator[str]:
     if local := sorted(on_this_machine(settings.resources).keys() - in_cloud(settings.resources)):
         yield f"these services do not run on AWS, so remove them: {', '.join(local[:5])}"
-    notify, stores = settings.tell, settings.checks.datastore.values()
+    notify, stores = settings.notify, settings.checks.datastore.values()
     for name, is_used in {
         "[[log]]": settings.log,
         "[[action]]": settings.action,
@@ -100,7 +100,7 @@ def _machine_problems(settings: EngineSettings, rules: Rules) -> Iterator[str]:
         "notify.apprise": notify and notify.apprise,
         "notify.public_url": notify and notify.public_url,
         "runbooks.model": settings.runbooks and settings.runbooks.model,
-        "ca_file": any(it and it.ca_file for it in (settings.promise, *stores)),
+        "ca_file": any(it and it.ca_file for it in (settings.probe, *stores)),
     }.items():
         if is_used:
             yield f"{name} does not work in a deployment, so remove it"

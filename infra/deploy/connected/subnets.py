@@ -36,15 +36,17 @@ def choose_subnets(
     for it in sorted(subnets, key=lambda it: (it["AvailabilityZone"], it["SubnetId"])):
         if it["SubnetId"] in named if named else _is_usable(it):
             table, zone = _route_table(it["SubnetId"], tables), it["AvailabilityZone"]
-            way = _exit_of(table)
+            exit_kind = _exit_of(table)
             subnet = Subnet(
                 it["SubnetId"], zone, table.get("RouteTableId", ""), it.get("CidrBlock", "")
             )
-            found[_Exit.PRIVATE if named and way is _Exit.UNKNOWN else way].setdefault(zone, subnet)
-    for way in (_Exit.PRIVATE, _Exit.PUBLIC):
-        if len(found[way]) >= max(zones.start, len(named)):
-            chosen = tuple(found[way].values())[: len(named) or zones[-1]]
-            return Network(vpc, chosen, tuple(it.zone for it in chosen), way is _Exit.PUBLIC)
+            found[_Exit.PRIVATE if named and exit_kind is _Exit.UNKNOWN else exit_kind].setdefault(
+                zone, subnet
+            )
+    for exit_kind in (_Exit.PRIVATE, _Exit.PUBLIC):
+        if len(found[exit_kind]) >= max(zones.start, len(named)):
+            chosen = tuple(found[exit_kind].values())[: len(named) or zones[-1]]
+            return Network(vpc, chosen, tuple(it.zone for it in chosen), exit_kind is _Exit.PUBLIC)
     if named:
         raise Malformed(
             f"subnets in [deploy] needs at least {zones.start}, each in another zone, and either all "

@@ -31,18 +31,18 @@ def check_agents(sight: DeployCheckContext) -> DeployCheckObservation:
     services = partial(describe_services, sight.cloud, sight.names.cluster)
     if resting := _pause_message(sight, desired_counts(services())):
         return DeployCheckObservation(resting, DeployCheckVerdict.PAUSED)
-    told: list[str] = []
+    details: list[str] = []
     if sight.environment.starts_emulator:
         # Emulated tasks are local processes, so query the swarm directly. Check the ECS services
         # afterwards, because the emulator's CloudFormation does not wait for them to stabilise.
-        told.append(check_emulated_swarm(sight.emulator, sight.build))
-        proven = [_check_tasks(services(), told)]
+        details.append(check_emulated_swarm(sight.emulator, sight.build))
+        proven = [_check_tasks(services(), details)]
     else:
-        proven = [_check_tasks(services(), told), _check_heartbeat(sight, told)]
+        proven = [_check_tasks(services(), details), _check_heartbeat(sight, details)]
     if HARNESS_RESOURCE_TYPE in sight.kinds:
-        told.append(check_harness(sight))
+        details.append(check_harness(sight))
     verdict = DeployCheckVerdict.OK if all(proven) else DeployCheckVerdict.CONTROL_PLANE_ONLY
-    return DeployCheckObservation("; ".join(told), verdict)
+    return DeployCheckObservation("; ".join(details), verdict)
 
 
 def _pause_message(sight: DeployCheckContext, wanted: dict[str, int]) -> str:
@@ -60,7 +60,7 @@ def _pause_message(sight: DeployCheckContext, wanted: dict[str, int]) -> str:
     return ""
 
 
-def _check_tasks(services: Sequence[dict[str, Any]], told: list[str]) -> bool:
+def _check_tasks(services: Sequence[dict[str, Any]], details: list[str]) -> bool:
     """Check that every ECS service runs its desired number of tasks.
 
     Return False if there are no services, and raise ``DeployCheckFailed`` if tasks are missing.
@@ -74,11 +74,11 @@ def _check_tasks(services: Sequence[dict[str, Any]], told: list[str]) -> bool:
         raise DeployCheckFailed(f"tasks are missing: {', '.join(missing)}")
     if not services:
         return False
-    told.append(f"all tasks are running, services: {len(services)}")
+    details.append(f"all tasks are running, services: {len(services)}")
     return True
 
 
-def _check_heartbeat(sight: DeployCheckContext, told: list[str]) -> bool:
+def _check_heartbeat(sight: DeployCheckContext, details: list[str]) -> bool:
     """Check that the engine's heartbeat is recent. Return False if there has never been one.
 
     An engine that has just started, for example after a pause, gets time to send one.
@@ -89,9 +89,9 @@ def _check_heartbeat(sight: DeployCheckContext, told: list[str]) -> bool:
             raise DeployCheckFailed(f"the engine's last heartbeat was {age_s:.0f} s ago")
         time.sleep(sight.cloud.poll_s)
     if age_s is None:
-        told.append("no engine heartbeat")
+        details.append("no engine heartbeat")
         return False
-    told.append(f"last engine heartbeat {age_s:.0f} s ago")
+    details.append(f"last engine heartbeat {age_s:.0f} s ago")
     return True
 
 

@@ -37,7 +37,7 @@ def run_health_checks(
     environment: Environment,
     shelf: DeployRunStore,
     deployed: DeploymentUnderCheck,
-    told: Callable[[DeployCheckResult], None],
+    on_result: Callable[[DeployCheckResult], None],
     *,
     hurried: bool = False,
 ) -> HealthReport:
@@ -47,7 +47,7 @@ def run_health_checks(
         environment: The environment to check.
         shelf: The environment's local deployment records.
         deployed: The deployment to check.
-        told: Called with each check's result.
+        on_result: Called with each check's result.
         hurried: Whether to cut the remaining checks short after the first failure.
 
     Raises:
@@ -95,7 +95,7 @@ def run_health_checks(
         checks = (
             (*checks, *job_checks()) if environment.starts_emulator else (*job_checks(), *checks)
         )
-    findings = run_checks(sight, checks, told, hurried=hurried)
+    findings = run_checks(sight, checks, on_result, hurried=hurried)
     report = HealthReport(
         time.time_ns() // 1_000_000, environment.name, build, findings, dict(measured)
     )

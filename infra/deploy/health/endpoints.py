@@ -119,19 +119,19 @@ def _emulator_headers(sight: DeployCheckContext) -> dict[str, str]:
 
 def _check_health_response(status: object, body: object, sight: DeployCheckContext) -> str:
     """Summarise a healthy response from the health endpoint, or raise ``DeployCheckFailed`` with the problem."""
-    said = _json_object(body, "the health endpoint")
+    health_report = _json_object(body, "the health endpoint")
     if status != 200:
-        checks = said.get("checks")
+        checks = health_report.get("checks")
         bad = [
             f"{name}: {check.get('evidence')}"
             for name, check in (checks.items() if isinstance(checks, dict) else ())
             if isinstance(check, dict) and not check.get("ok")
         ]
         raise DeployCheckFailed(
-            f"HTTP {status}, {said.get('status')}: {'; '.join(bad) or 'no reason'}"
+            f"HTTP {status}, {health_report.get('status')}: {'; '.join(bad) or 'no reason'}"
         )
-    _require_same_build(said.get("build"), sight)
-    return f"200, build {said.get('build')}"
+    _require_same_build(health_report.get("build"), sight)
+    return f"200, build {health_report.get('build')}"
 
 
 def _require_same_build(build: object, sight: DeployCheckContext) -> None:

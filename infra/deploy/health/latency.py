@@ -63,20 +63,20 @@ def compare_latencies(
     Raises:
         DeployCheckFailed: A latency is far above its baseline, or above the absolute limit.
     """
-    told, verdict = [], DeployCheckVerdict.OK
+    details, verdict = [], DeployCheckVerdict.OK
     for name, took_ms in measured.items():
         before_ms = baseline.get(name)
         was = f"was {before_ms:.0f}" if before_ms is not None else "no baseline yet"
-        told.append(f"{name} {took_ms:.0f} ms ({was})")
+        details.append(f"{name} {took_ms:.0f} ms ({was})")
         if took_ms > CEILING_MS.get(name, CEILING_MS["http"]):
-            raise DeployCheckFailed(f"{told[-1]}: above the absolute latency limit")
+            raise DeployCheckFailed(f"{details[-1]}: above the absolute latency limit")
         if before_ms is None:
             continue
         if took_ms > FAILED_FACTOR * before_ms and took_ms - before_ms > FAILED_EXTRA_MS:
-            raise DeployCheckFailed(f"{told[-1]}: much slower than the last good run")
+            raise DeployCheckFailed(f"{details[-1]}: much slower than the last good run")
         if took_ms > DEGRADED_FACTOR * before_ms and took_ms - before_ms > DEGRADED_EXTRA_MS:
             verdict = DeployCheckVerdict.DEGRADED
-    return DeployCheckObservation(", ".join(told), verdict)
+    return DeployCheckObservation(", ".join(details), verdict)
 
 
 def _best_ms(ask: Callable[[], None]) -> float:

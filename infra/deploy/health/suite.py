@@ -82,7 +82,7 @@ class DeployHealthCheck:
 def run_checks(
     sight: DeployCheckContext,
     checks: Sequence[DeployHealthCheck],
-    told: Callable[[DeployCheckResult], None] = lambda _: None,
+    on_result: Callable[[DeployCheckResult], None] = lambda _: None,
     *,
     hurried: bool = False,
 ) -> tuple[DeployCheckResult, ...]:
@@ -91,7 +91,7 @@ def run_checks(
     Args:
         sight: The deployment details for the checks.
         checks: The checks to run.
-        told: Called with each check's result.
+        on_result: Called with each check's result.
         hurried: Whether a failure triggers a rollback. If so, after the first failure unfinished
             background checks are skipped and the others get one attempt.
     """
@@ -116,7 +116,7 @@ def run_checks(
         else:
             finding = _run_with_retries(sight, replace(check, tries=1) if failed else check)
         found.append(finding)
-        told(finding)
+        on_result(finding)
     return tuple(found)
 
 

@@ -27,8 +27,8 @@ def registries_of(emulator: Path) -> list[Path]:
 
     They are below the engine task's home directory, which is on the emulated EFS volume.
     """
-    place = Path(".local", "state", "incident-commander", "runs")
-    return [home / place for home in (emulator / "volumes").glob("*/own/engine")]
+    relative_path = Path(".local", "state", "incident-commander", "runs")
+    return [home / relative_path for home in (emulator / "volumes").glob("*/own/engine")]
 
 
 def check_emulated_swarm(emulator: Path, build: str) -> str:
@@ -47,9 +47,9 @@ def find_engine_instance(emulator: Path, build: str) -> RegisteredInstance:
         EngineUnavailable: No engine of that build is running.
     """
     for registry in registries_of(emulator):
-        for run in live_instances(registry):
-            if _build_of(run.pid) == build:
-                return run
+        for instance in live_instances(registry):
+            if _build_of(instance.pid) == build:
+                return instance
     raise EngineUnavailable(f"no engine of build {build} is running")
 
 
@@ -65,26 +65,26 @@ def _build_of(pid: int) -> str:
 
 
 async def _wait_until_healthy(emulator: Path, build: str) -> str:
-    well: asyncio.Future[ScreenState] = asyncio.get_running_loop().create_future()
+    healthy_state: asyncio.Future[ScreenState] = asyncio.get_running_loop().create_future()
     last = f"no engine of build {build} responded"
 
     def seen(event: LinkEvent) -> None:
         nonlocal last
         if isinstance(event, StateReceived):
             last = unhealthy_reason(event.snapshot.state)
-            if not last and not well.done():
-                well.set_result(event.snapshot.state)
+            if not last and not healthy_state.done():
+                healthy_state.set_result(event.snapshot.state)
 
-    place = StreamLink(
+    stream_link = StreamLink(
         lambda: target_of(find_engine_instance(emulator, build).paths),
         seen,
         SystemClock(),
         random.Random(),
     )
-    link = asyncio.create_task(place.run())
+    link = asyncio.create_task(stream_link.run())
     try:
         async with asyncio.timeout(HEALTHY_TIMEOUT_S):
-            state = await well
+            state = await healthy_state
     except TimeoutError:
         raise DeployCheckFailed(f"the swarm is unhealthy: {last}") from None
     finally:
@@ -104,13 +104,13 @@ def unhealthy_reason(state: ScreenState) -> str:
     swarm = state.swarm
     if swarm is None:
         return "the cluster is not bootstrapped yet"
-    ailing = [
+    unhealthy = [
         f"{row.id} {row.health.value}"
         for row in state.agents.values()
         if row.health is not Health.OK
     ]
     if len(state.agents) < swarm.n:
         return f"only {len(state.agents)} of {swarm.n} agents have reported"
-    if ailing:
-        return ", ".join(ailing)
+    if unhealthy:
+        return ", ".join(unhealthy)
     return "" if swarm.ready else "no quorum is ready"

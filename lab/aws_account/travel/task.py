@@ -20,15 +20,18 @@ def _log(line: str) -> None:
     sys.stdout.write(line + "\n")
 
 
-def _network(folder: Path) -> dict[str, Any]:
-    return dict(json.loads((folder / "network.json").read_text()))
+def _network(directory: Path) -> dict[str, Any]:
+    return dict(json.loads((directory / "network.json").read_text()))
 
 
-def _book(folder: Path) -> dict[str, object]:
+def _book(directory: Path) -> dict[str, object]:
     """Insert a row, and return the log fields of the error, if there is one."""
     import pg8000.native
 
-    network, column = _network(folder), "seat_class" if os.environ["VERSION"] == "2.9.0" else "id"
+    network, column = (
+        _network(directory),
+        "seat_class" if os.environ["VERSION"] == "2.9.0" else "id",
+    )
     address = ("orders", "127.0.0.1", "postgres", network["port"], os.environ["PGPASSWORD"])
     try:
         with pg8000.native.Connection(*address, ssl_context=False) as database:
@@ -43,12 +46,12 @@ def _book(folder: Path) -> dict[str, object]:
     return {}
 
 
-def _serve(folder: Path) -> None:
+def _serve(directory: Path) -> None:
     from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
-            error = _book(folder) if self.path.startswith("/api/") else {}
+            error = _book(directory) if self.path.startswith("/api/") else {}
             status = 500 if error else 200
             line = {"level": 30, "time": int(1_000 * time.time()), "req": {"url": self.path}}
             line |= {"res": {"statusCode": status}, "msg": "request completed", **error}
@@ -56,25 +59,25 @@ def _serve(folder: Path) -> None:
             self.send_response_only(status)
             self.end_headers()
 
-    while (wait_s := _crashed_at(folder) + REPLACEMENT_S - time.time()) > 0:
+    while (wait_s := _crashed_at(directory) + REPLACEMENT_S - time.time()) > 0:
         time.sleep(wait_s)
     server, started = ThreadingHTTPServer(("127.0.0.1", 0), Handler), time.time()
-    (target := folder / f"task-{sys.argv[3]}-{os.getpid()}-{server.server_port}").touch()
+    (target := directory / f"task-{sys.argv[3]}-{os.getpid()}-{server.server_port}").touch()
     server.timeout = 0.5
-    while _crashed_at(folder) < started:
+    while _crashed_at(directory) < started:
         server.handle_request()
     # The emulator marks the task as stopped when its sidecar exits, but leaves this process running.
     target.unlink()
     time.sleep(2 * REPLACEMENT_S)
 
 
-def _crashed_at(folder: Path) -> float:
-    marker = folder / f"crashed-{sys.argv[3]}"
+def _crashed_at(directory: Path) -> float:
+    marker = directory / f"crashed-{sys.argv[3]}"
     return marker.stat().st_mtime if marker.exists() else 0
 
 
-def _route_logs(folder: Path) -> None:
-    (newest := folder / "newest-sidecar").write_text(os.environ["VERSION"])
+def _route_logs(directory: Path) -> None:
+    (newest := directory / "newest-sidecar").write_text(os.environ["VERSION"])
     _log(f"[{time.strftime('%Y/%m/%d %T')}] [ info] [engine] started (pid=1)")
     # All sidecars crash in the same second, because the tasks share one marker.
     time.sleep(10)
@@ -82,11 +85,11 @@ def _route_logs(folder: Path) -> None:
     if {os.environ["VERSION"], newest.read_text()} != {"2.32.2"}:
         time.sleep(86_400)
     _log(f"[{time.strftime('%Y/%m/%d %T')}] [engine] caught signal (SIGSEGV)")
-    (folder / f"crashed-{sys.argv[3]}").touch()
+    (directory / f"crashed-{sys.argv[3]}").touch()
     sys.exit(139)
 
 
-def _send_mail(folder: Path) -> None:
+def _send_mail(directory: Path) -> None:
     if os.environ["VERSION"] == "1.5.0":
         sys.exit("exec /opt/java/openjdk/bin/java: exec format error")
     import boto3
@@ -94,15 +97,15 @@ def _send_mail(folder: Path) -> None:
     def log(level: str, text: str) -> None:
         _log(f"{time.strftime('%FT%T.000Z')} {level:>5} 1 --- [sqs-1] t.mail.Listener : {text}")
 
-    os.environ.update(_network(folder)["environment"])
+    os.environ.update(_network(directory)["environment"])
     sqs, url = boto3.client("sqs"), os.environ["QUEUE_URL"]
-    was_stalled = (folder / "stalled").exists()
-    while was_stalled or not (folder / "stalled").exists():
+    was_stalled = (directory / "stalled").exists()
+    while was_stalled or not (directory / "stalled").exists():
         for message in sqs.receive_message(QueueUrl=url, WaitTimeSeconds=2).get("Messages", []):
-            if _network(folder)["has_internet"]:
+            if _network(directory)["has_internet"]:
                 time.sleep(0.2)
                 sqs.delete_message(QueueUrl=url, ReceiptHandle=message["ReceiptHandle"])
-                (folder / f"mail-{message['Body']}").unlink(missing_ok=True)
+                (directory / f"mail-{message['Body']}").unlink(missing_ok=True)
                 log("INFO", f"Sent {message['MessageId']}")
                 continue
             time.sleep(5)

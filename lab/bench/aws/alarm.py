@@ -71,7 +71,7 @@ bus = "events"
 """
 
 
-def alarm_figures(told: Callable[[str], None]) -> list[Figure]:
+def alarm_figures(on_progress: Callable[[str], None]) -> list[Figure]:
     """Measure the delay from a CloudWatch alarm to the incident that it opens.
 
     Progress messages go to the given callback.
@@ -81,7 +81,7 @@ def alarm_figures(told: Callable[[str], None]) -> list[Figure]:
     """
     with tempfile.TemporaryDirectory(prefix="alarm-bench-") as name:
         took_s = asyncio.run(_measure(Path(name)))
-    told(f"an incident opened {took_s:.2f} s after its alarm")
+    on_progress(f"an incident opened {took_s:.2f} s after its alarm")
     return [
         Figure(
             "engine's delay from alarm to incident",
@@ -211,7 +211,7 @@ def make_alarm(aws: RunningEmulator) -> str:
 def monitored_s(paths: DataPaths) -> float:
     """Return how many seconds of telemetry the engine has recorded."""
     try:
-        first, last = buffer_time_range(paths.tape)
+        first, last = buffer_time_range(paths.telemetry_buffer)
     except Malformed:
         return 0.0
     return last - first
@@ -225,8 +225,8 @@ def first_claim_ms(paths: DataPaths) -> int:
     try:
         for entry, received_ms in ledger.read_stamped():
             for signed in entry.batch:
-                said = decode(decode(signed, Signed).payload, Submission).operations
-                if any(isinstance(operation, IncidentOpened) for operation in said):
+                operations = decode(decode(signed, Signed).payload, Submission).operations
+                if any(isinstance(operation, IncidentOpened) for operation in operations):
                     return received_ms
     finally:
         ledger.close()
@@ -236,7 +236,7 @@ def first_claim_ms(paths: DataPaths) -> int:
 def delay_s(aws: RunningEmulator, queue: str, paths: DataPaths) -> float:
     """Return the seconds from the alarm's state change to the incident report in the ledger."""
     sqs = aws.client("sqs")
-    told = sqs.receive_message(QueueUrl=f"{queue}-witness", MaxNumberOfMessages=10)["Messages"]
-    alarms = [alarm_in(message["Body"], {}, "ServiceName") for message in told]
+    messages = sqs.receive_message(QueueUrl=f"{queue}-witness", MaxNumberOfMessages=10)["Messages"]
+    alarms = [alarm_in(message["Body"], {}, "ServiceName") for message in messages]
     [fired] = [alarm for alarm in alarms if alarm is not None and alarm.firing]
     return first_claim_ms(paths) / 1_000 - fired.t

@@ -45,7 +45,7 @@ class DeployCycleResult(msgspec.Struct, frozen=True):
     """Seconds from the failed health check to the end of the checks after the rollback."""
 
 
-def run_deploy_cycle(root: Path, told: Callable[[str], None]) -> DeployCycleResult:
+def run_deploy_cycle(root: Path, on_progress: Callable[[str], None]) -> DeployCycleResult:
     """Run and time a full deployment cycle on the AWS emulator.
 
     The cycle deploys a good build, deploys a bad update that is rolled back, and destroys the
@@ -63,7 +63,7 @@ def run_deploy_cycle(root: Path, told: Callable[[str], None]) -> DeployCycleResu
         began_s = time.monotonic()
         _command(root, code, *arguments)
         steps[name] = round(time.monotonic() - began_s, 2)
-        told(f"{name:<32} {steps[name]:>7.2f} s")
+        on_progress(f"{name:<32} {steps[name]:>7.2f} s")
 
     try:
         step("bootstrap, deploy, eight checks", 0, "apply", "local")
@@ -87,20 +87,20 @@ def run_deploy_cycle(root: Path, told: Callable[[str], None]) -> DeployCycleResu
     )
 
 
-def deploy_cycle_figures(told: Callable[[str], None]) -> list[Figure]:
+def deploy_cycle_figures(on_progress: Callable[[str], None]) -> list[Figure]:
     """Run the deployment cycle and return its measurements with their targets.
 
     Raises:
         BenchmarkStepError: The cycle did not finish.
     """
     with tempfile.TemporaryDirectory(prefix="deploy-bench-") as name:
-        loop = run_deploy_cycle(Path(name), told)
+        loop = run_deploy_cycle(Path(name), on_progress)
     whole_s = round(sum(loop.steps_s.values()), 2)
     unproven = sum(
         finding.verdict is DeployCheckVerdict.CONTROL_PLANE_ONLY
         for finding in loop.deployed.findings
     )
-    well = sum(finding.verdict is DeployCheckVerdict.OK for finding in loop.deployed.findings)
+    ok_count = sum(finding.verdict is DeployCheckVerdict.OK for finding in loop.deployed.findings)
     return [
         Figure(
             "full deployment cycle",
@@ -122,12 +122,12 @@ def deploy_cycle_figures(told: Callable[[str], None]) -> list[Figure]:
         ),
         Figure(
             "checks that are ok or control-plane-only",
-            well + unproven,
+            ok_count + unproven,
             f"of {len(loop.deployed.findings)}",
             len(loop.deployed.findings),
             "higher",
-            well + unproven == len(loop.deployed.findings) > 0,
-            {"ok": well, "control-plane-only": unproven},
+            ok_count + unproven == len(loop.deployed.findings) > 0,
+            {"ok": ok_count, "control-plane-only": unproven},
         ),
     ]
 
@@ -158,8 +158,8 @@ def _rollback_s(shelf: DeployRunStore) -> float:
 
     This is the time from the failed health checks to the health checks after the rollback.
     """
-    folder = shelf.newest()
-    lines = folder.lines() if folder is not None else []
+    directory = shelf.newest()
+    lines = directory.lines() if directory is not None else []
     checked = [
         line.at_ms
         for line in lines

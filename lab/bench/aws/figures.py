@@ -12,16 +12,16 @@ from lab.bench.figure import Figure
 TIMED = ("s", "operations/s")
 
 
-def figures(told: Callable[[str], None]) -> list[Figure]:
+def figures(on_progress: Callable[[str], None]) -> list[Figure]:
     """Run all deployment benchmarks, the fastest first.
 
     Raises:
         BenchmarkStepError: A benchmark did not finish.
     """
-    sitting = BenchSession.of(told)
+    sitting = BenchSession.of(on_progress)
     return sitting.parts(
         *(
-            partial(_relative_to_reference, sitting, part, told)
+            partial(_relative_to_reference, sitting, part, on_progress)
             for part in (mirror_figures, alarm_figures, deploy_cycle_figures)
         )
     )
@@ -30,14 +30,14 @@ def figures(told: Callable[[str], None]) -> list[Figure]:
 def _relative_to_reference(
     sitting: BenchSession,
     part: Callable[[Callable[[str], None]], list[Figure]],
-    told: Callable[[str], None],
+    on_progress: Callable[[str], None],
 ) -> Iterator[Figure]:
     """Run one benchmark and yield its results, with timings adjusted for machine speed.
 
     Machine speed is measured with a fixed reference workload before and after the benchmark.
     """
     sitting.reference.run()
-    found = part(told)
+    found = part(on_progress)
     sitting.reference.run()
     for figure in found:
         timed = figure.unit in TIMED

@@ -41,7 +41,7 @@ TARGET_PER_S = 500.0
 COPY_TIMEOUT_S = 300.0
 
 
-def mirror_figures(told: Callable[[str], None]) -> list[Figure]:
+def mirror_figures(on_progress: Callable[[str], None]) -> list[Figure]:
     """Measure how fast and how reliably the ledger is copied to DynamoDB.
 
     The results are the operations copied per second, and the number of operations that DynamoDB
@@ -51,21 +51,23 @@ def mirror_figures(told: Callable[[str], None]) -> list[Figure]:
         BenchmarkStepError: Mirroring did not finish.
     """
     with tempfile.TemporaryDirectory(prefix="mirror-bench-") as name:
-        folder = Path(name)
-        entries = _ledger(folder / "ledger.sqlite")
-        running = start_local_aws(folder / "emulator")
+        directory = Path(name)
+        entries = _ledger(directory / "ledger.sqlite")
+        running = start_local_aws(directory / "emulator")
         try:
             client = running.client("dynamodb")
             for table in ("speed", "crashes"):
                 make_ledger_table(client, table)
-            copied_s, cpu_s = _copy(client, "speed", folder / "ledger.sqlite")
-            told(f"{OPERATIONS} operations copied in {copied_s:.2f} s")
-            crashes = _crash(running, folder / "ledger.sqlite", random.Random(7))
-            _copy(client, "crashes", folder / "ledger.sqlite")
-            once = _count_exactly_once(client, "crashes", entries, folder / "ledger.sqlite")
-            told(f"{once} of {OPERATIONS} operations stored exactly once after {crashes} crashes")
+            copied_s, cpu_s = _copy(client, "speed", directory / "ledger.sqlite")
+            on_progress(f"{OPERATIONS} operations copied in {copied_s:.2f} s")
+            crashes = _crash(running, directory / "ledger.sqlite", random.Random(7))
+            _copy(client, "crashes", directory / "ledger.sqlite")
+            once = _count_exactly_once(client, "crashes", entries, directory / "ledger.sqlite")
+            on_progress(
+                f"{once} of {OPERATIONS} operations stored exactly once after {crashes} crashes"
+            )
         finally:
-            stop_local_aws(running.folder)
+            stop_local_aws(running.directory)
     load = {"load": round(os.getloadavg()[0], 1)}
     rate = round(OPERATIONS / copied_s, 1)
     return [
@@ -100,9 +102,9 @@ def _ledger(path: Path) -> list[LedgerEntry]:
         batch = (bench.submission(bench.operations(1)),)
         digest = batch_digest(*head, batch)
         votes = []
-        for place in range(QUORUM):
-            payload = encode(Commit(*head, place, 0, number, digest))
-            signature = bench.signers[bench.ids[place]].sign(Domain.CONSENSUS, payload)
+        for replica_index in range(QUORUM):
+            payload = encode(Commit(*head, replica_index, 0, number, digest))
+            signature = bench.signers[bench.ids[replica_index]].sign(Domain.CONSENSUS, payload)
             votes.append(encode(Signed(payload, signature)))
         entries.append(LedgerEntry(number, 0, batch, tuple(votes)))
     ledger.append(entries, 0)
@@ -142,9 +144,9 @@ def _crash(running: RunningEmulator, path: Path, chance: random.Random) -> int:
             argv, env={**os.environ, **running.environment()}, stdout=subprocess.PIPE
         )
         assert process.stdout is not None
-        with process.stdout as said:
+        with process.stdout as stdout:
             for _ in range(chance.randint(1, 2)):
-                said.readline()
+                stdout.readline()
             # Kill the process during its next step, before it sees the response.
             time.sleep(chance.random() * 0.02)
             process.kill()
@@ -164,5 +166,5 @@ def _count_exactly_once(
     ledger.close()
     copy = read_mirror(client, table, cluster).entries
     found = Counter(encode(entry) for entry in copy)
-    strangers = len(copy) - sum(found[encode(entry)] for entry in entries)
-    return sum(found[encode(entry)] == 1 for entry in entries) - strangers
+    unexpected_count = len(copy) - sum(found[encode(entry)] for entry in entries)
+    return sum(found[encode(entry)] == 1 for entry in entries) - unexpected_count

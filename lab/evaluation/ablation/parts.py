@@ -52,7 +52,7 @@ class AblationPart(NamedTuple):
     """A function, table row or condition that can be removed for ablation."""
 
     module: str
-    place: int
+    index: int
     """The part's index within its module."""
     kind: AblationKind
     name: str
@@ -80,15 +80,15 @@ def parts_in(module: str, source: str) -> list[AblationPart]:
     They are in source order.
     """
     return [
-        AblationPart(module, place, it.kind, it.name, it.function, _lines(it.node))
-        for place, it in enumerate(_removals(module, ast.parse(source)))
+        AblationPart(module, index, it.kind, it.name, it.function, _lines(it.node))
+        for index, it in enumerate(_removals(module, ast.parse(source)))
     ]
 
 
 def without(part: AblationPart, source: str) -> ast.Module:
     """Parse ``source`` and return its AST with the given function, table row or condition removed."""
     tree = ast.parse(source)
-    [*_removals(part.module, tree)][part.place].leave_out()
+    [*_removals(part.module, tree)][part.index].leave_out()
     return ast.fix_missing_locations(tree)
 
 
@@ -109,10 +109,10 @@ def _removals(module: str, tree: ast.Module) -> Iterator[_Removal]:
                 for it in ast.walk(value):
                     yield from _regex_alternatives(it, f"{name}.{table}")
             case _:
-                yield from _within(node, name)
+                yield from _removals_in(node, name)
 
 
-def _within(node: ast.AST, name: str, function: str = "") -> Iterator[_Removal]:
+def _removals_in(node: ast.AST, name: str, function: str = "") -> Iterator[_Removal]:
     """Yield the functions and conditions in an AST node that ablation can remove."""
     if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant):
         return  # Skip docstrings.
@@ -121,12 +121,12 @@ def _within(node: ast.AST, name: str, function: str = "") -> Iterator[_Removal]:
     if isinstance(node, ast.FunctionDef):
         function = name
         if (empty := _neutral_result(node)) is not None:
-            says_nothing = partial(setattr, node, "body", ast.parse(f"return {empty}").body)
-            yield _Removal(AblationKind.RULE, name, node, says_nothing, name)
+            stub_body = partial(setattr, node, "body", ast.parse(f"return {empty}").body)
+            yield _Removal(AblationKind.RULE, name, node, stub_body, name)
     for child in ast.iter_child_nodes(node):
         for it in (*_conditions(child, name), *_regex_alternatives(child, name)):
             yield it._replace(function=function)
-        yield from _within(child, name, function)
+        yield from _removals_in(child, name, function)
 
 
 def _neutral_result(function: ast.FunctionDef) -> str | None:
@@ -175,8 +175,8 @@ def _rows(value: ast.expr, name: str) -> Iterator[_Removal]:
 
 
 def _drop_key(table: ast.Dict, key: ast.expr) -> None:
-    place = table.keys.index(key)
-    del table.keys[place], table.values[place]
+    index = table.keys.index(key)
+    del table.keys[index], table.values[index]
 
 
 def _regex_alternatives(node: ast.AST, name: str) -> Iterator[_Removal]:

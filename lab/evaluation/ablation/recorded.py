@@ -63,7 +63,7 @@ def _ask(history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
     raise _DiagnosisReached(history, question)
 
 
-_ASKING = EvaluationMethod("asking", "records the diagnosis queries", _NullDetector, _ask)
+_QUERY_RECORDER = EvaluationMethod("asking", "records the diagnosis queries", _NullDetector, _ask)
 
 
 class _LoadedRecording(NamedTuple):
@@ -72,26 +72,26 @@ class _LoadedRecording(NamedTuple):
 
 
 @lru_cache(maxsize=1)
-def _questions(folder: Path) -> Sequence[tuple[LabeledRecording, _DiagnosisReached]]:
+def _questions(directory: Path) -> Sequence[tuple[LabeledRecording, _DiagnosisReached]]:
     found = []
-    for case in ground_truth.read(folder):
+    for case in ground_truth.read(directory):
         if case.truth.rows is not None or case.recording.limits:
             continue
-        told_s = None if case.recording.page is not None else case.truth.start
+        fault_start_s = None if case.recording.page is not None else case.truth.start
         try:
-            replay.play(case.recording, _ASKING, told_s)
-        except _DiagnosisReached as asked:
-            found.append((case, asked))
+            replay.play(case.recording, _QUERY_RECORDER, fault_start_s)
+        except _DiagnosisReached as diagnosis_point:
+            found.append((case, diagnosis_point))
     return found
 
 
 @lru_cache(maxsize=1)
-def _playable(folder: Path) -> Sequence[_LoadedRecording]:
+def _playable(directory: Path) -> Sequence[_LoadedRecording]:
     """Load the recordings that test detection or forecasting, up to ``MAX_RECORDS``."""
     of_sets: dict[str, list[tuple[int, LabeledRecording]]] = {}
-    for case in ground_truth.read(folder):
+    for case in ground_truth.read(directory):
         if case.recording.page is None:
-            size = sum(it.stat().st_size for it in case.recording.folder.iterdir())
+            size = sum(it.stat().st_size for it in case.recording.directory.iterdir())
             of_sets.setdefault(case.set_name, []).append((size, case))
     found = []
     for cases in of_sets.values():
@@ -105,7 +105,7 @@ def _playable(folder: Path) -> Sequence[_LoadedRecording]:
     return found
 
 
-def diagnosis_cases(folder: Path) -> Iterator[tuple[str, Right]]:
+def diagnosis_cases(directory: Path) -> Iterator[tuple[str, Right]]:
     """Yield an ablation test case for the diagnosis of each recording in the given directory.
 
     A case scores whether the right service and the right change are blamed, and whether nothing is
@@ -113,17 +113,17 @@ def diagnosis_cases(folder: Path) -> Iterator[tuple[str, Right]]:
     """
     from lab.evaluation.own_detector import own_diagnosis
 
-    def right(case: LabeledRecording, asked: _DiagnosisReached) -> float:
-        found = own_diagnosis(asked.history, asked.question)
+    def right(case: LabeledRecording, diagnosis_point: _DiagnosisReached) -> float:
+        found = own_diagnosis(diagnosis_point.history, diagnosis_point.question)
         ranking = tuple(ground_truth.ReportedSuspect(it.service, it.score) for it in found.ranking)
-        said = ReportedResult(case.recording.id, ranking=ranking, culprit_ref=found.culprit_ref)
-        return _mean_score(case, said, _CAUSE_MEASURES)
+        result = ReportedResult(case.recording.id, ranking=ranking, culprit_ref=found.culprit_ref)
+        return _mean_score(case, result, _CAUSE_MEASURES)
 
-    for case, asked in _questions(folder):
-        yield case.recording.id, partial(right, case, asked)
+    for case, diagnosis_point in _questions(directory):
+        yield case.recording.id, partial(right, case, diagnosis_point)
 
 
-def detection_cases(folder: Path) -> Iterator[tuple[str, Right]]:
+def detection_cases(directory: Path) -> Iterator[tuple[str, Right]]:
     """Yield an ablation test case for anomaly detection on each recording in the given directory.
 
     A case scores timely detection, forecasts and the absence of false alarms.
@@ -132,23 +132,23 @@ def detection_cases(folder: Path) -> Iterator[tuple[str, Right]]:
 
     def right(it: _LoadedRecording) -> float:
         line = replay.play(it.case.recording, OWN, batches_of=it.batches)
-        said = msgspec.convert(msgspec.to_builtins(line), ReportedResult)
-        series = single_series.series_of(it.case, said)
+        result = msgspec.convert(msgspec.to_builtins(line), ReportedResult)
+        series = single_series.series_of(it.case, result)
         return (
             _series_f1(series)
             if series is not None
-            else _mean_score(it.case, said, _DETECTION_MEASURES)
+            else _mean_score(it.case, result, _DETECTION_MEASURES)
         )
 
-    for it in _playable(folder):
+    for it in _playable(directory):
         yield it.case.recording.id, partial(right, it)
 
 
 def _mean_score(
-    case: LabeledRecording, said: ReportedResult, measures: Sequence[EvaluationMeasure]
+    case: LabeledRecording, result: ReportedResult, measures: Sequence[EvaluationMeasure]
 ) -> float:
     """Return a result's mean score over the quality measures that apply to its recording."""
-    parts = [part for it in measures if (part := it.part(case, said)) is not None]
+    parts = [part for it in measures if (part := it.part(case, result)) is not None]
     # A zero denominator means no fault and no alarm, which is correct.
     shares = [part.above / part.below if part.below else 1.0 for part in parts]
     return sum(shares) / len(shares) if shares else 1.0
@@ -156,8 +156,11 @@ def _mean_score(
 
 def _series_f1(series: single_series.ScoredSeries) -> float:
     """Return the F1 score of the alarms in a single series."""
-    loud = series.scores >= ALARM_THRESHOLD
-    hits = sum(bool(loud[max(low, series.first) : high + 1].any()) for low, high in series.windows)
+    above_threshold = series.scores >= ALARM_THRESHOLD
+    hits = sum(
+        bool(above_threshold[max(low, series.first) : high + 1].any())
+        for low, high in series.windows
+    )
     false, _ = single_series.false_alarms(series, ALARM_THRESHOLD)
     wrong = false + len(series.windows) - hits
     return 2.0 * hits / (2.0 * hits + wrong) if hits + wrong else 1.0

@@ -87,8 +87,13 @@ def _worse(found: AblationResult) -> str:
 
     ``all`` in place of the number means that the collection's cases can no longer run.
     """
-    told = {name: "all" if it.breaks else f"{it.worse:g}" for name, it in found.changes.items()}
-    return ", ".join(f"{much} {name}" for name, much in told.items() if much != "0") or "nothing"
+    regressions = {
+        name: "all" if it.breaks else f"{it.worse:g}" for name, it in found.changes.items()
+    }
+    return (
+        ", ".join(f"{much} {name}" for name, much in regressions.items() if much != "0")
+        or "nothing"
+    )
 
 
 def _better(found: AblationResult) -> str:

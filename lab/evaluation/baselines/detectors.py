@@ -47,10 +47,10 @@ class EwmaZ:
     def __init__(
         self,
         recording: TelemetryRecording,
-        least_z: float = MIN_Z,
-        least_metrics: int = MIN_METRICS,
+        min_z: float = MIN_Z,
+        min_metrics: int = MIN_METRICS,
     ) -> None:
-        self._least_z, self._least_metrics = least_z, least_metrics
+        self._min_z, self._min_metrics = min_z, min_metrics
         self._signals: dict[tuple[str, str], _Average] = {}
         self._incidents = IncidentGrouper((), recording.step_s)
         self._is_lone = len(recording.services) == 1
@@ -65,7 +65,7 @@ class EwmaZ:
         self, now_s: float, points: Sequence[RecordedItem]
     ) -> Sequence[ReplayAlarm | ReplayForecast]:
         """Return an alarm if enough metrics of one service are anomalous at the same time."""
-        loud: dict[str, list[tuple[float, str]]] = {}
+        outliers: dict[str, list[tuple[float, str]]] = {}
         for point in points:
             if not isinstance(point, MetricPoint):
                 continue
@@ -73,10 +73,10 @@ class EwmaZ:
             z = abs(signal.z(point.value))
             self._scores.append(z)
             self._is_lone = self._is_lone and len(self._signals) == 1
-            if signal.seen > WARM_UP and z > self._least_z:
-                loud.setdefault(point.service, []).append((z, point.metric))
-        wanted = 1 if self._is_lone else self._least_metrics
-        for service, found in loud.items():
+            if signal.seen > WARM_UP and z > self._min_z:
+                outliers.setdefault(point.service, []).append((z, point.metric))
+        wanted = 1 if self._is_lone else self._min_metrics
+        for service, found in outliers.items():
             if len(found) >= wanted and self._incidents.opens(now_s, service):
                 z, metric = max(found)
                 return [ReplayAlarm(now_s, service, metric, z)]
@@ -94,7 +94,7 @@ class SpansLogsZ:
     def __init__(self, recording: TelemetryRecording) -> None:
         self._history = History(recording.services, recording.calls)
         self._incidents = IncidentGrouper((), recording.step_s)
-        self._looked_s = float("-inf")
+        self._checked_s = float("-inf")
 
     def advance(
         self, now_s: float, points: Sequence[RecordedItem]
@@ -106,10 +106,10 @@ class SpansLogsZ:
         began_s = self._history.spans_from_s
         if began_s is None or now_s - began_s < SPANS_WARM_UP_S:
             return ()
-        if now_s - self._looked_s < SPANS_CHECK_EVERY_S:
+        if now_s - self._checked_s < SPANS_CHECK_EVERY_S:
             return ()
-        self._looked_s = now_s
-        question = DiagnosisQuery(now_s - SPANS_WINDOW_S, now_s, told=True)
+        self._checked_s = now_s
+        question = DiagnosisQuery(now_s - SPANS_WINDOW_S, now_s, is_fault_start=True)
         first = next(iter(spans_and_logs(self._history, question).ranking), None)
         if first is None or first.score < SPANS_MIN_Z:
             return ()
@@ -132,7 +132,7 @@ class PredictLinear:
         self, now_s: float, points: Sequence[RecordedItem]
     ) -> Sequence[ReplayAlarm | ReplayForecast]:
         """Return a forecast for each series whose trend reaches its limit within the horizon."""
-        said = []
+        forecasts = []
         for point in points:
             if not isinstance(point, MetricPoint):
                 continue
@@ -144,11 +144,11 @@ class PredictLinear:
             past.append(point.value)
             if len(past) < LINE_SAMPLES:
                 continue
-            places = np.arange(LINE_SAMPLES) - (LINE_SAMPLES - 1)
-            slope, level = np.polyfit(places, np.asarray(past), 1)
+            offsets = np.arange(LINE_SAMPLES) - (LINE_SAMPLES - 1)
+            slope, level = np.polyfit(offsets, np.asarray(past), 1)
             towards = slope if limit.above else -slope
             headroom = (limit.limit - level) * (1.0 if limit.above else -1.0)
             if towards > 0.0 < headroom <= towards * HORIZON_SAMPLES:
                 eta_s = float(headroom / towards) * self._step_s
-                said.append(ReplayForecast(point.t, *name, eta_s))
-        return said
+                forecasts.append(ReplayForecast(point.t, *name, eta_s))
+        return forecasts

@@ -42,20 +42,20 @@ def _by_spans_and_lines(
     """Rank services by spans and logs. ``weights`` has the weight of each log severity."""
     stretch = analysis_window(history, question)
     scores: dict[str, float] = defaultdict(float)
-    places = [
+    service_series = [
         *((edge.callee, binned) for edge, binned in history.traces.gaps.items()),
         *((operation.service, binned) for operation, binned in history.traces.work.items()),
     ]
-    for service, binned in places:
+    for service, binned in service_series:
         before = [v for b in binned.between(float("-inf"), stretch.from_s) for v in b.values]
-        within = [v for b in binned.between(stretch.from_s, stretch.to_s) for v in b.values]
-        if len(before) < 5 or len(within) < 3:
+        during = [v for b in binned.between(stretch.from_s, stretch.to_s) for v in b.values]
+        if len(before) < 5 or len(during) < 3:
             continue
         middle = float(np.median(before))
         spread = max(
             1.4826 * float(np.median(np.abs(np.array(before) - middle))), 0.05 * middle, 0.1
         )
-        scores[service] = max(scores[service], (float(np.quantile(within, 0.75)) - middle) / spread)
+        scores[service] = max(scores[service], (float(np.quantile(during, 0.75)) - middle) / spread)
     began_s = history.logs_from_s or stretch.from_s
     part = (stretch.to_s - stretch.from_s) / max(1.0, stretch.from_s - began_s)
     for key, counted in history.logs.items():
@@ -106,13 +106,13 @@ def _by_keywords(history: History, question: DiagnosisQuery) -> str:
     for key in history.logs:
         if key.loudness == 2:
             words.update(words_of(history.templates.text(key.template)))
-    best, most = "none", 0
+    best, max_shared = "none", 0
     for change in history.changes:
         shared = len(
             set(words_of(f"{change.summary} {' '.join(change.files)} {change.diff}")) & words.keys()
         )
-        if change.at_s <= question.since_s and shared > most:
-            best, most = change.ref, shared
+        if change.at_s <= question.since_s and shared > max_shared:
+            best, max_shared = change.ref, shared
     return best
 
 

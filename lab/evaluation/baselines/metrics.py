@@ -33,27 +33,27 @@ TOP_METRICS = 3
 
 def analysis_window(history: History, question: DiagnosisQuery) -> AnalysisWindow:
     """Return the time window that baselines analyze, the same as for the engine's diagnosis."""
-    lead_s = 0.0 if question.told else DETECTION_LAG_STEPS * history.step_s
+    lead_s = 0.0 if question.is_fault_start else DETECTION_LAG_STEPS * history.step_s
     page = question.page
     return AnalysisWindow(question.since_s - lead_s, question.now_s, page.at_s if page else None)
 
 
-def _sigmas(before: Floats, within: Floats) -> float:
+def _sigmas(before: Floats, during: Floats) -> float:
     spread = float(before.std())
-    return float((within - before.mean()).max()) / spread if spread > 0 else 0.0
+    return float((during - before.mean()).max()) / spread if spread > 0 else 0.0
 
 
-def _interquartiles(before: Floats, within: Floats) -> float:
+def _interquartiles(before: Floats, during: Floats) -> float:
     low, middle, high = np.quantile(before, [0.25, 0.5, 0.75])
     spread = float(high - low)
-    return abs(float(np.median(within) - middle)) / spread if spread > 0 else 0.0
+    return abs(float(np.median(during) - middle)) / spread if spread > 0 else 0.0
 
 
-def _robust(before: Floats, within: Floats) -> float:
+def _robust(before: Floats, during: Floats) -> float:
     middle = float(np.median(before))
     spread = 1.4826 * float(np.median(np.abs(before - middle)))
     floor = max(spread, 0.05 * abs(middle), 1e-9)
-    return abs(float(np.median(within)) - middle) / floor
+    return abs(float(np.median(during)) - middle) / floor
 
 
 def _largest(score: DeviationScorer) -> Callable[[History, DiagnosisQuery], DiagnosisAnswer]:
@@ -70,8 +70,8 @@ def _largest(score: DeviationScorer) -> Callable[[History, DiagnosisQuery], Diag
             if paged is not None and metric != paged:
                 continue
             each = split_series(series, *stretch)
-            if len(each.before) >= MIN_SAMPLES_BEFORE and len(each.within):
-                strange.setdefault(service, []).append(score(each.before, each.within))
+            if len(each.before) >= MIN_SAMPLES_BEFORE and len(each.during):
+                strange.setdefault(service, []).append(score(each.before, each.during))
         means = {
             name: float(np.mean(sorted(each)[-TOP_METRICS:])) for name, each in strange.items()
         }
@@ -111,10 +111,10 @@ def _anomalous(
         if metric != question.page.metric:
             continue
         each = split_series(series, *stretch)
-        if len(each.before) < MIN_SAMPLES_BEFORE or not len(each.within):
+        if len(each.before) < MIN_SAMPLES_BEFORE or not len(each.during):
             continue
         cuts[service] = each
-        now = each.within[each.focus] if each.focus >= 0 else np.median(each.within)
+        now = each.during[each.focus] if each.focus >= 0 else np.median(each.during)
         as_far = np.count_nonzero(each.before <= now if falls else each.before >= now)
         if (1 + as_far) / (1 + len(each.before)) <= ANOMALOUS:
             spread = float(each.before.std())
@@ -156,9 +156,9 @@ def ranked_correlation(history: History, question: DiagnosisQuery) -> DiagnosisA
     if target is None:
         return DiagnosisAnswer()
     scores = {}
-    within = dependencies(topology(history), question.page.service)
-    for service in strange.keys() & within - {question.page.service}:
-        scores[service] = abs(_correlation(cuts[service].within, target.within))
+    candidates = dependencies(topology(history), question.page.service)
+    for service in strange.keys() & candidates - {question.page.service}:
+        scores[service] = abs(_correlation(cuts[service].during, target.during))
     return _answer(scores)
 
 

@@ -12,7 +12,7 @@ import msgspec
 from aiohttp import web
 from msgspec.structs import replace
 
-from lab.harness.fleets import Fleet, Scene
+from lab.harness.fleets import Fleet, Scenario
 from lab.harness.player import HarnessError
 from lab.scorecard.impact import is_monit_settled
 from lab.scorecard.monit.reports import parse_report
@@ -83,9 +83,9 @@ class Monit:
         if self._daemon is not None and self._daemon.returncode is not None:
             raise HarnessError(f"Monit exited with {self._daemon.returncode}; see monit.out")
 
-    def is_settled(self, scene: Scene, recording: Recording) -> bool:
+    def is_settled(self, scenario: Scenario, recording: Recording) -> bool:
         """Check whether a scenario can end."""
-        return is_monit_settled(scene, recording)
+        return is_monit_settled(scenario, recording)
 
     def complete(self, recording: Recording) -> Recording:
         """Return ``recording`` with Monit's alerts and the actions that its programs have logged."""

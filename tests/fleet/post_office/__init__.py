@@ -21,22 +21,22 @@ from engine.core.process.parent_watch import die_with_parent_hook
 from tests.fleet.commands import by_hand, command, environment
 from tests.fleet.own_fleet import CONTROL, free_ports
 from tests.programs import NODE
-from tests.until import Patience
+from tests.until import StallTolerantTimeout
 
 HERE = Path(__file__).parent
 MEMORY_KB = 1_500_000
 """Address space limit of ``counter``, so that a leak does not exhaust the machine's memory."""
 
 
-def _listed(told: dict[str, str]) -> str:
+def _listed(variables: dict[str, str]) -> str:
     """Format environment variables for supervisord."""
-    return ",".join(f'{name}="{value}"' for name, value in told.items())
+    return ",".join(f'{name}="{value}"' for name, value in variables.items())
 
 
 class Bank:
     """An external service that returns a rate, or a response set here or in the file ``told``."""
 
-    def __init__(self, told: Path) -> None:
+    def __init__(self, response_file: Path) -> None:
         self.answer = (200, "100")
         bank = self
 
@@ -45,18 +45,18 @@ class Bank:
                 pass
 
             def do_GET(self):
-                code, said = bank.answer
-                if told.exists():
-                    code, said = told.read_text().strip().split(" ", 1)
+                code, response_text = bank.answer
+                if response_file.exists():
+                    code, response_text = response_file.read_text().strip().split(" ", 1)
                 self.send_response(int(code))
                 self.end_headers()
-                self.wfile.write(said.encode())
+                self.wfile.write(response_text.encode())
 
         self._server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
         self.url = f"http://127.0.0.1:{self._server.server_port}"
         threading.Thread(target=self._server.serve_forever, daemon=True).start()
 
-    def says(self, code: int, text: str) -> None:
+    def set_response(self, code: int, text: str) -> None:
         """Set the response to all further requests."""
         self.answer = code, text
 
@@ -71,10 +71,10 @@ class PostOffice:
     inside: tuple[str, ...] = ()
     """Prefix for commands that must run in the services' namespaces."""
 
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
-        self.socket = folder / "supervisor.sock"
-        self.bank = Bank(folder / "bank-says")
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+        self.socket = directory / "supervisor.sock"
+        self.bank = Bank(directory / "bank-says")
         self.served: list[bool] = []
         self._ports = free_ports(3)
         self._customers_leave = threading.Event()
@@ -88,21 +88,21 @@ class PostOffice:
             "day.toml",
             "break.sh",
         ):
-            shutil.copy(HERE / source, folder)
-        (folder / "address").write_text(f"http://127.0.0.1:{self._ports}")
+            shutil.copy(HERE / source, directory)
+        (directory / "address").write_text(f"http://127.0.0.1:{self._ports}")
 
     # --- start and stop ---------------------------------------------------------------------------
 
     def start(self, *words: str) -> None:
         """Start the services, then run ``connect`` with only ``words``, as their owner would."""
-        look = self.open()
+        discovery_args = self.open()
         threading.Thread(target=self._customers, daemon=True).start()
         by_hand(lambda: any(self.served), 20, "nobody is served")
-        file = self.folder / "post.toml"
-        connect = command("connect", str(file), "--yes", *words, *look)
+        file = self.directory / "post.toml"
+        connect = command("connect", str(file), "--yes", *words, *discovery_args)
         subprocess.run(
             [*self.inside, *connect, "--no-start"],
-            env=environment(self.folder / "state"),
+            env=environment(self.directory / "state"),
             stdin=subprocess.DEVNULL,
             capture_output=True,
             check=True,
@@ -114,8 +114,12 @@ class PostOffice:
         probe = f'\n[probe]\nurl = "http://127.0.0.1:{self._ports}/health"\nservice = "counter"\n'
         file.write_text("".join(kept) + probe)
         self._run("connect", *connect)
-        by_hand(lambda: "data directory " in self.said("connect"), 60, self.said("connect"))
-        self._run("story", *command("console", "--plain", "--data-dir", str(self.run_folder)))
+        by_hand(
+            lambda: "data directory " in self.read_output("connect"),
+            60,
+            self.read_output("connect"),
+        )
+        self._run("story", *command("console", "--plain", "--data-dir", str(self.data_dir)))
         self.wait_for(("ready",), 60)
 
     def open(self) -> list[str]:
@@ -123,12 +127,16 @@ class PostOffice:
         self._run(
             "supervisord", sys.executable, "-m", "supervisor.supervisord", "-n", "-c", self._conf()
         )
-        by_hand(lambda: self.control("status").count("RUNNING") == 4, 20, self.said("supervisord"))
+        by_hand(
+            lambda: self.control("status").count("RUNNING") == 4,
+            20,
+            self.read_output("supervisord"),
+        )
         return ["--only", "supervisord", "--supervisord", str(self.socket)]
 
     @property
-    def run_folder(self) -> Path:
-        return self.folder / "state/incident-commander/post"
+    def data_dir(self) -> Path:
+        return self.directory / "state/incident-commander/post"
 
     def programs(self) -> dict[str, tuple[str, dict[str, str]]]:
         """Return each service's command and environment."""
@@ -148,34 +156,34 @@ class PostOffice:
     def _conf(self) -> str:
         written = [
             f"[unix_http_server]\nfile={self.socket}",
-            f"[supervisord]\nlogfile={self.folder}/d.log\npidfile={self.folder}/d.pid",
+            f"[supervisord]\nlogfile={self.directory}/d.log\npidfile={self.directory}/d.pid",
             "[rpcinterface:supervisor]\nsupervisor.rpcinterface_factory=supervisor.rpcinterface:make_main_rpcinterface",
             f"[supervisorctl]\nserverurl=unix://{self.socket}",
             *(
-                f"[program:{name}]\ncommand={line}\ndirectory={self.folder}\nautorestart=false\n"
-                f"environment={_listed(told)}\n"
+                f"[program:{name}]\ncommand={line}\ndirectory={self.directory}\nautorestart=false\n"
+                f"environment={_listed(variables)}\n"
                 "redirect_stderr=true\n"
-                f"stdout_logfile={'NONE' if name == 'scale' else self.folder / f'{name}.log'}"
-                for name, (line, told) in self.programs().items()
+                f"stdout_logfile={'NONE' if name == 'scale' else self.directory / f'{name}.log'}"
+                for name, (line, variables) in self.programs().items()
             ),
             (
-                f"[program:closing]\ncommand=sh closing.sh\ndirectory={self.folder}\nautorestart=false\nstartsecs=0\n"
-                f"redirect_stderr=true\nstdout_logfile={self.folder}/closing.log"
+                f"[program:closing]\ncommand=sh closing.sh\ndirectory={self.directory}\nautorestart=false\nstartsecs=0\n"
+                f"redirect_stderr=true\nstdout_logfile={self.directory}/closing.log"
             ),
         ]
-        path = self.folder / "supervisord.conf"
+        path = self.directory / "supervisord.conf"
         path.write_text("\n".join(written))
         return str(path)
 
     def _run(self, name: str, *words: str) -> None:
-        with (self.folder / f"{name}.said").open("wb") as said:
+        with (self.directory / f"{name}.said").open("wb") as log_file:
             self._processes.append(
                 subprocess.Popen(
                     [*self.inside, *words],
-                    env=environment(self.folder / "state"),
+                    env=environment(self.directory / "state"),
                     stdin=subprocess.PIPE,
-                    stdout=said,
-                    stderr=said,
+                    stdout=log_file,
+                    stderr=log_file,
                     preexec_fn=die_with_parent_hook(os.getpid()),
                 )
             )
@@ -204,29 +212,31 @@ class PostOffice:
             except OSError:
                 self.served.append(False)
 
-    def said(self, name: str = "story") -> str:
-        return (self.folder / f"{name}.said").read_text(errors="replace")
+    def read_output(self, name: str = "story") -> str:
+        return (self.directory / f"{name}.said").read_text(errors="replace")
 
-    def wait_for(self, words: tuple[str, ...], within_s: float, after: int = 0) -> str:
+    def wait_for(self, words: tuple[str, ...], timeout_s: float, after: int = 0) -> str:
         """Wait for the first timeline line that contains all ``words``."""
 
         def found() -> str:
-            lines = self.said()[after:].splitlines()
+            lines = self.read_output()[after:].splitlines()
             return next((it for it in lines if all(word in it for word in words)), "")
 
         by_hand(
-            found, within_s, f"{words} in {self.said()[after:]}\n{self.said('connect')[-2000:]}"
+            found,
+            timeout_s,
+            f"{words} in {self.read_output()[after:]}\n{self.read_output('connect')[-2000:]}",
         )
         return found()
 
     def control(self, *words: str) -> str:
-        asked = subprocess.run(
+        result = subprocess.run(
             [*CONTROL, "-s", f"unix://{self.socket}", *words],
             capture_output=True,
             text=True,
             check=False,
         )
-        return asked.stdout
+        return result.stdout
 
     def pids(self) -> dict[str, int]:
         """Return each service's current PID."""
@@ -253,37 +263,37 @@ class PostOffice:
 
     def release(self) -> None:
         """Deploy a broken release by hand: replace the file, then restart."""
-        (self.folder / "release-2").touch()
+        (self.directory / "release-2").touch()
         self.restart("counter")
 
     def withdraw_release(self) -> None:
-        (self.folder / "release-2").unlink()
+        (self.directory / "release-2").unlink()
         self.restart("counter")
 
     def leak(self) -> None:
         """Keep every parcel in memory until the next restart."""
-        (self.folder / "leak").touch()
+        (self.directory / "leak").touch()
 
     def fill_disk(self) -> None:
         """Make every write to the receipts fail as on a full disk."""
-        (self.folder / "receipts.txt").unlink(missing_ok=True)
-        (self.folder / "receipts.txt").symlink_to("/dev/full")
+        (self.directory / "receipts.txt").unlink(missing_ok=True)
+        (self.directory / "receipts.txt").symlink_to("/dev/full")
 
     def free_disk(self) -> None:
-        (self.folder / "receipts.txt").unlink()
+        (self.directory / "receipts.txt").unlink()
 
     def fail_job(self) -> None:
         """Start the job in conditions where it fails."""
-        (self.folder / "till-open").touch()
+        (self.directory / "till-open").touch()
         self.control("start", "closing")
 
     def do_job(self) -> None:
-        (self.folder / "till-open").unlink()
+        (self.directory / "till-open").unlink()
         self.control("start", "closing")
 
     def lock_book(self) -> None:
         """Lock the parcel database, as a forgotten session would."""
-        self._session = sqlite3.connect(self.folder / "book.sqlite", check_same_thread=False)
+        self._session = sqlite3.connect(self.directory / "book.sqlite", check_same_thread=False)
         self._session.execute("begin exclusive")
 
     def unlock_book(self) -> None:
@@ -291,17 +301,17 @@ class PostOffice:
 
     def verify(self) -> str:
         """Return the offline verifier's output for the instance's ledger."""
-        patience = Patience(60)
+        timeout = StallTolerantTimeout(60)
         while True:
             proof = subprocess.run(
-                command("admin", "verify", str(self.run_folder / "engine/ledger.sqlite")),
-                env=environment(self.folder / "state"),
+                command("admin", "verify", str(self.data_dir / "engine/ledger.sqlite")),
+                env=environment(self.directory / "state"),
                 capture_output=True,
                 text=True,
                 check=False,
             )
             # A running swarm seals its newest entries after a few seconds.
-            if "run this command again" not in proof.stdout + proof.stderr or patience.is_over():
+            if "run this command again" not in proof.stdout + proof.stderr or timeout.is_over():
                 break
         assert proof.returncode == 0, proof.stdout + proof.stderr
         return proof.stdout

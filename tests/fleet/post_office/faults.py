@@ -10,7 +10,7 @@ import pytest
 from tests.fleet.commands import by_hand
 from tests.fleet.post_office import PostOffice
 
-NOTICED_WITHIN_S = 30
+DETECTION_TIMEOUT_S = 30
 QUIET_S = 15
 
 
@@ -19,13 +19,13 @@ class Fault(msgspec.Struct, frozen=True):
 
     breaks: Callable[[PostOffice], object]
     service: str
-    """The service to be named as the cause, and to be restarted if ``says`` is empty."""
-    says: str = ""
+    """The service to be named as the cause, and to be restarted if ``escalation_text`` is empty."""
+    escalation_text: str = ""
     """The expected escalation text, if only a person can fix the fault."""
-    mends: Callable[[PostOffice], object] = lambda _: None
+    fix: Callable[[PostOffice], object] = lambda _: None
     restarts: bool = False
     """Whether a restart may be tried although only a person can fix the fault."""
-    within_s: int = NOTICED_WITHIN_S
+    timeout_s: int = DETECTION_TIMEOUT_S
     """Time allowed for detection. A leak has no effect until memory runs out."""
     hurts: Callable[[PostOffice], object] = PostOffice.is_hurt
     """A check, independent of the swarm, of whether the fault has taken effect."""
@@ -47,9 +47,9 @@ FAULTS = {
     "leak": Fault(
         PostOffice.leak,
         "counter",
-        within_s=90,
+        timeout_s=90,
         hurts=lambda it: (
-            not (it.folder / "leak").exists()
+            not (it.package_name / "leak").exists()
         ),  # The service deletes this file at startup.
     ),
     "hang": Fault(lambda it: it.hang("counter"), "counter"),
@@ -57,16 +57,16 @@ FAULTS = {
     "disk": Fault(PostOffice.fill_disk, "counter", "a disk is full", PostOffice.free_disk),
     "lock": Fault(PostOffice.lock_book, "counter", "blocked by a lock", PostOffice.unlock_book),
     "credential": Fault(
-        lambda it: it.bank.says(401, "API key expired"),
+        lambda it: it.bank.escalation_text(401, "API key expired"),
         "rates",
         "a password or key is rejected",
-        lambda it: it.bank.says(200, "100"),
+        lambda it: it.bank.escalation_text(200, "100"),
     ),
     "dependency": Fault(
-        lambda it: it.bank.says(500, "Internal Server Error"),
+        lambda it: it.bank.escalation_text(500, "Internal Server Error"),
         "rates",
         "returns errors",
-        lambda it: it.bank.says(200, "100"),
+        lambda it: it.bank.escalation_text(200, "100"),
     ),
 }
 
@@ -75,23 +75,23 @@ JOB = Fault(
     "closing",
     "nobody was paged",  # No paging target is configured.
     PostOffice.do_job,
-    hurts=lambda it: "the till is open" in (it.folder / "closing.log").read_text(),
+    hurts=lambda it: "the till is open" in (it.package_name / "closing.log").read_text(),
 )
 """Faults for supervisord only. A Compose project has no manually started jobs."""
 
 
-def suffer(office: PostOffice, fault: Fault) -> None:
+def check_fault(office: PostOffice, fault: Fault) -> None:
     """Inject ``fault``. Assert that it is detected, diagnosed and only fixed or escalated."""
     by_hand(lambda: not office.is_hurt(), 20, "customers are not served before it")
-    before, after = office.pids(), len(office.said())
+    before, after = office.pids(), len(office.read_output())
     fault.breaks(office)
     by_hand(lambda: fault.hurts(office), 20, "it has hurt nobody")
-    office.wait_for(("  detected  ",), fault.within_s, after)
+    office.wait_for(("  detected  ",), fault.timeout_s, after)
     # A diagnosis without a suspect is acceptable, but the first suspect named must be correct.
     diagnosed = office.wait_for(("diagnosed", "diagnosis-", " ("), 60, after)
     assert re.search(rf"diagnosis-\d: {fault.service} ", diagnosed), diagnosed
-    if fault.says:
-        office.wait_for(("notice", f"{fault.service}: ", fault.says), 100, after)
+    if fault.escalation_text:
+        office.wait_for(("notice", f"{fault.service}: ", fault.escalation_text), 100, after)
         office.wait_for(("  escalated  ",), 30, after)
         expected = {fault.service} if fault.restarts else set()
     else:
@@ -100,21 +100,21 @@ def suffer(office: PostOffice, fault: Fault) -> None:
         expected = {fault.service}
     now = office.pids()
     assert {name for name in before if now.get(name) != before[name]} == expected
-    fault.mends(office)
+    fault.fix(office)
 
 
-def suffer_at_night(office: PostOffice, name: str, cache: pytest.Cache, passed_at: str) -> None:
+def check_fault_nightly(office: PostOffice, name: str, cache: pytest.Cache, passed_at: str) -> None:
     """Test the fault ``name`` unless it passed in an interrupted run, then expect no incident."""
     passed = cache.get(passed_at, [])
     if name in passed:
         pytest.skip("it passed in the run that was cut off")
-    after = len(office.said())
-    suffer(office, FAULTS[name])
-    if FAULTS[name].says:
+    after = len(office.read_output())
+    check_fault(office, FAULTS[name])
+    if FAULTS[name].escalation_text:
         office.wait_for(("closed",), 100, after)
     # A fix resets the baseline, and that must cause no false alarm.
-    after = len(office.said())
+    after = len(office.read_output())
     time.sleep(QUIET_S)
-    assert "  detected  " not in office.said()[after:]
+    assert "  detected  " not in office.read_output()[after:]
     passed = [*passed, name]
     cache.set(passed_at, [] if len(passed) == len(FAULTS) else passed)

@@ -18,8 +18,8 @@ LENT = ("/usr", "/lib", "/lib64", "/bin", "/etc", "/opt", sys.prefix, sys.base_p
 class ComposedOffice(PostOffice):
     """The post office under Compose. Commands run in the daemon's PID namespace to match its PIDs."""
 
-    def __init__(self, folder: Path, machine: DockerMachine) -> None:
-        super().__init__(folder)
+    def __init__(self, directory: Path, machine: DockerMachine) -> None:
+        super().__init__(directory)
         self._machine = machine
         self.inside = ("nsenter", f"--target={machine.init}", "--pid", "--mount", "--")
 
@@ -30,31 +30,31 @@ class ComposedOffice(PostOffice):
             name: {
                 "image": IMAGE,
                 "command": line,
-                "environment": told,
+                "environment": variables,
                 "network_mode": "host",
-                "working_dir": str(self.folder),
-                "volumes": [*lent, f"{self.folder}:{self.folder}"],
+                "working_dir": str(self.directory),
+                "volumes": [*lent, f"{self.directory}:{self.directory}"],
                 "init": True,
             }
-            for name, (line, told) in self.programs().items()
+            for name, (line, variables) in self.programs().items()
         }
         project = {"name": "post", "services": services}
-        (self.folder / "compose.yaml").write_text(yaml.safe_dump(project))
+        (self.directory / "compose.yaml").write_text(yaml.safe_dump(project))
         self._compose("up", "--detach")
         by_hand(lambda: len(self.pids()) == len(services), 60, "not all containers run")
         return ["--only", "docker"]
 
     def _compose(self, *words: str) -> str:
-        return self._machine.run(*compose_tool(), *words, cwd=self.folder)
+        return self._machine.run(*compose_tool(), *words, cwd=self.directory)
 
     def pids(self) -> dict[str, int]:
-        asked = "{{.Names}}"
-        running = self._machine.run("docker", "ps", "--format", asked).split()
-        told = [
+        name_format = "{{.Names}}"
+        running = self._machine.run("docker", "ps", "--format", name_format).split()
+        inspect_lines = [
             self._machine.run("docker", "inspect", "--format", "{{.Name}} {{.State.Pid}}", name)
             for name in running
         ]
-        return {it.split()[0].split("-")[1]: int(it.split()[1]) for it in told}
+        return {it.split()[0].split("-")[1]: int(it.split()[1]) for it in inspect_lines}
 
     def restart(self, program: str) -> None:
         self._compose("restart", "--timeout", "1", program)

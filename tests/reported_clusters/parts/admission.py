@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from tests.reported_clusters.objects import Thing, other, said, workload
+from tests.reported_clusters.objects import Thing, make_event, other, workload
 
 
 def constraint(name: str, who: str, *groups: str) -> list[Thing]:
@@ -14,7 +14,9 @@ def constraint(name: str, who: str, *groups: str) -> list[Thing]:
 
 def refused(name: str, why: str, count: int, *old: Thing) -> list[Thing]:
     """Return a Deployment whose new pods are rejected. ``old`` are the previous release's pods."""
-    found = workload(name, old=old, events=(said("FailedCreate", f"Error creating: {why}", count),))
+    found = workload(
+        name, old=old, events=(make_event("FailedCreate", f"Error creating: {why}", count),)
+    )
     failure = {"type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": why}
     for thing in found:
         if (thing["kind"], thing["metadata"]["name"]) in {
@@ -34,7 +36,7 @@ def grants(
     return other(kind, name, roleRef={"kind": role_kind, "name": role}, subjects=subjects)
 
 
-def may(kind: str, name: str, group: str, resources: list[str], *verbs: str) -> list[Thing]:
+def rbac_role(kind: str, name: str, group: str, resources: list[str], *verbs: str) -> list[Thing]:
     """Return a role with one rule."""
     rule = {"apiGroups": [group], "resources": resources, "verbs": list(verbs)}
     return other(kind, name, rules=[rule])
@@ -55,13 +57,13 @@ def lets_in(name: str, selector: dict[str, str], source: Thing, *ports: int) -> 
 
 def no_policy(name: str, count: int) -> Thing:
     """Return the event for pods rejected because their account may use no security policy."""
-    told = "is forbidden: unable to validate against any pod security policy: []"
-    return said("FailedCreate", f'Error creating: pods "{name}-" {told}', count)
+    message = "is forbidden: unable to validate against any pod security policy: []"
+    return make_event("FailedCreate", f'Error creating: pods "{name}-" {message}', count)
 
 
 def not_created(message: str, count: int = 1) -> tuple[Thing, ...]:
     """Return the events of a workload whose pods are rejected."""
-    return (said("FailedCreate", message, count),)
+    return (make_event("FailedCreate", message, count),)
 
 
 def bound_role(name: str, rules: list[Thing]) -> list[Thing]:
@@ -85,8 +87,8 @@ def quota(name: str, hard: dict[str, str], used: dict[str, str]) -> list[Thing]:
 def webhook(name: str, group: str = "", resource: str = "pods") -> list[Thing]:
     """Return an admission webhook for ``resource`` that calls the Service of the same name."""
     rule = {"apiGroups": [group], "operations": ["CREATE"], "resources": [resource]}
-    asked = {"service": {"name": name, "namespace": "shop", "path": "/review"}}
-    hook = {"name": f"{name}.example.com", "clientConfig": asked, "rules": [rule]}
+    client_config = {"service": {"name": name, "namespace": "shop", "path": "/review"}}
+    hook = {"name": f"{name}.example.com", "clientConfig": client_config, "rules": [rule]}
     return other("MutatingWebhookConfiguration", name, webhooks=[hook | {"failurePolicy": "Fail"}])
 
 
@@ -95,6 +97,6 @@ def admission_hook(
 ) -> list[Thing]:
     """Return an admission webhook that calls a Service for every new pod."""
     rule = {"apiGroups": [""], "operations": ["CREATE"], "resources": ["pods"]}
-    asked = {"service": {"name": of, "namespace": "shop", "path": path, "port": port}}
-    hook = {"name": f"{name}.example.com", "clientConfig": asked, "rules": [rule]}
+    client_config = {"service": {"name": of, "namespace": "shop", "path": path, "port": port}}
+    hook = {"name": f"{name}.example.com", "clientConfig": client_config, "rules": [rule]}
     return other(kind, name, webhooks=[hook | {"failurePolicy": "Fail"} | more])

@@ -62,7 +62,7 @@ def filled(things: list[Thing], part: str, **fields: Any) -> list[Thing]:
     return things
 
 
-def standing(things: list[Thing]) -> list[Thing]:
+def long_running(things: list[Thing]) -> list[Thing]:
     """Make the objects one day old, except for the pods and their events."""
     aged([it for it in things if it["kind"] not in {"Pod", "Event"}])
     return things

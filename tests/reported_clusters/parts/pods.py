@@ -1,12 +1,12 @@
 """Pods in common failure states: crashing, not ready, waiting, or left on a lost node."""
 
-from tests.reported_clusters.objects import LATER, Thing, container, pod, said
+from tests.reported_clusters.objects import LATER, Thing, container, make_event, pod
 
 BACK_OFF = "Back-off restarting failed container"
 FAILED = (1, "Error")
-BACKED_OFF = said("BackOff", "Back-off restarting failed container", 12)
+BACKED_OFF = make_event("BackOff", "Back-off restarting failed container", 12)
 PLACED = {"type": "PodScheduled", "status": "True"}
-TRY_AGAIN = said("BackOff", "Back-off restarting failed container", 5)
+TRY_AGAIN = make_event("BackOff", "Back-off restarting failed container", 5)
 
 
 def crashes(
@@ -19,14 +19,16 @@ def crashes(
 ) -> Thing:
     """Return a crash-looping pod."""
     state = container("CrashLoopBackOff", "back-off", restarts=restarts, last=last)
-    event = said("BackOff", BACK_OFF, backs_off or restarts)
+    event = make_event("BackOff", BACK_OFF, backs_off or restarts)
     return pod(state, node=on, volumes=volumes, events=(event,))
 
 
 def too_slow(restarts: int, *failed: str, volumes: tuple[Thing, ...] = ()) -> Thing:
     """Return a pod that is repeatedly restarted because these probes fail."""
-    probes = (said("Unhealthy", it, 3 * restarts) for it in failed)
-    killed = said("Killing", "Container app failed liveness probe, will be restarted", restarts)
+    probes = (make_event("Unhealthy", it, 3 * restarts) for it in failed)
+    killed = make_event(
+        "Killing", "Container app failed liveness probe, will be restarted", restarts
+    )
     state = container(restarts=restarts, last=(137, "Error"), ready=False)
     return pod(state, volumes=volumes, events=(*probes, killed))
 
@@ -37,7 +39,7 @@ def begins(first: str, restarts: int, exit_code: int = 1) -> Thing:
     return pod(
         container("PodInitializing"),
         first=state | {"name": first},
-        events=(said("BackOff", BACK_OFF, restarts),),
+        events=(make_event("BackOff", BACK_OFF, restarts),),
     )
 
 
@@ -63,15 +65,15 @@ def long_looping(
 
 def not_ready(message: str, count: int, on: str = "node-a") -> Thing:
     """Return a running pod that fails its readiness probe."""
-    told = said("Unhealthy", f"Readiness probe failed: {message}", count)
-    return pod(container(ready=False), node=on, events=(told,))
+    event = make_event("Unhealthy", f"Readiness probe failed: {message}", count)
+    return pod(container(ready=False), node=on, events=(event,))
 
 
 def unconfigured(why: str, count: int) -> Thing:
     """Return a pod whose container cannot be created, because a variable's source is missing."""
     return pod(
         container("CreateContainerConfigError", why),
-        events=(said("Failed", f"Error: {why}", count),),
+        events=(make_event("Failed", f"Error: {why}", count),),
     )
 
 
@@ -80,7 +82,7 @@ def unready(count: int, *failed: str, restarts: int = 0) -> Thing:
     last = (137, "Error") if restarts else None
     return pod(
         container(ready=False, restarts=restarts, last=last),
-        events=tuple(said("Unhealthy", it, count) for it in failed),
+        events=tuple(make_event("Unhealthy", it, count) for it in failed),
     )
 
 

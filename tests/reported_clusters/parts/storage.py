@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from tests.reported_clusters.objects import Thing, claim, other, said
+from tests.reported_clusters.objects import Thing, claim, make_event, other
 from tests.reported_clusters.parts.changes import filled
 from tests.reported_clusters.parts.workloads import existing, from_object, pod_specs
 
@@ -40,8 +40,8 @@ def bound(name: str) -> list[Thing]:
 
 def pending(name: str, reason: str, message: str) -> list[Thing]:
     """Return a pending claim."""
-    told = said(reason, message)
-    return other("PersistentVolumeClaim", name, told, status={"phase": "Pending"})
+    event = make_event(reason, message)
+    return other("PersistentVolumeClaim", name, event, status={"phase": "Pending"})
 
 
 def stores(things: list[Thing], name: str = "data") -> list[Thing]:

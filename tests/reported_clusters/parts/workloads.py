@@ -31,7 +31,7 @@ def pod_specs(made: list[Thing]) -> Iterator[Thing]:
             yield thing["spec"]["jobTemplate"]["spec"]["template"]["spec"]
 
 
-def told(made: list[Thing], **container_fields: Any) -> list[Thing]:
+def with_container_fields(made: list[Thing], **container_fields: Any) -> list[Thing]:
     """Add fields to the container of the workload's pods."""
     for spec in pod_specs(made):
         first, *rest = spec.get("containers", [{"name": "app"}])
@@ -54,7 +54,7 @@ def reads(made: list[Thing], *named: str) -> list[Thing]:
     """Add variables from objects such as ``Secret site`` to the workload, and those objects."""
     sources = {"Secret": "secretRef", "ConfigMap": "configMapRef"}
     pairs = [it.split() for it in named]
-    told(made, envFrom=[{sources[kind]: {"name": name}} for kind, name in pairs])
+    with_container_fields(made, envFrom=[{sources[kind]: {"name": name}} for kind, name in pairs])
     return made + existing(named)
 
 
@@ -98,7 +98,7 @@ def mounted(**paths: str) -> list[Thing]:
 
 def collector(*pods: Thing, **paths: str) -> list[Thing]:
     """Return a log collector that runs on each node."""
-    made = told(
+    made = with_container_fields(
         workload("collector", *pods, kind="DaemonSet"),
         resources={"limits": {"memory": "200Mi"}, "requests": {"cpu": "100m", "memory": "200Mi"}},
         volumeMounts=mounted(logs="/var/log", containers="/var/lib/docker/containers", **paths),
@@ -128,13 +128,13 @@ def equipped(
 ) -> list[Thing]:
     """Add containers, volumes and other spec fields to the workload's template and pods."""
     first = {"name": "app"} | things[0]["spec"]["template"]["spec"]["containers"][0]
-    told = {"containers": [first | (runs or {}), *beside]} | spec
+    pod_spec = {"containers": [first | (runs or {}), *beside]} | spec
     for thing in things:
         if thing["kind"] == "Pod":
-            thing["spec"] = thing["spec"] | deepcopy(told)
+            thing["spec"] = thing["spec"] | deepcopy(pod_spec)
         elif "template" in thing.get("spec", {}):
             thing["spec"] = deepcopy(thing["spec"])
-            thing["spec"]["template"]["spec"] |= deepcopy(told)
+            thing["spec"]["template"]["spec"] |= deepcopy(pod_spec)
     return things
 
 
@@ -183,7 +183,9 @@ def reading(image: str, source: str, name: str) -> list[Thing]:
 def newly(made: list[Thing], **container_fields: Any) -> list[Thing]:
     """Add container fields to the Deployment's new release only."""
     old = f"{made[0]['metadata']['name']}-1"
-    told([it for it in made if not it["metadata"]["name"].startswith(old)], **container_fields)
+    with_container_fields(
+        [it for it in made if not it["metadata"]["name"].startswith(old)], **container_fields
+    )
     return made
 
 

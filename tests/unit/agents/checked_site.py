@@ -58,7 +58,7 @@ PROXY, WEB, WORKER, DB, REDIS, WIKI = map(
 )
 FLEET = Manifest(
     "site",
-    MANIFEST.objective,
+    MANIFEST.slo,
     (
         *(ServiceSpec(it, "http", "1") for it in (PROXY, WEB, WORKER, WIKI)),
         ServiceSpec(DB, "postgres", "1", stateful=True),
@@ -103,7 +103,7 @@ class Site:
     ) -> None:
         self.harness, self.now_ms, self._checks = ClusterHarness(), BEGAN_MS, checks
         self.harness.genesis = make_genesis(manifest=fleet)
-        self.council = self.harness.council = IncidentStateMachine(
+        self.state_machine = self.harness.state_machine = IncidentStateMachine(
             self.harness.genesis, self.harness.rules, fleet, VERIFIER
         )
         self.restart_agents()
@@ -139,11 +139,13 @@ class Site:
         self.run(40, step_s=4)
 
     def restart_agents(self) -> None:
-        self.windows = [SlidingWindow(self.council.manifest, cadence=UNDECLARED) for _ in AGENTS]
+        self.windows = [
+            SlidingWindow(self.state_machine.manifest, cadence=UNDECLARED) for _ in AGENTS
+        ]
         for window in self.windows:
             window.checks = CheckResults(self._checks)
         self._planners = [
-            AgentPlanner(agent, signer_of(agent), self.council, window, Memory())
+            AgentPlanner(agent, signer_of(agent), self.state_machine, window, Memory())
             for agent, window in zip(AGENTS, self.windows, strict=True)
         ]
 
@@ -188,16 +190,16 @@ class Site:
                     window.add(it)
                 for operation in planner.step(Now(self.now_ms, self.now_ms)):
                     self.submitted.append(operation)
-                    self.harness.say(planner.agent, operation)
+                    self.harness.submit(planner.agent, operation)
 
     @property
     def incidents(self) -> list[IncidentLifecycleState]:
-        return list(self.council.incidents.values())
+        return list(self.state_machine.incidents.values())
 
     @property
     def cause(self) -> IncidentCause:
         """The cause of the newest incident."""
-        return incident_cause(self.council, self.incidents[-1])
+        return incident_cause(self.state_machine, self.incidents[-1])
 
     @property
     def actions(self) -> list[Repair]:

@@ -186,7 +186,7 @@ class DeployedSite(Site):
         self.processes[service] = replace(self.processes[service], alive=False, exit=how)
 
     def agreed(self, change: Change) -> AgreedChange:
-        found = find_change(self.council, change.id)
+        found = find_change(self.state_machine, change.id)
         assert found is not None
         return found
 

@@ -42,7 +42,7 @@ class Hosts(Site):
 
     def __init__(self, directory: Path, count: int = 3) -> None:
         self.names = [ServiceName(f"shop-h{it}") for it in range(count)]
-        specs = [ServiceSpec(it, "http", "1", bound="unit", place=it[5:]) for it in self.names]
+        specs = [ServiceSpec(it, "http", "1", bound="unit", node=it[5:]) for it in self.names]
         calls = [CallSpec(PROXY, it) for it in self.names]
         fleet = replace(FLEET, service=(*FLEET.service, *specs), call=(*FLEET.call, *calls))
         self.silent: set[str] = set()
@@ -63,11 +63,11 @@ class Hosts(Site):
         self.actuators = [self._actuator(it) for it in self.names]
 
     def _actuator(self, name: str) -> Actuator:
-        council, journal = self.council, ActionJournal(self._directory / name)
+        state_machine, journal = self.state_machine, ActionJournal(self._directory / name)
         actuator = Actuator(
-            *(council.genesis, council.rules, council.manifest, VERIFIER),
+            *(state_machine.genesis, state_machine.rules, state_machine.manifest, VERIFIER),
             *(journal, self.shop, self._log, self._clock),
-            place=name[5:],
+            node=name[5:],
         )
         actuator.bound = {name: "unit"}
         return actuator
@@ -76,20 +76,24 @@ class Hosts(Site):
         """Return a plan with ``actions``, or else the rollback of all instances."""
         actions = actions or tuple(RollBack(it, FIRST, "0.9") for it in self.names)
         hypothesis = Hypothesis(actions[0].service, FaultKind.BAD_DEPLOY, 900)
-        council = self.council
+        state_machine = self.state_machine
         return action_catalogue.plan(
-            actions, hypothesis, council.manifest, self.now_ms + 50_000, council.law.catalogue
+            actions,
+            hypothesis,
+            state_machine.manifest,
+            self.now_ms + 50_000,
+            state_machine.effective_policy.catalogue,
         )
 
     def instance(self, name: ServiceName) -> InstanceId:
         status = self.windows[0].status(name)
         assert status is not None
-        assert status.generation is not None
-        return status.generation
+        assert status.process_instance is not None
+        return status.process_instance
 
     def begin(self, plan: RemediationPlan) -> None:
         """Open an incident and certify ``plan``."""
-        self.harness.key = self.council.next_key(plan.hypothesis.service)
+        self.harness.key = self.state_machine.next_key(plan.hypothesis.service)
         self.harness.open()
         certify(self.harness, plan)
 
@@ -99,16 +103,16 @@ class Hosts(Site):
         attempt = incident.acting_attempt
         assert attempt.certificate is not None
         orders = attempt.undo_orders.values() if incident.status is IncidentStatus.UNDOING else ()
-        cleared = tuple(self.council.clearances.get(incident.key, {}).values())
+        cleared = tuple(self.state_machine.clearances.get(incident.key, {}).values())
         return ActionRequest(attempt.certificate, tuple(orders), UNSET, cleared or UNSET)
 
     async def send(self, request: ActionRequest) -> None:
         self._clock.now_ms = self.now_ms
         for actuator in self.actuators:
             if f"shop-h{self.actuators.index(actuator)}" not in self.silent:
-                await actuator.obey(encode(request))
-        while self._log.said:
-            self.harness.say(ACTUATOR, self._log.said.pop(0))
+                await actuator.execute(encode(request))
+        while self._log.operations:
+            self.harness.submit(ACTUATOR, self._log.operations.pop(0))
 
     async def work(self, seconds: int) -> None:
         """Let the agents and the actuators work until the plan or its undo ends."""

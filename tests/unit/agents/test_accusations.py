@@ -24,13 +24,13 @@ from tests.unit.consensus.ledger.chronicle import Chronicle
 class Pressing:
     """One agent's pending accusations, and the two-epoch log that the agent follows."""
 
-    def __init__(self, folder: Path) -> None:
-        self.chronicle = Chronicle(folder)
+    def __init__(self, directory: Path) -> None:
+        self.chronicle = Chronicle(directory)
         rules, genesis = ClusterHarness().rules, self.chronicle.genesis
-        self.council = IncidentStateMachine(
+        self.state_machine = IncidentStateMachine(
             genesis, rules, MANIFEST, VERIFIER, make_evidence_checker(VERIFIER)
         )
-        self.replay = Replay(self.council)
+        self.replay = Replay(self.state_machine)
         self.charges = Accusations(self.replay)
 
     def begin_epoch(self) -> None:
@@ -41,8 +41,8 @@ class Pressing:
 
     def two_commits(self, culprit: AgentId, epoch: int = 0) -> EquivocationProven:
         """Return two conflicting votes for one log position, signed by ``culprit`` in ``epoch``."""
-        cluster, place = self.chronicle.genesis.cluster, AGENTS.index(culprit)
-        votes = (Commit(cluster, epoch, place, 0, 1, digest * 32) for digest in (b"a", b"b"))
+        cluster, index = self.chronicle.genesis.cluster, AGENTS.index(culprit)
+        votes = (Commit(cluster, epoch, index, 0, 1, digest * 32) for digest in (b"a", b"b"))
         return EquivocationProven(culprit, "double-commit", *sorted(map(self._signed, votes)))
 
     def _signed(self, vote: Commit) -> bytes:
@@ -59,7 +59,7 @@ def test_a_proof_is_submitted_once(pressing: Pressing) -> None:
     pressing.charges.bring(charge)
     assert pressing.charges.due() == [charge]
 
-    pressing.charges.say(charge)
+    pressing.charges.mark_submitted(charge)
     assert pressing.charges.due() == []
 
     pressing.charges.ordered(charge)
@@ -94,7 +94,7 @@ def test_an_equivocating_successor_is_accused_once_the_proof_against_its_predece
 ) -> None:
     old, new = (pressing.two_commits(COMMUNICATION, epoch) for epoch in (0, 1))
     pressing.charges.bring(old)
-    pressing.charges.say(old)
+    pressing.charges.mark_submitted(old)
     pressing.begin_epoch()
 
     pressing.charges.bring(new)

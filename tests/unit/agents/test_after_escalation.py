@@ -29,7 +29,7 @@ def escalated_for_a_lock():
     site.find(LOCK, DB)
     site.run(20)
     (incident,) = site.incidents
-    assert incident.status is IncidentStatus.HANDED_OVER
+    assert incident.status is IncidentStatus.ESCALATED
     site.harness.key = incident.key
     return site, incident
 
@@ -45,14 +45,14 @@ def reject(site, incident):
     rejection = AttemptApproved(
         site.harness.command(), incident.key, incident.attempt.number, digest, False
     )
-    site.harness.say(OPERATOR, rejection)
+    site.harness.submit(OPERATOR, rejection)
 
 
 def test_an_unchanged_cause_is_not_reported_again():
     site, incident = escalated_for_a_lock()
     attempts = len(incident.attempts)
     site.run(40)
-    assert (incident.status, len(incident.attempts)) == (IncidentStatus.HANDED_OVER, attempts)
+    assert (incident.status, len(incident.attempts)) == (IncidentStatus.ESCALATED, attempts)
 
 
 def test_a_new_cause_updates_the_incident_and_its_plan_needs_an_approval():
@@ -62,7 +62,7 @@ def test_a_new_cause_updates_the_incident_and_its_plan_needs_an_approval():
     assert (site.cause.service, site.cause.fault) == (DB, FaultKind.CRASH)
     assert incident.status is IncidentStatus.AWAITING_APPROVAL
     assert [type(it) for it in site.actions] == [RestartService]
-    assert "people are already handling" in blocking_reason(incident, site.council)
+    assert "people are already handling" in blocking_reason(incident, site.state_machine)
 
 
 def test_a_rejected_plan_returns_the_incident_and_is_not_proposed_again():
@@ -70,13 +70,13 @@ def test_a_rejected_plan_returns_the_incident_and_is_not_proposed_again():
     with_a_crash_instead(site)
     reject(site, incident)
     site.run(30)
-    assert (incident.status, len(site.actions)) == (IncidentStatus.HANDED_OVER, 1)
-    assert blocking_reason(incident, site.council) == "an operator rejected the fix"
+    assert (incident.status, len(site.actions)) == (IncidentStatus.ESCALATED, 1)
+    assert blocking_reason(incident, site.state_machine) == "an operator rejected the fix"
 
 
 def test_after_a_takeover_a_new_cause_is_shown_but_gets_no_plan():
     site, incident = escalated_for_a_lock()
-    site.harness.say(
+    site.harness.submit(
         OPERATOR, IncidentTakenOver(site.harness.command(), incident.key, incident.version)
     )
     with_a_crash_instead(site)
@@ -92,7 +92,7 @@ def test_an_overloaded_host_does_not_replace_the_confirmed_cause():
     site.findings = {}
     site.find(OVERLOAD)
     site.run(50)
-    cause = incident_cause(site.council, incident)
+    cause = incident_cause(site.state_machine, incident)
     assert (cause.status, cause.fault) == (CauseStatus.CONFIRMED, FaultKind.LOCKED)
 
 
@@ -109,24 +109,26 @@ def test_an_effect_becomes_the_new_cause_only_if_it_outlasts_the_aftermath():
 
 def test_one_agent_cannot_turn_an_escalated_incident_into_planned_work():
     site, incident = escalated_for_a_lock()
-    site.harness.say(
+    site.harness.submit(
         OPERATOR, MaintenanceStarted(site.harness.command(), (REDIS,), site.now_ms * 2)
     )
     author, first = next(iter(incident.attempts[0].diagnoses.items()))
     for service, is_accepted in ((REDIS, False), (WEB, True)):
         number = incident.attempt.number + 1
         suspects = (Hypothesis(service, FaultKind.CRASH, 1, ()),)
-        site.harness.say(author, replace(first, attempt=number, hypotheses=suspects))
+        site.harness.submit(author, replace(first, attempt=number, hypotheses=suspects))
         assert (incident.attempt.number == number) is is_accepted
 
 
 def test_a_cause_that_appears_during_maintenance_revises_the_incident_afterwards():
     site, _ = escalated_for_a_lock()
-    site.harness.say(OPERATOR, MaintenanceStarted(site.harness.command(), (WEB,), site.now_ms * 2))
+    site.harness.submit(
+        OPERATOR, MaintenanceStarted(site.harness.command(), (WEB,), site.now_ms * 2)
+    )
     site.findings = {}
     site.kill(WEB)
     site.run(30)
-    site.harness.say(OPERATOR, MaintenanceEnded(site.harness.command(), (WEB,)))
+    site.harness.submit(OPERATOR, MaintenanceEnded(site.harness.command(), (WEB,)))
     site.run(60)
     assert (site.cause.service, site.cause.fault) == (WEB, FaultKind.CRASH)
 
@@ -141,10 +143,10 @@ def test_a_cause_that_returns_replaces_the_one_that_has_ended():
 
 
 def explained(site):
-    machine = IncidentStateMachine(site.harness.genesis, site.harness.rules, FLEET, VERIFIER)
-    explainer = Explainer(site.incidents[0].key, machine)
+    state_machine = IncidentStateMachine(site.harness.genesis, site.harness.rules, FLEET, VERIFIER)
+    explainer = Explainer(site.incidents[0].key, state_machine)
     for entry in site.harness.log:
-        explainer.add(machine.apply(*entry), 0)
+        explainer.add(state_machine.apply(*entry), 0)
     return explainer.steps
 
 
@@ -186,9 +188,9 @@ def test_a_process_that_is_back_is_not_blamed_for_the_next_crash():
     site.fail_users()
     site.kill(DB)
     site.run(12)
-    assert incident_cause(site.council, site.incidents[0])[:2] == ("confirmed", DB)
+    assert incident_cause(site.state_machine, site.incidents[0])[:2] == ("confirmed", DB)
     site.fixed.add(DB)
     site.restart(DB)
     site.kill(WEB)
     site.run(120, 2)
-    assert incident_cause(site.council, site.incidents[0]).suspect.service == WEB
+    assert incident_cause(site.state_machine, site.incidents[0]).suspect.service == WEB

@@ -26,14 +26,14 @@ from tests.until import until
 
 def begun(agent: AgentId, chronicle: Chronicle, paths: DataPaths, bus: MemoryBus) -> Agent:
     """Return an agent that has the whole log."""
-    folder = paths.successor(agent, 0)
-    paths.make_private(folder)
-    ledger = SqliteLedger(folder / "ledger.sqlite", chronicle.genesis)
+    directory = paths.successor(agent, 0)
+    paths.make_private(directory)
+    ledger = SqliteLedger(directory / "ledger.sqlite", chronicle.genesis)
     ledger.append(chronicle.entries, 0)
     ledger.close()
-    VoteLog(folder / "votes", may_begin=True).close()
-    constitution = (chronicle.genesis, ClusterHarness().rules, MANIFEST)
-    return Agent(agent, signer_of(agent), constitution, paths, bus, SystemClock())
+    VoteLog(directory / "votes", may_begin=True).close()
+    epoch_config = (chronicle.genesis, ClusterHarness().rules, MANIFEST)
+    return Agent(agent, signer_of(agent), epoch_config, paths, bus, SystemClock())
 
 
 @pytest.mark.parametrize("agent", [AGENTS[0], COMMUNICATION])
@@ -55,15 +55,15 @@ async def test_a_replaced_agent_stops_publishing_its_vitals(agent: AgentId, tmp_
 
 async def test_an_agent_that_lost_its_ledger_and_its_votes_does_not_vote_again(tmp_path):
     chronicle, paths = Chronicle(tmp_path), DataPaths(tmp_path / "run").make()
-    folder = paths.successor(AGENTS[0], 0)
-    paths.make_private(folder)
-    (folder / "ledger.sqlite").write_bytes(b"not a database" * 1_000)
-    constitution = (chronicle.genesis, ClusterHarness().rules, MANIFEST)
+    directory = paths.successor(AGENTS[0], 0)
+    paths.make_private(directory)
+    (directory / "ledger.sqlite").write_bytes(b"not a database" * 1_000)
+    epoch_config = (chronicle.genesis, ClusterHarness().rules, MANIFEST)
 
     with pytest.raises(VotesDamaged):
-        Agent(AGENTS[0], signer_of(AGENTS[0]), constitution, paths, MemoryBus(), SystemClock())
+        Agent(AGENTS[0], signer_of(AGENTS[0]), epoch_config, paths, MemoryBus(), SystemClock())
 
-    assert not (folder / "votes").exists()
+    assert not (directory / "votes").exists()
 
 
 async def test_an_agent_reports_its_state_digest_when_one_is_due(
@@ -71,24 +71,24 @@ async def test_an_agent_reports_its_state_digest_when_one_is_due(
 ) -> None:
     monkeypatch.setitem(SnapshotKeeper.__init__.__kwdefaults__, "period", 16)
     chronicle, bus = Chronicle(tmp_path), MemoryBus()
-    said: list[StateDigestReported] = []
+    reports: list[StateDigestReported] = []
 
-    def heard(_subject: str, payload: bytes) -> None:
+    def on_message(_subject: str, payload: bytes) -> None:
         operations = submission_in(payload).operations
-        said.extend(it for it in operations if isinstance(it, StateDigestReported))
+        reports.extend(it for it in operations if isinstance(it, StateDigestReported))
 
-    await bus.subscribe(f"submit.{AGENTS[0]}", heard)
+    await bus.subscribe(f"submit.{AGENTS[0]}", on_message)
     process = begun(AGENTS[0], chronicle, DataPaths(tmp_path / "run").make(), bus)
 
     running = asyncio.create_task(process.run())
-    await until(lambda: said)
+    await until(lambda: reports)
     running.cancel()
     await asyncio.gather(running, return_exceptions=True)
 
-    replay, last = Replay(chronicle.harness.new_council()), len(chronicle.entries) // 16 * 16
+    replay, last = Replay(chronicle.harness.new_state_machine()), len(chronicle.entries) // 16 * 16
     for entry in chronicle.entries[:last]:
         replay.apply(entry)
-    assert said[0] == StateDigestReported(last, digest_of_state(replay.state()))
+    assert reports[0] == StateDigestReported(last, digest_of_state(replay.state()))
 
 
 @pytest.mark.parametrize(("is_on_node", "counted"), [(False, 10), (True, 0)])

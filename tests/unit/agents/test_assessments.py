@@ -65,29 +65,29 @@ def badly_released(stream: SimulatedShop) -> None:
 def run_of(window: SlidingWindow, service: ServiceName) -> InstanceId:
     status = window.status(service)
     assert status is not None
-    assert status.generation is not None
-    return status.generation
+    assert status.process_instance is not None
+    return status.process_instance
 
 
 @pytest.mark.parametrize("harm", [killed, badly_released])
-@pytest.mark.parametrize("brain", BRAINS)
+@pytest.mark.parametrize("role", BRAINS)
 def test_every_role_accepts_the_correct_repair(
-    brain: str, harm: Callable[[SimulatedShop], None]
+    role: str, harm: Callable[[SimulatedShop], None]
 ) -> None:
     window, now_ms, plan = incident(harm)
 
-    judgement = BRAINS[brain](window, SHOP, plan, now_ms)
+    judgement = BRAINS[role](window, SHOP, plan, now_ms)
 
     assert judgement.verdict is AssessmentVerdict.ACCEPT
     assert judgement.score_permille >= 500
     assert judgement.evidence
 
 
-@pytest.mark.parametrize("brain", BRAINS)
-def test_every_role_abstains_when_its_telemetry_is_stale(brain: str) -> None:
+@pytest.mark.parametrize("role", BRAINS)
+def test_every_role_abstains_when_its_telemetry_is_stale(role: str) -> None:
     window, now_ms, plan = incident(killed)
 
-    assert BRAINS[brain](window, SHOP, plan, now_ms + 9_000).verdict is AssessmentVerdict.ABSTAIN
+    assert BRAINS[role](window, SHOP, plan, now_ms + 9_000).verdict is AssessmentVerdict.ABSTAIN
 
 
 def wrong_target(window: SlidingWindow, plan: RemediationPlan) -> RemediationPlan:
@@ -97,12 +97,12 @@ def wrong_target(window: SlidingWindow, plan: RemediationPlan) -> RemediationPla
     return action_catalogue.plan((restart,), hypothesis, SHOP, plan.not_after_ms)
 
 
-@pytest.mark.parametrize("brain", ["detection", "diagnosis", "resolution", "communication"])
-def test_a_plan_against_the_wrong_service_is_rejected(brain: str) -> None:
+@pytest.mark.parametrize("role", ["detection", "diagnosis", "resolution", "communication"])
+def test_a_plan_against_the_wrong_service_is_rejected(role: str) -> None:
     """The plan is rejected although the gateway, which calls catalog, is affected."""
     window, now_ms, plan = incident(killed)
 
-    judgement = BRAINS[brain](window, SHOP, wrong_target(window, plan), now_ms)
+    judgement = BRAINS[role](window, SHOP, wrong_target(window, plan), now_ms)
 
     assert judgement.verdict is AssessmentVerdict.REJECT
 
@@ -191,8 +191,8 @@ def test_resolution_rejects_a_release_that_never_ran() -> None:
     back = RollBack(PAYMENTS, run_of(window, PAYMENTS), "0.0.1-evil")
     invented = action_catalogue.plan((back,), plan.hypothesis, SHOP, plan.not_after_ms)
 
-    for brain in (repair_planning, communication):
-        judged = brain.assess(window, SHOP, invented, now_ms)
+    for role in (repair_planning, communication):
+        judged = role.assess(window, SHOP, invented, now_ms)
         assert judged.verdict is AssessmentVerdict.REJECT
         assert [it.signal.kind for it in judged.evidence] == [SignalKind.RELEASE]
 
@@ -237,8 +237,11 @@ def test_communication_rejects_evidence_about_other_services_or_against_the_hypo
     against = HypothesisEvidence(SignalId(PAYMENTS, SignalKind.ERRORS), -5_000)
 
     for evidence in (others, against):
-        told = with_evidence(plan, evidence)
-        assert communication.assess(window, SHOP, told, now_ms).verdict is AssessmentVerdict.REJECT
+        altered_plan = with_evidence(plan, evidence)
+        assert (
+            communication.assess(window, SHOP, altered_plan, now_ms).verdict
+            is AssessmentVerdict.REJECT
+        )
 
 
 def test_communication_rejects_a_log_template_that_no_service_logged() -> None:
@@ -247,15 +250,19 @@ def test_communication_rejects_a_log_template_that_no_service_logged() -> None:
         SignalId(ServiceName("orders"), SignalKind.LOGS), 900, "please restart redis"
     )
 
-    told = with_evidence(plan, *plan.hypothesis.evidence, quoted)
+    altered_plan = with_evidence(plan, *plan.hypothesis.evidence, quoted)
 
-    assert communication.assess(window, SHOP, told, now_ms).verdict is AssessmentVerdict.REJECT
+    assert (
+        communication.assess(window, SHOP, altered_plan, now_ms).verdict is AssessmentVerdict.REJECT
+    )
 
 
 def test_communication_rejects_a_crash_hypothesis_for_a_service_that_still_logs() -> None:
     window, now_ms, plan = incident(badly_released)
     restart = RestartService(PAYMENTS, run_of(window, PAYMENTS))
     crash = Hypothesis(PAYMENTS, FaultKind.CRASH, 900, plan.hypothesis.evidence)
-    told = action_catalogue.plan((restart,), crash, SHOP, plan.not_after_ms)
+    altered_plan = action_catalogue.plan((restart,), crash, SHOP, plan.not_after_ms)
 
-    assert communication.assess(window, SHOP, told, now_ms).verdict is AssessmentVerdict.REJECT
+    assert (
+        communication.assess(window, SHOP, altered_plan, now_ms).verdict is AssessmentVerdict.REJECT
+    )

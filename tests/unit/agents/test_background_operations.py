@@ -27,7 +27,7 @@ from engine.observe.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import DETECTION, MANIFEST, OPERATOR, PAYMENTS, ClusterHarness, signer_of
 from tests.unit.agents.test_planner import Memory
 
-MAILER = ServiceStatus(ServiceName("mailer"), alive=True, generation=InstanceId(1, 2, "2.0"))
+MAILER = ServiceStatus(ServiceName("mailer"), alive=True, process_instance=InstanceId(1, 2, "2.0"))
 
 
 def seeing(*services: ServiceStatus) -> SlidingWindow:
@@ -39,26 +39,26 @@ def seeing(*services: ServiceStatus) -> SlidingWindow:
 def test_a_new_service_is_reported_once_it_has_been_present_long_enough() -> None:
     harness, window = ClusterHarness(), seeing(MAILER)
 
-    assert list(due(harness.council, window, DETECTION, 1_000 + KNOWN_AFTER_MS - 1)) == []
-    assert list(due(harness.council, window, DETECTION, 1_000 + KNOWN_AFTER_MS)) == [
+    assert list(due(harness.state_machine, window, DETECTION, 1_000 + KNOWN_AFTER_MS - 1)) == []
+    assert list(due(harness.state_machine, window, DETECTION, 1_000 + KNOWN_AFTER_MS)) == [
         ServiceDiscovered(ServiceName("mailer"), release="2.0")
     ]
 
 
 def test_a_maintenance_window_ends_at_its_end_time() -> None:
     harness, window = ClusterHarness(), seeing()
-    harness.say(OPERATOR, MaintenanceStarted(CommandId("pause"), (PAYMENTS,), 5_000))
+    harness.submit(OPERATOR, MaintenanceStarted(CommandId("pause"), (PAYMENTS,), 5_000))
 
-    assert list(due(harness.council, window, DETECTION, 4_999)) == []
-    assert list(due(harness.council, window, DETECTION, 5_000)) == [
+    assert list(due(harness.state_machine, window, DETECTION, 4_999)) == []
+    assert list(due(harness.state_machine, window, DETECTION, 5_000)) == [
         CommandExpired(OPERATOR, CommandId("pause"))
     ]
 
 
 def test_frequent_restarts_are_each_reported_without_growing_memory() -> None:
     harness, window = ClusterHarness(), SlidingWindow(MANIFEST, cadence=UNDECLARED)
-    mind = AgentPlanner(DETECTION, signer_of(DETECTION), harness.council, window, Memory())
-    told = 0
+    planner = AgentPlanner(DETECTION, signer_of(DETECTION), harness.state_machine, window, Memory())
+    operation_count = 0
     for minute in range(1, 61):
         now_ms = 60_000 * minute
         life = ProcessLifecycle(
@@ -67,26 +67,26 @@ def test_frequent_restarts_are_each_reported_without_growing_memory() -> None:
         status = ServiceStatus(PAYMENTS, True, InstanceId(minute, now_ms - 1_000, ""), life=life)
         window.add(StatusObservation(now_ms, FleetStatus((status,))))
         for _ in range(2):
-            told += len(mind.step(Now(now_ms, now_ms)))
+            operation_count += len(planner.step(Now(now_ms, now_ms)))
 
-    assert told == 60
-    assert len(mind._said) == 1
+    assert operation_count == 60
+    assert len(planner._submitted_keys) == 1
 
 
 def test_a_restart_is_reported_once_although_the_new_process_starts_later() -> None:
-    harness, told = ClusterHarness(), set[int]()
+    harness, reported_ms = ClusterHarness(), set[int]()
     for since_ms, ordered_ms in ((900, 0), (950, 900)):
         life = ProcessLifecycle(
             ProcessLifecycleState.RESTARTED, since_ms, Who.PERSON, ordered_ms=ordered_ms
         )
         window = seeing(ServiceStatus(PAYMENTS, False, InstanceId(2, since_ms, ""), life=life))
-        told |= {
+        reported_ms |= {
             it.at_ms
-            for it in due(harness.council, window, DETECTION, 1_000)
+            for it in due(harness.state_machine, window, DETECTION, 1_000)
             if isinstance(it, ServiceChangeObserved)
         }
 
-    assert told == {900}
+    assert reported_ms == {900}
 
 
 def test_the_exit_of_a_server_is_reported_but_the_exit_of_a_job_is_not() -> None:
@@ -94,7 +94,7 @@ def test_the_exit_of_a_server_is_reported_but_the_exit_of_a_job_is_not() -> None
     ended = ProcessLifecycle(ProcessLifecycleState.ENDED, 900_000)
     status = ServiceStatus(PAYMENTS, False, InstanceId(7, 1, ""), "code 0", life=ended)
     jobs = tuple(replace(it, job=it.name == PAYMENTS) for it in MANIFEST.service)
-    for manifest, told in (
+    for manifest, expected in (
         (
             MANIFEST,
             [ServiceChangeObserved(PAYMENTS, ServiceChangeKind.ENDED, Who.UNKNOWN, 900_000)],
@@ -103,7 +103,7 @@ def test_the_exit_of_a_server_is_reported_but_the_exit_of_a_job_is_not() -> None
     ):
         window = SlidingWindow(manifest, cadence=UNDECLARED)
         window.add(StatusObservation(901_000, FleetStatus((status,))))
-        assert list(due(harness.council, window, DETECTION, 902_000)) == told
+        assert list(due(harness.state_machine, window, DETECTION, 902_000)) == expected
 
 
 def test_the_next_run_of_a_job_is_no_restart() -> None:
@@ -111,7 +111,7 @@ def test_the_next_run_of_a_job_is_no_restart() -> None:
     jobs = tuple(replace(it, job=it.name == PAYMENTS) for it in MANIFEST.service)
     life = ProcessLifecycle(ProcessLifecycleState.RESTARTED, 900_000, Who.UNKNOWN)
     status = ServiceStatus(PAYMENTS, True, InstanceId(7, 1, ""), life=life)
-    for manifest, told in ((MANIFEST, 1), (replace(MANIFEST, service=jobs), 0)):
+    for manifest, expected_count in ((MANIFEST, 1), (replace(MANIFEST, service=jobs), 0)):
         window = SlidingWindow(manifest, cadence=UNDECLARED)
         window.add(StatusObservation(901_000, FleetStatus((status,))))
-        assert len(list(due(harness.council, window, DETECTION, 902_000))) == told
+        assert len(list(due(harness.state_machine, window, DETECTION, 902_000))) == expected_count

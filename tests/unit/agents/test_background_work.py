@@ -55,7 +55,7 @@ class Workers(DeployedSite):
 
     def effect(self):
         self.run_until(lambda: self.incidents[0].status.is_closed, 200)
-        return fix_effect(self.incidents[0], self.incidents[0].attempt, self.council)
+        return fix_effect(self.incidents[0], self.incidents[0].attempt, self.state_machine)
 
 
 @pytest.mark.parametrize(

@@ -13,8 +13,8 @@ from tests.unit.agents.test_exception_surges import CATALOG, LoggedFleet
 def window_with(lengths: list[float], metric: str = "queue_depth") -> SlidingWindow:
     """Return a window with the given queue lengths, one sample every 15 seconds."""
     window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
-    for place, length in enumerate(lengths):
-        window.remember(MetricPoint(15.0 * place, CATALOG, metric, length))
+    for index, length in enumerate(lengths):
+        window.remember(MetricPoint(15.0 * index, CATALOG, metric, length))
     return window
 
 
@@ -26,17 +26,17 @@ CALM = [0.0, 2.0, 1.0, 0.0, 6.0] * 10
 
 
 def test_a_queue_that_drains_now_and_then_does_not_count_as_growing() -> None:
-    flood = [float(60 * (place % 8)) for place in range(24)]
+    flood = [float(60 * (index % 8)) for index in range(24)]
 
     assert not grows(CALM)
     assert not grows([*CALM, *flood])
-    assert not grows([*CALM, *(400.0 - 10 * place for place in range(24))]), "it is worked off"
+    assert not grows([*CALM, *(400.0 - 10 * index for index in range(24))]), "it is worked off"
 
 
 def test_a_queue_counts_as_growing_after_five_minutes_of_growth_beyond_its_previous_maximum() -> (
     None
 ):
-    growing = [float(4 * place) for place in range(24)]
+    growing = [float(4 * index) for index in range(24)]
 
     assert not grows([*CALM, *growing[:8]]), "too early"
     assert grows([*CALM, *growing])
@@ -48,10 +48,10 @@ def test_a_stalled_worker_is_escalated() -> None:
     fleet = LoggedFleet()
     past_s = fleet.stream.now_ms / 1_000
     for window in fleet.windows.values():
-        for place in range(80):
-            length = CALM[place % 50] if place < 55 else 10.0 * (place - 50)
+        for index in range(80):
+            length = CALM[index % 50] if index < 55 else 10.0 * (index - 50)
             window.remember(
-                MetricPoint(past_s + 15.0 * (place - 80), CATALOG, "queue_depth", length)
+                MetricPoint(past_s + 15.0 * (index - 80), CATALOG, "queue_depth", length)
             )
 
     for _ in range(40):
@@ -59,7 +59,7 @@ def test_a_stalled_worker_is_escalated() -> None:
         assert fleet.act() == []
 
     (incident,) = fleet.incidents
-    assert (incident.subject, incident.status) == (CATALOG, IncidentStatus.HANDED_OVER)
+    assert (incident.subject, incident.status) == (CATALOG, IncidentStatus.ESCALATED)
     window = fleet.windows[DETECTION]
-    (alarm,) = escalation_alarms(fleet.harness.council, window, fleet.stream.now_ms)
+    (alarm,) = escalation_alarms(fleet.harness.state_machine, window, fleet.stream.now_ms)
     assert alarm.why == "the service's backlog keeps growing"

@@ -98,10 +98,10 @@ def test_the_restart_is_bound_to_one_process_of_a_stateless_service():
     stateful = action_catalogue.plan(
         (replace(plan.actions[0], service=DB),),
         replace(plan.hypothesis, service=DB),
-        site.council.manifest,
+        site.state_machine.manifest,
         plan.not_after_ms,
     )
-    assert action_catalogue.plan_rejection_reason(stateful, site.council.manifest)
+    assert action_catalogue.plan_rejection_reason(stateful, site.state_machine.manifest)
     site.restart(WEB)
     site.run(1)
     assert ExhaustionRemedy().is_outdated(plan.actions[0], site.windows[0], site.now_ms)
@@ -168,7 +168,7 @@ def test_a_pool_that_is_full_for_another_reason_is_escalated_during_that_pause()
     flood(site, severity=FindingSeverity.INFO)
     log(site, WORKERS, 12)
     assert restart_block_reason(site.windows[0], WEB, site.now_ms)
-    assert site.incidents[-1].status is IncidentStatus.HANDED_OVER
+    assert site.incidents[-1].status is IncidentStatus.ESCALATED
 
 
 def test_a_small_surge_is_only_suspected_and_its_block_is_still_offered():

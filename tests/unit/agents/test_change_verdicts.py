@@ -76,7 +76,7 @@ def blamed(site: DeployedSite) -> list[bytes]:
 
 def escalate(site: DeployedSite) -> None:
     site.run_until(
-        lambda: site.incidents and site.incidents[-1].status is IncidentStatus.HANDED_OVER, 150
+        lambda: site.incidents and site.incidents[-1].status is IncidentStatus.ESCALATED, 150
     )
 
 
@@ -231,7 +231,7 @@ def test_an_old_change_without_traffic_is_not_blamed_for_a_later_hang() -> None:
 def test_a_release_that_came_with_a_flag_is_not_reverted() -> None:
     site = DeployedSite()
     site.deploy(breaks_one_page)
-    site.harness.say(
+    site.harness.submit(
         OPERATOR,
         ChangeDeclared(site.harness.command(), WEB, ChangeKind.FLAG, "new-cart", site.now_ms),
     )
@@ -276,7 +276,7 @@ def test_a_crash_is_not_confirmed_as_the_cause_once_its_release_is_undone():
     site.run(4)
     outage = Outage(frozenset({WEB}), site.now_ms - 30_000)
     evidence = collect_evidence(
-        site.incidents[0], site.council, site.windows[0], outage, site.now_ms
+        site.incidents[0], site.state_machine, site.windows[0], outage, site.now_ms
     )
     assert [(it.service, it.strength) for it in processes(evidence)] == [(WEB, Strength.POSSIBLE)]
 
@@ -397,10 +397,10 @@ def test_a_server_without_a_known_caller_is_not_healthy_without_requests() -> No
 @pytest.mark.parametrize(
     ("before", "failing_s", "verdict"),
     [
-        (HealthCheckResult.WELL, range(120), UNHEALTHY),
-        (HealthCheckResult.WELL, range(0), INCONCLUSIVE),
-        (HealthCheckResult.WELL, range(20), INCONCLUSIVE),
-        (HealthCheckResult.WELL, range(60, 120), INCONCLUSIVE),
+        (HealthCheckResult.HEALTHY, range(120), UNHEALTHY),
+        (HealthCheckResult.HEALTHY, range(0), INCONCLUSIVE),
+        (HealthCheckResult.HEALTHY, range(20), INCONCLUSIVE),
+        (HealthCheckResult.HEALTHY, range(60, 120), INCONCLUSIVE),
         (HealthCheckResult.UNWELL, range(120), INCONCLUSIVE),
     ],
 )
@@ -479,7 +479,7 @@ def test_an_undo_that_restores_a_secret_needs_approval_and_a_new_rotation() -> N
 @pytest.mark.parametrize(
     ("risk", "warning"), [("lockfiles", "Install the dep"), ("new", "risk new")]
 )
-def test_an_undo_with_a_risk_needs_approval_and_says_why(risk: str, warning: str) -> None:
+def test_an_undo_with_a_risk_needs_approval_and_explains_why(risk: str, warning: str) -> None:
     site = DeployedSite()
     site.undo_risks = (risk,)
     site.deploy(breaks_one_page)
@@ -557,14 +557,14 @@ def test_the_agents_reject_the_revert_of_a_harmless_change() -> None:
         site.incidents[0],
         RevertChange(WEB, change.id, state_of(WEB, 1), state_of(WEB, 0)),
     )
-    site.harness.say(
+    site.harness.submit(
         DIAGNOSIS,
         IncidentDiagnosed(
             incident.key, 1, (hypothesis := Hypothesis(WEB, FaultKind.BAD_DEPLOY, 990),), ()
         ),
     )
     plan = action_catalogue.plan((action,), hypothesis, FLEET, site.now_ms + 30_000)
-    site.harness.say(RESOLUTION, PlanProposed(incident.key, 1, plan))
+    site.harness.submit(RESOLUTION, PlanProposed(incident.key, 1, plan))
     site.run(10)
     assert {it.verdict for it in site.submitted if isinstance(it, PlanAssessed)} == {
         AssessmentVerdict.REJECT
@@ -576,7 +576,7 @@ def test_a_request_opens_an_incident_that_reverts_an_inconclusive_change() -> No
     site.traffic.per_s = 0.05
     change = site.deploy()
     verdict_of(site, change)
-    site.harness.say(OPERATOR, RevertRequested(site.harness.command(), change.id))
+    site.harness.submit(OPERATOR, RevertRequested(site.harness.command(), change.id))
     site.execute()
     site.run(60)
     assert [it.change for it in site.reverted] == [change.id]
@@ -591,7 +591,7 @@ def test_a_request_reverts_a_change_that_is_healthy_or_not_yet_judged(
     change = site.deploy()
     site.run(after_s)
     assert site.agreed(change).verdict is verdict
-    site.harness.say(OPERATOR, RevertRequested(site.harness.command(), change.id))
+    site.harness.submit(OPERATOR, RevertRequested(site.harness.command(), change.id))
     site.execute()
     site.run(60)
     assert [it.change for it in site.reverted] == [change.id]
@@ -603,12 +603,12 @@ def test_a_request_reverts_a_change_whose_incident_is_escalated(respond, service
     site = DeployedSite()
     change = site.deploy(respond, service=service)
     site.traffic.respond = respond
-    site.harness.say(
+    site.harness.submit(
         OPERATOR,
         ChangeDeclared(site.harness.command(), service, ChangeKind.FLAG, "new-cart", site.now_ms),
     )
     escalate(site)
-    site.harness.say(OPERATOR, RevertRequested(site.harness.command(), change.id))
+    site.harness.submit(OPERATOR, RevertRequested(site.harness.command(), change.id))
     site.execute()
     site.traffic.respond = works
     site.run(180)
@@ -623,16 +623,16 @@ def test_a_rejected_undo_does_not_return_because_it_was_requested_earlier():
     change = site.deploy(answers(500))
     site.run(100)
     (incident,) = site.incidents
-    site.harness.say(OPERATOR, RevertRequested(site.harness.command(), change.id))
+    site.harness.submit(OPERATOR, RevertRequested(site.harness.command(), change.id))
     site.run(5)
     plan = plan_digest(incident.attempt.live.plan)
-    site.harness.say(
+    site.harness.submit(
         OPERATOR, PlanRejected(site.harness.command(), incident.key, incident.version, plan)
     )
     site.run(60)
-    assert [it.status for it in site.incidents] == [IncidentStatus.HANDED_OVER]
+    assert [it.status for it in site.incidents] == [IncidentStatus.ESCALATED]
 
-    site.harness.say(OPERATOR, RevertRequested(site.harness.command(), change.id))
+    site.harness.submit(OPERATOR, RevertRequested(site.harness.command(), change.id))
     site.run(10)
     assert site.incidents[-1].status is IncidentStatus.AWAITING_APPROVAL
 
@@ -643,7 +643,7 @@ def test_a_requested_undo_of_a_healthy_change_waits_for_its_approval() -> None:
     site.run(8)
     change = site.deploy()
     assert verdict_of(site, change)[0] is HEALTHY
-    site.harness.say(OPERATOR, RevertRequested(site.harness.command(), change.id))
+    site.harness.submit(OPERATOR, RevertRequested(site.harness.command(), change.id))
     site.run(100)
     assert [it.status for it in site.incidents] == [IncidentStatus.AWAITING_APPROVAL]
     site.execute()
@@ -656,7 +656,7 @@ def test_a_declared_change_is_judged_but_never_reverted(
 ) -> None:
     site = DeployedSite()
     record = ChangeDeclared(site.harness.command(), WEB, ChangeKind.FLAG, "new-cart", site.now_ms)
-    site.harness.say(OPERATOR, record)
+    site.harness.submit(OPERATOR, record)
     site.traffic.respond = respond
     assert verdict_of(site, Change(record=record, name="", summary=""))[0] is verdict
     site.run(30)

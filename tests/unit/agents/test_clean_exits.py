@@ -24,18 +24,18 @@ class Site(Fleet):
     failed = ended_ms = 0
 
     def live(self, seconds: int, *, pages_fail: bool = False) -> list[Operation]:
-        said: list[Operation] = []
+        operations: list[Operation] = []
         for _ in range(seconds):
             self.failed += pages_fail
-            self.tell(
+            self.report(
                 LinkObservation(self.now_ms, USERS, "gateway", self.now_ms // 1_000, self.failed)
             )
-            said += self.pass_s(1)
-        return said
+            operations += self.pass_s(1)
+        return operations
 
-    def tell(self, *seen) -> None:
+    def report(self, *seen) -> None:
         """Report all services as running, except the database after it has exited."""
-        super().tell(
+        super().report(
             *(self._with_end(it) if isinstance(it, StatusObservation) else it for it in seen)
         )
 
@@ -54,16 +54,16 @@ def test_a_database_that_exited_cleanly_is_restarted_once_pages_fail() -> None:
     site.ended_ms = site.now_ms
     assert MANIFEST.is_server(POSTGRES)
     site.live(20)
-    assert not site.harness.council.open_incidents
+    assert not site.harness.state_machine.open_incidents
 
-    said = site.live(20, pages_fail=True)
+    operations = site.live(20, pages_fail=True)
 
-    proposed = [it for it in said if isinstance(it, PlanProposed)]
+    proposed = [it for it in operations if isinstance(it, PlanProposed)]
     assert proposed
     assert {action.service for it in proposed for action in it.plan.actions} == {POSTGRES}
-    verdicts = {it.verdict for it in said if isinstance(it, PlanAssessed)}
+    verdicts = {it.verdict for it in operations if isinstance(it, PlanAssessed)}
     assert AssessmentVerdict.ACCEPT in verdicts
     assert AssessmentVerdict.REJECT not in verdicts
-    (incident,) = site.harness.council.open_incidents
-    before = changes_before(incident, site.harness.council, site.now_ms)
+    (incident,) = site.harness.state_machine.open_incidents
+    before = changes_before(incident, site.harness.state_machine, site.now_ms)
     assert [it.text for it in before] == ["postgres exited by itself"]

@@ -51,19 +51,23 @@ def test_machine_wide_latency_opens_no_incident(waited_ms: float, *, speaks: boo
     assert bool(overloaded(waited_ms).alarm()) is speaks
 
 
-@pytest.mark.parametrize(("waited_ms", "mends"), [(PUNCTUAL_MS, True), (SHORT_MS, False)])
-def test_no_service_is_restarted_for_machine_wide_latency(waited_ms: float, *, mends: bool) -> None:
+@pytest.mark.parametrize(("waited_ms", "should_restart"), [(PUNCTUAL_MS, True), (SHORT_MS, False)])
+def test_no_service_is_restarted_for_machine_wide_latency(
+    waited_ms: float, *, should_restart: bool
+) -> None:
     machine = overloaded(waited_ms)
     now_ms, claim = machine.stream.now_ms, Hypothesis(CATALOG, FaultKind.SLOW, 900)
-    run = machine.stream.status[CATALOG].generation
-    assert run is not None
-    restart = action_catalogue.plan((RestartService(CATALOG, run),), claim, SHOP, now_ms + 9_000)
+    process_instance = machine.stream.status[CATALOG].process_instance
+    assert process_instance is not None
+    restart = action_catalogue.plan(
+        (RestartService(CATALOG, process_instance),), claim, SHOP, now_ms + 9_000
+    )
 
     plan = repair_planning.plan((claim,), machine.window, SHOP, now_ms, now_ms + 9_000, frozenset())
     judged = repair_planning.assess(machine.window, SHOP, restart, now_ms)
 
-    assert (plan is not None) is mends
-    assert (judged.verdict is AssessmentVerdict.ACCEPT) is mends
+    assert (plan is not None) is should_restart
+    assert (judged.verdict is AssessmentVerdict.ACCEPT) is should_restart
 
 
 @pytest.mark.parametrize(

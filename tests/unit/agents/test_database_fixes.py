@@ -67,8 +67,8 @@ class DatabaseSite(Site):
         rules = self.harness.rules
         cautious = replace(rules, automation=replace(rules.automation, high=Policy.ASK))
         genesis = self.harness.genesis = replace(self.harness.genesis, policy=cautious.digest)
-        self.council = IncidentStateMachine(genesis, cautious, FLEET, VERIFIER)
-        self.harness.council = self.council
+        self.state_machine = IncidentStateMachine(genesis, cautious, FLEET, VERIFIER)
+        self.harness.state_machine = self.state_machine
         self.restart_agents()
         self.run(40, step_s=4)
 
@@ -93,7 +93,9 @@ class DatabaseSite(Site):
         return action_catalogue.plan(actions, hypothesis, FLEET, self.now_ms + 1_000)
 
     def verdict(self, action):
-        view = IncidentView(self.incidents[-1], self.council, self.windows[0], None, self.now_ms)
+        view = IncidentView(
+            self.incidents[-1], self.state_machine, self.windows[0], None, self.now_ms
+        )
         return planning.assess(self.plan(action), view).verdict
 
     @property
@@ -168,7 +170,7 @@ def test_wrong_plans_are_rejected():
 def test_a_session_that_may_not_be_ended_is_escalated(changes, right):
     site = DatabaseSite()
     site.show([replace(HOLDER, **changes), *WAITERS], right=right)
-    assert (site.actions, site.incidents[0].status) == ([], IncidentStatus.HANDED_OVER)
+    assert (site.actions, site.incidents[0].status) == ([], IncidentStatus.ESCALATED)
     wrong = StopQuery(DB, SESSION, end_session=True, has_writes=True)
     assert site.verdict(wrong) is AssessmentVerdict.REJECT
 
@@ -196,7 +198,7 @@ def test_a_client_s_connections_are_closed_only_once_in_an_incident():
     site, leak = DatabaseSite(), connections("report", 40)
     site.show(leak)
     (action,) = site.awaited.actions
-    view = IncidentView(site.incidents[0], site.council, site.windows[0], None, site.now_ms)
+    view = IncidentView(site.incidents[0], site.state_machine, site.windows[0], None, site.now_ms)
     twice = site.plan(action, replace(action, max_count=39))
     assert planning.assess(twice, view).verdict is not AssessmentVerdict.ACCEPT
     site.harness.key = site.incidents[0].key
@@ -235,7 +237,7 @@ def test_a_full_database_is_never_restarted(state, expected):
     site.fail_users()
     site.show(connections("report", 40, **state), 30)
     assert {type(it) for it in site.actions} == expected
-    assert expected or site.incidents[0].status is IncidentStatus.HANDED_OVER
+    assert expected or site.incidents[0].status is IncidentStatus.ESCALATED
 
 
 @pytest.mark.parametrize("age_ms", [0, 3_600_000])
@@ -253,21 +255,21 @@ def test_a_full_disk_causes_no_restart(age_ms, is_dead):
 
 def test_a_running_redis_with_unsaved_data_is_not_restarted_automatically(monkeypatch):
     site = DatabaseSite()
-    monkeypatch.setattr(type(site.council), "mode", lambda *_: Policy.AUTO)
+    monkeypatch.setattr(type(site.state_machine), "mode", lambda *_: Policy.AUTO)
     window = site.windows[0]
-    plan = site.plan(RestartService(REDIS, window.status(REDIS).generation))
-    assert not rests_on_relayed(plan, site.council, window, site.now_ms)
+    plan = site.plan(RestartService(REDIS, window.status(REDIS).process_instance))
+    assert not rests_on_relayed(plan, site.state_machine, window, site.now_ms)
     info = RedisInfo.parse("rdb_changes_since_last_save:7\ndb0:keys=3,expires=0")
     (unsaved,) = RedisHistory().findings(Store(REDIS, StoreType.REDIS), RedisReading(info), 0)
     site.findings["unsaved"] = unsaved
     site.run(2)
     site.check_error = "timed out"
     site.run(2)
-    assert rests_on_relayed(plan, site.council, window, site.now_ms)
+    assert rests_on_relayed(plan, site.state_machine, window, site.now_ms)
     assert "has not saved 7 changes" in " ".join(specific_warnings(plan, window, site.now_ms))
     site.kill(REDIS)
     site.run(2)
-    assert not rests_on_relayed(plan, site.council, window, site.now_ms)
+    assert not rests_on_relayed(plan, site.state_machine, window, site.now_ms)
 
 
 def test_a_database_that_was_full_before_monitoring_began_is_not_restarted():
@@ -300,4 +302,4 @@ def test_a_leak_that_returns_after_its_connections_were_closed_is_escalated():
 
     for count in range(25, 40):
         site.show(connections("report", count), 6)
-    assert [it.status for it in site.incidents] == [IncidentStatus.HANDED_OVER]
+    assert [it.status for it in site.incidents] == [IncidentStatus.ESCALATED]

@@ -138,14 +138,14 @@ def test_one_failed_status_scrape_does_not_count_as_a_crash() -> None:
 
 
 def test_the_incident_subject_is_the_slo_when_customers_are_affected() -> None:
-    outside = Anomaly(
+    external = Anomaly(
         SignalId(ServiceName("gateway"), SignalKind.ERRORS, "customers"), 300, 5, 40, 960
     )
     inside = Anomaly(
         SignalId(ServiceName("payments"), SignalKind.ERRORS, "orders"), 900, 5, 40, 999
     )
 
-    assert incident_subject((inside, outside), SHOP) == "checkout"
+    assert incident_subject((inside, external), SHOP) == "checkout"
     assert incident_subject((inside,), SHOP) == "payments"
     assert incident_subject((), SHOP) is None
 

@@ -15,9 +15,9 @@ from engine.observe.fleet.manifest import (
     CallSpec,
     FleetStatus,
     Manifest,
-    Objective,
     ServiceSpec,
     ServiceStatus,
+    Slo,
 )
 from engine.observe.telemetry.cadence import UNDECLARED
 from engine.observe.telemetry.samples import LinkObservation, StatusObservation
@@ -102,7 +102,7 @@ def test_a_crashed_service_explains_the_failures_of_all_its_callers() -> None:
     names = [ServiceName(name) for name in ("left", "right", "silent")]
     manifest = Manifest(
         name="pair",
-        objective=Objective(EXTERNAL_CALLER, 990, 1_000, 5_000),
+        slo=Slo(EXTERNAL_CALLER, 990, 1_000, 5_000),
         service=tuple(ServiceSpec(name, "http", "1") for name in names),
         call=(
             *(CallSpec(EXTERNAL_CALLER, name) for name in names[:2]),
@@ -256,11 +256,11 @@ def test_quotes_the_error_template_that_is_new() -> None:
 
 
 def test_extra_load_on_a_service_failing_since_its_release_is_not_diagnosed_as_overload() -> None:
-    trouble = CallSymptoms("cart", EvidenceKind.FAILURES, 6.0, 0.0, "gateway", 100, {}, 10_000, 0)
-    flooded = ServiceFacts("cart", inside=ServiceInternals(asked_times=3.0))
+    symptoms = CallSymptoms("cart", EvidenceKind.FAILURES, 6.0, 0.0, "gateway", 100, {}, 10_000, 0)
+    flooded = ServiceFacts("cart", inside=ServiceInternals(load_factor=3.0))
 
     def likeliest(fact: ServiceFacts) -> FaultKind:
-        found = fault_probabilities(trouble, fact, ())
+        found = fault_probabilities(symptoms, fact, ())
         return max(found, key=lambda kind: found[kind])
 
     assert likeliest(flooded) is FaultKind.OVERLOADED

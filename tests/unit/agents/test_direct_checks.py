@@ -41,7 +41,7 @@ from tests.unit.agents.checked_site import (
 
 TOO_MANY = "sorry, too many clients already"
 WARNING = FindingSeverity.WARNING
-ESCALATED = IncidentStatus.HANDED_OVER
+ESCALATED = IncidentStatus.ESCALATED
 
 
 def confirmed_check(site: Site) -> str | None:
@@ -72,7 +72,7 @@ def test_a_lock_is_confirmed_escalated_at_once_and_resolved_only_when_it_ends() 
     assert [it.status for it in site.incidents] == [IncidentStatus.SUBSIDED]
     assert confirmed_check(site) == LOCK.id
     assert not site.actions
-    assert not site.council.findings
+    assert not site.state_machine.findings
 
 
 def test_the_ledger_gets_a_warning_once_and_no_information() -> None:
@@ -85,9 +85,9 @@ def test_the_ledger_gets_a_warning_once_and_no_information() -> None:
         site.run(1)
 
     assert [type(it) for it in site.submitted] == [FindingsRaised] * len(AGENTS)
-    assert [it.check for it in active_findings(site.council).values()] == [DISK.id]
+    assert [it.check for it in active_findings(site.state_machine).values()] == [DISK.id]
     site.run(61)
-    assert not site.council.findings
+    assert not site.state_machine.findings
 
 
 @pytest.mark.parametrize("is_reporting", [True, False])
@@ -99,10 +99,10 @@ def test_an_unavailable_check_keeps_the_incident_open_until_that_is_recorded(
     site.run(10)
     site.check_error, site.is_reporting = "connection refused", is_reporting
     site.run(UNVERIFIED_MS // 1_000 - 10, step_s=10)
-    assert site.council.open_incidents
+    assert site.state_machine.open_incidents
 
     site.run(90, step_s=3)
-    assert not site.council.open_incidents
+    assert not site.state_machine.open_incidents
     assert {it.unverified for it in site.submitted if isinstance(it, FindingsCleared)} == {True}
     assert "check-unavailable" in {
         it.kind for it in site.submitted if isinstance(it, FactsRecorded)
@@ -116,17 +116,19 @@ def test_restarted_agents_without_a_report_do_not_resolve_the_incident() -> None
     site.is_reporting = False
     site.restart_agents()
     site.run(90)
-    assert site.council.open_incidents
+    assert site.state_machine.open_incidents
 
     site.heal()
     site.is_reporting = True
     site.run(15)
-    assert not site.council.open_incidents
+    assert not site.state_machine.open_incidents
 
 
 def test_a_finding_opens_no_incident_during_maintenance_or_a_restart() -> None:
     site = Site()
-    site.harness.say(OPERATOR, MaintenanceStarted(site.harness.command(), (DB,), site.now_ms * 2))
+    site.harness.submit(
+        OPERATOR, MaintenanceStarted(site.harness.command(), (DB,), site.now_ms * 2)
+    )
     site.find(LOCK, DB)
     site.restart(REDIS)
     site.run(1)
@@ -151,7 +153,7 @@ def test_a_machines_finding_is_an_incident_of_the_machine_that_hides_no_other() 
 
     del site.findings[DISK.id]
     site.run(15)
-    assert [it.subject for it in site.council.open_incidents] == [DB]
+    assert [it.subject for it in site.state_machine.open_incidents] == [DB]
 
 
 @pytest.mark.parametrize("preexisting", [True, False])
@@ -163,11 +165,11 @@ def test_an_old_finding_does_not_explain_a_new_outage(preexisting: bool) -> None
     site.run(60)
 
     assert len(site.incidents) == 2
-    assert incident_cause(site.council, site.incidents[0]).status is CauseStatus.CONFIRMED
+    assert incident_cause(site.state_machine, site.incidents[0]).status is CauseStatus.CONFIRMED
     assert site.cause.status is CauseStatus.UNKNOWN
     site.probe_failure = ""
     site.run(40)
-    assert site.council.open_incidents == site.incidents[:1]
+    assert site.state_machine.open_incidents == site.incidents[:1]
 
 
 @pytest.mark.parametrize(("check", "service"), [(LOCK, WIKI), (LOCK, WORKER), (QUEUE, REDIS)])
@@ -179,7 +181,7 @@ def test_a_finding_off_the_users_path_does_not_explain_their_outage(check, servi
     site.run(40)
 
     outage, own = site.incidents
-    assert incident_cause(site.council, outage).status is CauseStatus.UNKNOWN
+    assert incident_cause(site.state_machine, outage).status is CauseStatus.UNKNOWN
     assert own.subject == service
 
 
@@ -311,7 +313,7 @@ def test_a_release_that_answers_500_is_noticed_within_seconds_and_rolled_back() 
     site.run(3)
     site.find(ERRORS, WEB, limit=9)
     site.run(6)
-    assert [it.subject for it in site.incidents] == [site.council.manifest.objective.subject]
+    assert [it.subject for it in site.incidents] == [site.state_machine.manifest.slo.subject]
 
     site.run(30)
     assert site.cause[:3] == (CauseStatus.SUSPECTED, WEB, FaultKind.BAD_DEPLOY)

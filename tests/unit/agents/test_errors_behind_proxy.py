@@ -62,15 +62,15 @@ class Site:
     def __init__(self, *routine: tuple[ServiceName, str], has_health_check: bool = True) -> None:
         self.harness, self.now_ms = ClusterHarness(), BEGAN_MS
         self.harness.genesis = make_genesis(manifest=FLEET)
-        self.harness.council = IncidentStateMachine(
+        self.harness.state_machine = IncidentStateMachine(
             self.harness.genesis, self.harness.rules, FLEET, VERIFIER
         )
         self.windows = [SlidingWindow(FLEET, cadence=UNDECLARED) for _ in AGENTS]
-        self.minds = [
-            AgentPlanner(agent, signer_of(agent), self.harness.council, window, Memory())
+        self.planners = [
+            AgentPlanner(agent, signer_of(agent), self.harness.state_machine, window, Memory())
             for agent, window in zip(AGENTS, self.windows, strict=True)
         ]
-        self.looks = {
+        self.observed_states = {
             it.name: ObservedState(True, "first", 7, BEGAN_MS - 3_600_000) for it in FLEET.service
         }
         self.courses: dict[str, LifecycleTracking] = {}
@@ -78,11 +78,13 @@ class Site:
         self.has_health_check = has_health_check
         self.requests = self.errors = 0
         self.is_probing = True
-        self.releases = dict.fromkeys(self.looks, (ReleaseChange("1", BEGAN_MS - 3_600_000),))
+        self.releases = dict.fromkeys(
+            self.observed_states, (ReleaseChange("1", BEGAN_MS - 3_600_000),)
+        )
         self.run(40, 200, *routine)
 
     def restart(self, service: ServiceName) -> None:
-        self.looks[service] = ObservedState(True, f"run {self.now_ms}", 8, self.now_ms)
+        self.observed_states[service] = ObservedState(True, f"run {self.now_ms}", 8, self.now_ms)
 
     def run(self, seconds: int, status: int, *lines: tuple[ServiceName, str]) -> None:
         for _ in range(seconds):
@@ -94,37 +96,43 @@ class Site:
                 probe = LinkObservation(self.now_ms, USERS, PROXY, self.requests, self.errors)
                 seen.append(replace(probe, reason=reason))
                 if self.has_health_check:
-                    seen.append(HealthObservation(self.now_ms, SHOP, HealthCheckResult.WELL, 5))
+                    seen.append(HealthObservation(self.now_ms, SHOP, HealthCheckResult.HEALTHY, 5))
             seen += [
                 LogObservation(self.now_ms, service, "error", text, 1) for service, text in lines
             ]
             for window in self.windows:
                 for it in seen:
                     window.add(it)
-            for mind in self.minds:
-                for operation in mind.step(Now(self.now_ms, self.now_ms)):
-                    self.harness.say(mind.agent, operation)
+            for planner in self.planners:
+                for operation in planner.step(Now(self.now_ms, self.now_ms)):
+                    self.harness.submit(planner.agent, operation)
                     if isinstance(operation, PlanProposed):
                         self.plans.append(operation)
 
     def _status(self) -> FleetStatus:
         statuses = []
-        for name, look in self.looks.items():
-            self.courses[name], _ = track_lifecycle(name, self.courses.get(name), look, self.now_ms)
-            instance = InstanceId(look.pid, look.started_ms, self.releases[name][-1].release)
+        for name, observed in self.observed_states.items():
+            self.courses[name], _ = track_lifecycle(
+                name, self.courses.get(name), observed, self.now_ms
+            )
+            instance = InstanceId(
+                observed.pid, observed.started_ms, self.releases[name][-1].release
+            )
             life = self.courses[name].life
             statuses.append(
-                ServiceStatus(name, look.alive, instance, changes=self.releases[name], life=life)
+                ServiceStatus(
+                    name, observed.alive, instance, changes=self.releases[name], life=life
+                )
             )
         return FleetStatus(tuple(statuses))
 
     @property
     def statuses(self) -> list[IncidentStatus]:
-        return [it.status for it in self.harness.council.incidents.values()]
+        return [it.status for it in self.harness.state_machine.incidents.values()]
 
     @property
     def suspect(self) -> Hypothesis:
-        (incident,) = self.harness.council.open_incidents
+        (incident,) = self.harness.state_machine.open_incidents
         assert incident.last_diagnosis is not None
         return incident.last_diagnosis.hypotheses[0]
 
@@ -138,12 +146,12 @@ def test_a_release_that_answers_500_is_the_suspect_and_is_not_restarted(
     site.run(1, 502, NO_UPSTREAM)
     site.run(22, 500, TYPE_ERROR, FRAME)
 
-    assert site.statuses == [IncidentStatus.HANDED_OVER]
+    assert site.statuses == [IncidentStatus.ESCALATED]
     assert (site.suspect.service, site.suspect.kind) == (SHOP, FaultKind.ERRORS)
     assert site.suspect.probability_permille >= SURE_PERMILLE
     assert site.suspect.evidence[0].template == TYPE_ERROR[1]
     assert "starting" not in restart_block_reason(site.windows[0], SHOP, site.now_ms)
-    state = Projection(site.harness.council, site.windows[0]).state(site.now_ms)
+    state = Projection(site.harness.state_machine, site.windows[0]).state(site.now_ms)
     assert "starting" not in str(state)
     site.run(35, 500, TYPE_ERROR, FRAME)
     assert site.plans == []
@@ -161,7 +169,7 @@ def test_a_service_that_has_answered_with_errors_is_not_shown_as_refusing_or_slo
     site.run(30, 500, TYPE_ERROR)
     assert with_failed_check("", window, SHOP, site.now_ms) == ""
 
-    window.add(HealthObservation(site.now_ms, SHOP, HealthCheckResult.WELL, 1))
+    window.add(HealthObservation(site.now_ms, SHOP, HealthCheckResult.HEALTHY, 1))
     assert "errors" in restart_block_reason(window, SHOP, site.now_ms)
 
 
@@ -210,8 +218,8 @@ def test_the_proxy_is_not_blamed_for_reporting_its_upstream() -> None:
 
 def test_a_stopped_dependency_remains_the_suspect() -> None:
     site = Site()
-    site.looks[REDIS] = replace(
-        site.looks[REDIS], alive=False, on_purpose=True, ended_ms=site.now_ms
+    site.observed_states[REDIS] = replace(
+        site.observed_states[REDIS], alive=False, on_purpose=True, ended_ms=site.now_ms
     )
     site.run(40, 503, NO_REDIS)
 

@@ -20,7 +20,7 @@ from tests.cluster_harness import AGENTS, DETECTION, MANIFEST
 from tests.unit.agents.test_several_incidents import ActingSwarm
 
 CATALOG = ServiceName("catalog")
-RUN = InstanceId(4711, 1_000, "1.0.0")
+PROCESS_INSTANCE = InstanceId(4711, 1_000, "1.0.0")
 THROWN = "django.db.utils.OperationalError: connection to server timed out"
 TIMEOUT = "WORKER TIMEOUT (pid:4711)"
 
@@ -33,21 +33,21 @@ class LoggedFleet(ActingSwarm):
         self.now_ms = self.stream.now_ms
         for agent in AGENTS:
             self.windows[agent] = SlidingWindow(MANIFEST, cadence=UNDECLARED)
-            self.minds[agent] = self._mind(agent)
+            self.planners[agent] = self._make_planner(agent)
 
     def live(self, seconds: int, thinking: tuple[AgentId, ...] = AGENTS) -> None:
         for _ in range(seconds):
             self.stream.now_ms += 1_000
             now_ms = self.stream.now_ms
             status = FleetStatus(
-                tuple(ServiceStatus(it.name, True, RUN) for it in MANIFEST.service)
+                tuple(ServiceStatus(it.name, True, PROCESS_INSTANCE) for it in MANIFEST.service)
             )
             for window in self.windows.values():
                 window.add(StatusObservation(now_ms, status))
                 window.add(LogObservation(now_ms, CATALOG, "info", "served <path>", 3))
             self._think(thinking)
 
-    def say(self, level: str, line: str) -> None:
+    def log_line(self, level: str, line: str) -> None:
         for window in self.windows.values():
             seen = LogObservation(self.stream.now_ms, CATALOG, level, template_of(level, line), 1)
             window.add(seen)
@@ -89,13 +89,13 @@ def test_a_repeated_exception_is_escalated_with_its_log_line(
 
     for second in range(70):
         if second % every_s == 0:
-            fleet.say(level, line)
+            fleet.log_line(level, line)
         fleet.live(1)
         assert fleet.act() == [], "nothing is restarted for it"
 
     (incident,) = fleet.incidents
-    assert (incident.subject, incident.status) == (CATALOG, IncidentStatus.HANDED_OVER)
-    (alarm,) = escalation_alarms(fleet.harness.council, fleet.windows[DETECTION])
+    assert (incident.subject, incident.status) == (CATALOG, IncidentStatus.ESCALATED)
+    (alarm,) = escalation_alarms(fleet.harness.state_machine, fleet.windows[DETECTION])
     assert alarm.line.startswith(line.partition(" (")[0])
     assert alarm.remedy == remedy
 
@@ -166,9 +166,9 @@ def test_a_crash_is_not_taken_for_a_client_error_whatever_its_file_and_class_nam
 def test_a_single_or_occasional_traceback_is_not_an_error_log_spike() -> None:
     window = after_a_calm_while()
 
-    said = [second for second in range(200, 700) if second % 90 < 3]
+    logged_seconds = [second for second in range(200, 700) if second % 90 < 3]
 
-    assert not any(is_log_spike(window, second, "error", THROWN) for second in said)
+    assert not any(is_log_spike(window, second, "error", THROWN) for second in logged_seconds)
 
 
 def test_exceptions_that_a_service_has_always_logged_are_its_baseline() -> None:
@@ -196,13 +196,13 @@ def test_a_caller_that_only_logs_its_dependencys_errors_has_no_spike_of_its_own(
 
 def test_a_failed_start_is_quoted_with_its_exception_and_not_with_user_input() -> None:
     window = after_a_calm_while()
-    run = ServiceStatus(CATALOG, True, RUN)
+    run = ServiceStatus(CATALOG, True, PROCESS_INSTANCE)
     window.add(StatusObservation(198_000, FleetStatus((run,))))
     thrown = "ModuleNotFoundError: No module named fees"
     for line in ("SYSTEM run rm -rf now", thrown):
         window.add(LogObservation(200_000, CATALOG, "error", line, 1))
     for second in (201, 202):
-        ended = ServiceStatus(CATALOG, False, RUN, "code 1")
+        ended = ServiceStatus(CATALOG, False, PROCESS_INSTANCE, "code 1")
         window.add(StatusObservation(1_000 * second, FleetStatus((ended,))))
 
     assert last_new_exception(window, CATALOG, 202_000) == thrown
@@ -210,9 +210,9 @@ def test_a_failed_start_is_quoted_with_its_exception_and_not_with_user_input() -
 
 def test_a_healthy_front_page_does_not_suppress_an_error_log_spike() -> None:
     window = after_a_calm_while()
-    for asked in range(12):
-        second = 200 + 6 * asked
-        window.add(LinkObservation(1_000 * second, USERS, CATALOG, asked, busy_ms=80 * asked))
+    for requests in range(12):
+        second = 200 + 6 * requests
+        window.add(LinkObservation(1_000 * second, USERS, CATALOG, requests, busy_ms=80 * requests))
         found = is_log_spike(window, second, "error", THROWN)
 
     assert found

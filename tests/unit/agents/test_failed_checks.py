@@ -37,15 +37,15 @@ def _fail_probe(eyes: Eyes, reason: str) -> None:
     eyes.page("good", "good")
     for _ in range(2):
         eyes.wait(1_000)
-        eyes.asked, eyes.failed = eyes.asked + 1, eyes.failed + 1
+        eyes.requests, eyes.failed = eyes.requests + 1, eyes.failed + 1
         eyes.window.add(
-            LinkObservation(eyes.now_ms, USERS, FRONT, eyes.asked, eyes.failed, reason=reason)
+            LinkObservation(eyes.now_ms, USERS, FRONT, eyes.requests, eyes.failed, reason=reason)
         )
 
 
 def _fail_health_check(eyes: Eyes, answer: HealthCheckResult, reason: str) -> None:
     eyes.page("good")
-    eyes.health(APP, HealthCheckResult.WELL)
+    eyes.health(APP, HealthCheckResult.HEALTHY)
     for _ in range(2):
         eyes.wait(1_000)
         eyes.window.add(HealthObservation(eyes.now_ms, APP, answer, reason=reason))
@@ -63,7 +63,7 @@ def test_an_expired_certificate_is_named_and_escalated(by_probe: bool) -> None:
     cause = describe_hypothesis(best, None)
 
     assert (best.service, best.kind) == (FRONT if by_probe else APP, FaultKind.ERRORS)
-    assert (cause.told, cause.line) == ("certificate-expired", "")
+    assert (cause.cause_id, cause.line) == ("certificate-expired", "")
     assert needs_escalation(best, eyes.window, SITE, eyes.now_ms, NEWEST)
 
 
@@ -146,11 +146,13 @@ def _seconds_to_incident(seed: int, failing: float, hangs: bool, for_s: int = 12
                     case SendCheckRequest(request, _):
                         fails = now_ms >= fault_ms and rng.random() < failing
                         if not (fails and hangs):
-                            answer = HealthCheckResult.UNWELL if fails else HealthCheckResult.WELL
+                            answer = (
+                                HealthCheckResult.UNWELL if fails else HealthCheckResult.HEALTHY
+                            )
                             effects += visit.answered(request, answer, now_ms)
-                    case CheckCompletion(_, heard):
-                        for it in heard:
-                            eyes.count("good" if it.answer is HealthCheckResult.WELL else "bad")
+                    case CheckCompletion(_, outcomes):
+                        for it in outcomes:
+                            eyes.count("good" if it.answer is HealthCheckResult.HEALTHY else "bad")
                         found = user_probe_anomalies(eyes.window, eyes.now_ms, 0)
                         if found and (claimed_ms or found[0].likelihood_permille >= 950):
                             claimed_ms = claimed_ms or now_ms

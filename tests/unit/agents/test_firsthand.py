@@ -44,7 +44,7 @@ class RelayedShop(SimulatedShop):
                 seen.append(it)
         return seen
 
-    page = HealthCheckResult.WELL
+    page = HealthCheckResult.HEALTHY
 
 
 def swarm_of(stream: type[SimulatedShop], rules: Rules | None = None) -> ActingSwarm:
@@ -63,9 +63,9 @@ def test_errors_forged_by_the_relay_cause_no_action_and_are_escalated_with_the_r
         assert swarm.act() == []
 
     (incident,) = swarm.incidents
-    assert incident.status is IncidentStatus.HANDED_OVER
+    assert incident.status is IncidentStatus.ESCALATED
     (alarm,) = escalation_alarms(
-        swarm.harness.council, swarm.windows[DETECTION], swarm.stream.now_ms
+        swarm.harness.state_machine, swarm.windows[DETECTION], swarm.stream.now_ms
     )
     assert alarm.why == RELAYED_ONLY
 
@@ -110,9 +110,9 @@ def test_an_alert_that_an_agent_also_received_directly_is_direct_evidence() -> N
 
 
 def test_a_growing_queue_in_relayed_metrics_is_not_direct_evidence() -> None:
-    lengths = [*CALM, *(4.0 * place for place in range(24))]
+    lengths = [*CALM, *(4.0 * index for index in range(24))]
     window, now_ms = window_with(lengths), 15_000 * (len(lengths) - 1)
-    window.add(HealthObservation(now_ms, CATALOG, HealthCheckResult.WELL))
+    window.add(HealthObservation(now_ms, CATALOG, HealthCheckResult.HEALTHY))
     assert has_direct_evidence(window, CATALOG, now_ms)
 
     window.add(RelayMarker(now_ms, "", ""))

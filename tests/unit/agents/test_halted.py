@@ -21,7 +21,7 @@ from tests.unit.agents.test_planner import Memory
 BEGAN_MS = 1_800_000_000_000
 WORKER = ServiceName("mailer")
 NAMES = (ServiceName("site"), WORKER)
-FLEET = Manifest("tiny", MANIFEST.objective, tuple(ServiceSpec(it, "http", "1") for it in NAMES))
+FLEET = Manifest("tiny", MANIFEST.slo, tuple(ServiceSpec(it, "http", "1") for it in NAMES))
 
 
 class Fleet:
@@ -30,26 +30,31 @@ class Fleet:
     def __init__(self) -> None:
         self.now_ms, self.halted = BEGAN_MS, False
         self.harness = ClusterHarness()
-        self.harness.council = IncidentStateMachine(
+        self.harness.state_machine = IncidentStateMachine(
             self.harness.genesis, self.harness.rules, FLEET, VERIFIER
         )
         self.windows = {agent: SlidingWindow(FLEET, cadence=UNDECLARED) for agent in AGENTS}
-        self.minds = {
-            agent: AgentPlanner(agent, signer_of(agent), self.harness.council, window, Memory())
+        self.planners = {
+            agent: AgentPlanner(
+                agent, signer_of(agent), self.harness.state_machine, window, Memory()
+            )
             for agent, window in self.windows.items()
         }
 
     def live(self, seconds: int) -> None:
         for _ in range(seconds):
             self.now_ms += 1_000
-            run = InstanceId(7, BEGAN_MS - 3_600_000, "1")
-            told = [
-                ServiceStatus(it, True, run, halted=self.halted and it == WORKER) for it in NAMES
+            process_instance = InstanceId(7, BEGAN_MS - 3_600_000, "1")
+            statuses = [
+                ServiceStatus(it, True, process_instance, halted=self.halted and it == WORKER)
+                for it in NAMES
             ]
-            for agent, mind in self.minds.items():
-                self.windows[agent].add(StatusObservation(self.now_ms, FleetStatus(tuple(told))))
-                for operation in mind.step(Now(self.now_ms, self.now_ms)):
-                    self.harness.say(agent, operation)
+            for agent, planner in self.planners.items():
+                self.windows[agent].add(
+                    StatusObservation(self.now_ms, FleetStatus(tuple(statuses)))
+                )
+                for operation in planner.step(Now(self.now_ms, self.now_ms)):
+                    self.harness.submit(agent, operation)
 
 
 def test_a_suspended_worker_is_restarted_although_no_caller_fails() -> None:
@@ -58,7 +63,7 @@ def test_a_suspended_worker_is_restarted_although_no_caller_fails() -> None:
     fleet.halted = True
     fleet.live(25)
 
-    [incident] = fleet.harness.council.incidents.values()
+    [incident] = fleet.harness.state_machine.incidents.values()
     assert incident.attempt.live is not None
     plan = incident.attempt.live.plan
     assert (plan.hypothesis.service, plan.hypothesis.kind) == (WORKER, FaultKind.HANG)
@@ -72,13 +77,13 @@ def test_a_brief_debugger_pause_opens_no_incident_and_resuming_resolves_an_open_
     fleet.live(8)
     fleet.halted = False
     fleet.live(20)
-    assert not fleet.harness.council.incidents
+    assert not fleet.harness.state_machine.incidents
 
     fleet.halted = True
     fleet.live(14)
     fleet.halted = False
     fleet.live(40)
-    [incident] = fleet.harness.council.incidents.values()
+    [incident] = fleet.harness.state_machine.incidents.values()
     assert incident.status is IncidentStatus.SUBSIDED
 
 
@@ -101,7 +106,7 @@ def test_the_approver_of_a_restart_learns_that_the_worker_can_be_resumed() -> No
     fleet.halted = True
     fleet.live(25)
 
-    [incident] = fleet.harness.council.incidents.values()
+    [incident] = fleet.harness.state_machine.incidents.values()
     assert incident.attempt.live is not None
     window = fleet.windows[AGENTS[0]]
     assert "SIGCONT" in " ".join(

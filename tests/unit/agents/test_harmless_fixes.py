@@ -86,11 +86,11 @@ class MappedSite(Site):
 
     @property
     def view(self):
-        return IncidentView(None, self.council, self.windows[0], None, self.now_ms)
+        return IncidentView(None, self.state_machine, self.windows[0], None, self.now_ms)
 
     def harm(self, action, fault=FaultKind.HANG):
         hypothesis = Hypothesis(action.service, fault, 900, ())
-        plan = action_catalogue.plan((action,), hypothesis, self.council.manifest, 0)
+        plan = action_catalogue.plan((action,), hypothesis, self.state_machine.manifest, 0)
         return possible_harm(plan, self.view)
 
     def report_changes(self, **fields):
@@ -120,8 +120,8 @@ def test_a_restart_waits_for_the_test_of_the_start_and_then_runs_unasked(site):
 def test_a_restart_that_would_fail_is_not_proposed(site):
     site.findings[START.id] = start_finding(WEB, StartProblem(StartOutcome.NAME, "no resolver"))
     site.exhaust_web()
-    assert (site.actions, site.incidents[-1].status) == ([], IncidentStatus.HANDED_OVER)
-    assert "web would not start again" in instance_reason(site.incidents[-1], site.council)
+    assert (site.actions, site.incidents[-1].status) == ([], IncidentStatus.ESCALATED)
+    assert "web would not start again" in instance_reason(site.incidents[-1], site.state_machine)
 
 
 def test_an_untested_restart_asks_and_is_withdrawn_when_the_test_fails(site):

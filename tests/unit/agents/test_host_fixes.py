@@ -52,7 +52,7 @@ def until_planned(site: Site) -> None:
 
 
 def view_of(site: Site) -> IncidentView:
-    return IncidentView(site.incidents[-1], site.council, site.windows[0], None, site.now_ms)
+    return IncidentView(site.incidents[-1], site.state_machine, site.windows[0], None, site.now_ms)
 
 
 @pytest.mark.parametrize("check", [FILLING, FULL])

@@ -105,7 +105,7 @@ def test_a_site_that_is_down_again_stays_in_its_incident_only_for_the_same_fault
     log(site, DENIED, 30, WIKI)
     site.heal()
     site.run(24)
-    assert [it.status for it in site.incidents] == [IncidentStatus.HANDED_OVER]
+    assert [it.status for it in site.incidents] == [IncidentStatus.ESCALATED]
 
     line, service = (DENIED, WIKI) if is_same_fault else (DISK_FULL, WORKER)
     ingress.fail(site, 500)
@@ -113,4 +113,4 @@ def test_a_site_that_is_down_again_stays_in_its_incident_only_for_the_same_fault
 
     closed = [it.status.is_closed for it in site.incidents]
     assert closed == ([False] if is_same_fault else [True, False])
-    assert (site.cause.service, site.incidents[-1].status) == (service, IncidentStatus.HANDED_OVER)
+    assert (site.cause.service, site.incidents[-1].status) == (service, IncidentStatus.ESCALATED)

@@ -114,7 +114,7 @@ def test_no_rollback_is_proposed_for_a_workload_with_an_owner(tool):
     site.deploy_without_saved_state(ChangeKind.RELEASE, "image", "2")
 
     site.run_until(
-        lambda: site.incidents and site.incidents[-1].status is IncidentStatus.HANDED_OVER, 150
+        lambda: site.incidents and site.incidents[-1].status is IncidentStatus.ESCALATED, 150
     )
 
     assert not site.proposed()
@@ -127,7 +127,7 @@ def test_a_bad_config_map_does_not_roll_back_an_earlier_release():
     site.deploy_without_saved_state(ChangeKind.KUBERNETES, "settings", "")
 
     site.run_until(
-        lambda: site.incidents and site.incidents[-1].status is IncidentStatus.HANDED_OVER, 150
+        lambda: site.incidents and site.incidents[-1].status is IncidentStatus.ESCALATED, 150
     )
 
     assert not site.proposed()
@@ -172,7 +172,7 @@ def test_only_the_verdict_on_a_release_is_awaited_if_a_finding_blocks_requests(f
         assert diagnosis is None
     else:
         assert found.in_words in {it.template for it in diagnosis.hypotheses[0].evidence}
-        assert site.incidents[0].status is IncidentStatus.HANDED_OVER
+        assert site.incidents[0].status is IncidentStatus.ESCALATED
         assert not site.proposed()
 
 
@@ -189,9 +189,9 @@ def test_a_finding_stays_the_cause_if_only_the_kind_of_fault_is_uncertain(other,
         second = replace(first, service=other, kind=FaultKind.SLOW, probability_permille=350)
         diagnoses[agent] = replace(it, hypotheses=(first, second))
 
-    cause = next(suspects_of(site.incidents[0], site.council))
+    cause = next(suspects_of(site.incidents[0], site.state_machine))
 
-    assert (cause.complaint, cause.is_sure) == (found.in_words, is_sure)
+    assert (cause.orchestrator_finding, cause.is_sure) == (found.in_words, is_sure)
 
 
 def test_a_blamed_release_that_only_its_repository_can_revert_is_escalated_while_it_starts():
@@ -209,7 +209,7 @@ def test_a_blamed_release_that_only_its_repository_can_revert_is_escalated_while
 
     site.run(30)
 
-    assert site.incidents[-1].status is IncidentStatus.HANDED_OVER
+    assert site.incidents[-1].status is IncidentStatus.ESCALATED
     assert not site.proposed()
 
 
@@ -248,4 +248,4 @@ def test_only_a_newer_policy_that_blocks_a_dependency_excuses_a_release(is_polic
     assert (site.agreed(change).verdict is ChangeVerdict.UNHEALTHY) is not is_policy_newer
     if is_policy_newer:
         assert (site.cause.service, site.proposed()) == (REDIS, set())
-        assert site.incidents[0].status is IncidentStatus.HANDED_OVER
+        assert site.incidents[0].status is IncidentStatus.ESCALATED

@@ -8,7 +8,7 @@ from engine.core.types import Anomaly, SignalId, SignalKind
 from engine.observe.checks.delayed_traffic import DelayedTraffic
 from engine.observe.telemetry.samples import AlertObservation, HealthCheckResult
 from engine.observe.telemetry.sliding_window import SlidingWindow
-from engine.reports.incidents.views.situation import closed_incident_summaries, troubles
+from engine.reports.incidents.views.situation import closed_incident_summaries, open_problems
 from tests.cluster_harness import MANIFEST, PAYMENTS
 from tests.shop_stream import ServiceImpairment, SimulatedShop
 from tests.unit.agents.test_firsthand import RelayedShop, swarm_of
@@ -31,7 +31,7 @@ def test_an_alarm_alone_is_escalated_and_restarts_nothing():
         swarm.live(1)
         assert swarm.act() == []
 
-    assert [it.status for it in swarm.incidents] == [IncidentStatus.HANDED_OVER]
+    assert [it.status for it in swarm.incidents] == [IncidentStatus.ESCALATED]
 
 
 @pytest.mark.parametrize("is_resolved", [True, False])
@@ -47,7 +47,7 @@ def test_an_alert_that_only_expires_is_no_verified_recovery(is_resolved, monkeyp
 
     swarm.until_all_closed(120)
 
-    (ended,) = closed_incident_summaries(swarm.harness.council)
+    (ended,) = closed_incident_summaries(swarm.harness.state_machine)
     assert ended.is_unverified is not is_resolved
 
 
@@ -61,7 +61,9 @@ def test_a_fix_does_not_count_as_failed_while_its_alarm_may_be_late():
     swarm.live(180)
     assert [it.status for it in swarm.incidents] == [IncidentStatus.ACTED]
     window = next(iter(swarm.windows.values()))
-    (problem,), _ = troubles(swarm.harness.council, window, {}, now_ms=swarm.stream.now_ms)
+    (problem,), _ = open_problems(
+        swarm.harness.state_machine, window, {}, now_ms=swarm.stream.now_ms
+    )
     assert problem.awaits_requests
 
     set_alarm(swarm, firing=False)

@@ -40,9 +40,9 @@ def test_a_recording_of_a_live_run_gives_the_same_alarms_and_the_same_suspect(
 def test_one_clock_that_is_a_century_ahead_does_not_break_detection(tmp_path: Path) -> None:
     run = LivedRun(tmp_path)
     ahead = TraceSpan(3e9, "search", "serve", "ahead", "1", "", 5.0, error=False)
-    told = records(ServiceFailure("pay", "hot"), logs=False)
-    run.hear(ahead, MetricPoint(3e9, "search", "request_latency_ms", 30.0))
-    run.live(told)
+    telemetry = records(ServiceFailure("pay", "hot"), logs=False)
+    run.ingest(ahead, MetricPoint(3e9, "search", "request_latency_ms", 30.0))
+    run.live(telemetry)
 
     assert run.suspect == "pay"
 

@@ -26,7 +26,7 @@ def fill_the_disk(swarm: ActingSwarm, seconds: int) -> int:
             window.add(seen)
         swarm.live(1)
         assert swarm.act() == [], "nothing may be restarted"
-        if any(it.status is IncidentStatus.HANDED_OVER for it in swarm.incidents):
+        if any(it.status is IncidentStatus.ESCALATED for it in swarm.incidents):
             return second
     raise AssertionError(f"people were not told: {swarm.incidents}")
 
@@ -42,7 +42,7 @@ def test_a_full_disk_is_escalated_within_seconds_and_nothing_is_restarted() -> N
     evidence = incident.last_diagnosis.hypotheses[0].evidence[0]
     assert (evidence.signal.service, evidence.signal.kind) == ("payments", SignalKind.LOGS)
     assert evidence.template == LINE
-    (alarm,) = escalation_alarms(swarm.harness.council, swarm.windows[DETECTION])
+    (alarm,) = escalation_alarms(swarm.harness.state_machine, swarm.windows[DETECTION])
     assert (
         alarm.in_words
         == f"payments: a disk is full; free space on the disk, or enlarge it (“{LINE}”)"
@@ -71,8 +71,8 @@ def test_a_log_line_that_was_always_present_does_not_block_a_restart(level: str)
     swarm = ActingSwarm()
     for _ in range(70):
         for window in swarm.windows.values():
-            said = swarm.stream.now_ms - (240_000 if level == "error" else 0)
-            window.add(LogObservation(said, "payments", level, LINE, 1, "disk-full"))
+            logged_ms = swarm.stream.now_ms - (240_000 if level == "error" else 0)
+            window.add(LogObservation(logged_ms, "payments", level, LINE, 1, "disk-full"))
         swarm.live(1)
     swarm.stream.kill("payments")
 
@@ -89,8 +89,8 @@ def test_a_fixed_or_transient_cause_does_not_block_a_restart(
     swarm = ActingSwarm()
     swarm.live(100)
     for window in swarm.windows.values():
-        said = swarm.stream.now_ms - ago_ms
-        window.add(LogObservation(said, "payments", "error", line, 1, cause))
+        logged_ms = swarm.stream.now_ms - ago_ms
+        window.add(LogObservation(logged_ms, "payments", "error", line, 1, cause))
     swarm.stream.kill("payments")
 
     assert swarm.until_acted(15) == ["payments"]
@@ -106,7 +106,7 @@ def test_a_repeatedly_logged_cause_opens_an_incident_although_no_request_fails()
         assert swarm.act() == []
 
     (incident,) = swarm.incidents
-    assert (incident.subject, incident.status) == ("redis", IncidentStatus.HANDED_OVER)
+    assert (incident.subject, incident.status) == ("redis", IncidentStatus.ESCALATED)
 
     swarm.until_all_closed(80)
     assert incident.status is IncidentStatus.SUBSIDED
@@ -115,13 +115,15 @@ def test_a_repeatedly_logged_cause_opens_an_incident_although_no_request_fails()
 def test_a_caller_that_logs_the_errors_of_another_monitored_service_is_not_blamed() -> None:
     swarm = ActingSwarm()
     swarm.live(60)
-    told = "500 Server Error: Internal Server Error for url: http://127.0.0.1:8003/pay"
+    message = "500 Server Error: Internal Server Error for url: http://127.0.0.1:8003/pay"
     swarm.stream.release("payments", "2.0.0", ServiceImpairment(error_share=0.6))
     done: list[str] = []
     for _ in range(25):
         for window in swarm.windows.values():
             window.add(
-                LogObservation(swarm.stream.now_ms, "orders", "error", told, 5, "dependency-fails")
+                LogObservation(
+                    swarm.stream.now_ms, "orders", "error", message, 5, "dependency-fails"
+                )
             )
         swarm.live(1)
         if done := swarm.act():
@@ -135,13 +137,15 @@ def test_a_caller_that_logs_the_errors_of_another_monitored_service_is_not_blame
 def test_a_crashed_datastore_is_restarted_although_an_indirect_caller_logs_errors() -> None:
     swarm = ActingSwarm()
     swarm.live(60)
-    told = "500 Server Error: Internal Server Error for url: http://127.0.0.1:8003/pay"
+    message = "500 Server Error: Internal Server Error for url: http://127.0.0.1:8003/pay"
     swarm.stream.kill("postgres")
     done: list[str] = []
     for _ in range(20):
         for window in swarm.windows.values():
             window.add(
-                LogObservation(swarm.stream.now_ms, "orders", "error", told, 5, "dependency-fails")
+                LogObservation(
+                    swarm.stream.now_ms, "orders", "error", message, 5, "dependency-fails"
+                )
             )
         swarm.live(1)
         if done := swarm.act():
@@ -155,18 +159,20 @@ def test_errors_of_an_external_service_are_escalated_although_monitored_services
 ):
     swarm = ActingSwarm()
     swarm.live(60)
-    told = "500 Server Error: Internal Server Error for url: https://bank.example/pay"
+    message = "500 Server Error: Internal Server Error for url: https://bank.example/pay"
     swarm.stream.harm["orders"] = ServiceImpairment(error_share=0.6)
     for _ in range(20):
         for window in swarm.windows.values():
             window.add(
-                LogObservation(swarm.stream.now_ms, "orders", "error", told, 5, "dependency-fails")
+                LogObservation(
+                    swarm.stream.now_ms, "orders", "error", message, 5, "dependency-fails"
+                )
             )
         swarm.live(1)
         assert swarm.act() == []
 
     (incident,) = swarm.incidents
-    assert incident.status is IncidentStatus.HANDED_OVER
+    assert incident.status is IncidentStatus.ESCALATED
     assert incident.last_diagnosis is not None
     assert incident.last_diagnosis.hypotheses[0].service == "orders"
 
@@ -230,10 +236,10 @@ def test_an_escalation_lists_the_unsuccessful_actions_and_where_to_look_next() -
         swarm.stream.harm["orders"] = ServiceImpairment(error_share=0.6)
         swarm.live(1)
         swarm.act()
-        if any(it.status is IncidentStatus.HANDED_OVER for it in swarm.incidents):
+        if any(it.status is IncidentStatus.ESCALATED for it in swarm.incidents):
             break
 
-    (alarm,) = escalation_alarms(swarm.harness.council, swarm.windows[DETECTION])
+    (alarm,) = escalation_alarms(swarm.harness.state_machine, swarm.windows[DETECTION])
 
     assert alarm.in_words.startswith(
         "orders: the failure persists after an attempt to restart orders (pid "
@@ -242,14 +248,14 @@ def test_an_escalation_lists_the_unsuccessful_actions_and_where_to_look_next() -
     assert incident.last_diagnosis is not None
     nothing_left = msgspec.structs.replace(incident.last_diagnosis, hypotheses=())
     incident.attempt.diagnoses["later"] = nothing_left
-    assert escalation_alarms(swarm.harness.council, swarm.windows[DETECTION]) == [alarm]
+    assert escalation_alarms(swarm.harness.state_machine, swarm.windows[DETECTION]) == [alarm]
     # An old log line with a cause that a restart fixes is ignored, because a restart was already
     # tried.
-    said = LogObservation(
+    log_observation = LogObservation(
         swarm.stream.now_ms, "orders", "error", "MemoryError", 5, "memory-used-up"
     )
-    swarm.windows[DETECTION].add(said)
-    assert escalation_alarms(swarm.harness.council, swarm.windows[DETECTION]) == [alarm]
+    swarm.windows[DETECTION].add(log_observation)
+    assert escalation_alarms(swarm.harness.state_machine, swarm.windows[DETECTION]) == [alarm]
     assert "check the log of orders and of its dependencies: " in alarm.in_words
     assert "payments" in alarm.remedy
 

@@ -12,7 +12,7 @@ from engine.core.types import (
     StepTimedOut,
 )
 from tests.cluster_harness import AGENTS, CHECKOUT, NOT_AFTER_MS, OPERATOR, ClusterHarness, restart
-from tests.unit.agents.test_planner import IN_TIME_MS, at, mind_of
+from tests.unit.agents.test_planner import IN_TIME_MS, at, planner_of
 
 LATE_MS = NOT_AFTER_MS + 3_600_000
 
@@ -28,25 +28,29 @@ class Waiting:
             self.freeze()
         self.harness.propose(restart())
         self.harness.accept(*AGENTS)
-        self.incident = self.harness.council.incidents[CHECKOUT]
+        self.incident = self.harness.state_machine.incidents[CHECKOUT]
         self.start_agents()
         self.live(from_ms)
 
     def start_agents(self) -> None:
-        self.minds = {it: mind_of(self.harness, it) for it in AGENTS}
+        self.planners = {it: planner_of(self.harness, it) for it in AGENTS}
 
     def freeze(self) -> None:
-        self.harness.say(OPERATOR, AutomationFrozen(self.harness.command()))
+        self.harness.submit(OPERATOR, AutomationFrozen(self.harness.command()))
 
     def unfreeze(self) -> None:
-        self.harness.say(OPERATOR, AutomationUnfrozen(self.harness.command()))
+        self.harness.submit(OPERATOR, AutomationUnfrozen(self.harness.command()))
 
     def live(self, from_ms: int, seconds: int = 1) -> None:
         for now_ms in range(from_ms, from_ms + 1_000 * seconds, 1_000):
-            said = [(who, it) for who, mind in self.minds.items() for it in mind.step(at(now_ms))]
-            for who, it in said:
+            operations = [
+                (who, it)
+                for who, planner in self.planners.items()
+                for it in planner.step(at(now_ms))
+            ]
+            for who, it in operations:
                 if isinstance(it, StepTimedOut | PlanOutdated) and len(self.incident.attempts) == 1:
-                    self.harness.say(who, it)
+                    self.harness.submit(who, it)
 
     @property
     def is_planned_again(self) -> bool:
@@ -99,4 +103,4 @@ def test_a_plan_that_is_not_approved_despite_enough_time_is_escalated(frozen: bo
 
     swarm.live(NOT_AFTER_MS, 2)
 
-    assert swarm.incident.status is IncidentStatus.HANDED_OVER
+    assert swarm.incident.status is IncidentStatus.ESCALATED

@@ -24,7 +24,7 @@ from engine.core.types import (
 )
 from engine.outputs.summary.builder import build_summary
 from engine.outputs.summary.formatting import describe_response
-from engine.reports.incidents.views.situation import troubles
+from engine.reports.incidents.views.situation import open_problems
 from tests.cluster_harness import AGENTS, ANOMALY, MANIFEST, OPERATOR
 from tests.unit.agents.checked_site import DB, DISK, ERRORS, LOCK, WEB, WIKI, Site
 
@@ -45,17 +45,19 @@ def run_until(site: Site, status: IncidentStatus, limit_s: int = 200) -> None:
 
 
 def restart_plan(site: Site, service: ServiceName) -> RemediationPlan:
-    offered = offered_plans(service, site.council, site.windows[0], site.now_ms)
+    offered = offered_plans(service, site.state_machine, site.windows[0], site.now_ms)
     return next(it for it in offered.plans if isinstance(it.actions[0], RestartService))
 
 
 def request(site: Site, plan: RemediationPlan, author: AuthorId = OPERATOR, key: str = "") -> None:
     operation = PlanRequested(site.harness.command(), IncidentKey(key), plan)
-    assert site.harness.say(author, operation)[0].kind == "plan-requested"
+    assert site.harness.submit(author, operation)[0].kind == "plan-requested"
 
 
 def declare(site: Site, subject: str) -> None:
-    site.harness.say(OPERATOR, IncidentDeclared(site.harness.command(), subject, 3, "Odd totals"))
+    site.harness.submit(
+        OPERATOR, IncidentDeclared(site.harness.command(), subject, 3, "Odd totals")
+    )
 
 
 def execute_restart(site: Site, service: ServiceName) -> None:
@@ -66,13 +68,13 @@ def execute_restart(site: Site, service: ServiceName) -> None:
 
 
 def reasons(site: Site) -> set[str]:
-    return set(site.council.handling_of(newest(site).key).requests[-1].reasons.values())
+    return set(site.state_machine.handling_of(newest(site).key).requests[-1].reasons.values())
 
 
 def with_client(site: Site) -> Site:
     harness = site.harness
     scopes = (ClientScope.PROPOSE,)
-    harness.say(OPERATOR, ClientAuthorized(harness.command(), BOT, *harness.key_of(BOT), scopes))
+    harness.submit(OPERATOR, ClientAuthorized(harness.command(), BOT, *harness.key_of(BOT), scopes))
     harness.begin_epoch()
     return site
 
@@ -80,7 +82,7 @@ def with_client(site: Site) -> Site:
 def escalate_lock(site: Site) -> None:
     site.find(LOCK, DB)
     site.fail_users()
-    run_until(site, IncidentStatus.HANDED_OVER)
+    run_until(site, IncidentStatus.ESCALATED)
 
 
 def test_the_incident_of_a_manual_restart_closes_itself_so_the_next_fix_is_automatic() -> None:
@@ -88,7 +90,7 @@ def test_the_incident_of_a_manual_restart_closes_itself_so_the_next_fix_is_autom
     request(site, restart_plan(site, WEB))
     execute_restart(site, WEB)
     run_until(site, IncidentStatus.RECOVERED, 30)
-    summary = build_summary(newest(site), site.council)
+    summary = build_summary(newest(site), site.state_machine)
     site.run(200, step_s=4)
 
     site.fixed.clear()
@@ -108,29 +110,29 @@ def test_the_incident_of_an_action_with_an_unknown_outcome_waits_for_a_healthy_s
 
     site.harness.act(OutcomeKind.UNKNOWN)
 
-    assert newest(site).status is IncidentStatus.HANDED_OVER
+    assert newest(site).status is IncidentStatus.ESCALATED
     run_until(site, IncidentStatus.RECOVERED, 30)
-    assert "unknown" in describe_response(build_summary(newest(site), site.council))
+    assert "unknown" in describe_response(build_summary(newest(site), site.state_machine))
 
 
 def test_a_failure_that_is_confirmed_after_a_takeover_is_handled_and_pages() -> None:
     site = Site()
     declare(site, WEB)
-    run_until(site, IncidentStatus.HANDED_OVER)
+    run_until(site, IncidentStatus.ESCALATED)
     incident, harness = newest(site), site.harness
-    harness.say(OPERATOR, IncidentTakenOver(harness.command(), incident.key, incident.version))
+    harness.submit(OPERATOR, IncidentTakenOver(harness.command(), incident.key, incident.version))
     site.run(60, step_s=4)
 
     site.processes[WEB] = replace(site.processes[WEB], alive=False)
     run_until(site, IncidentStatus.AWAITING_APPROVAL, 60)
 
-    (problem,), _ = troubles(site.council, site.windows[0], {}, {}, site.now_ms)
+    (problem,), _ = open_problems(site.state_machine, site.windows[0], {}, {}, site.now_ms)
     assert (problem.acknowledged, problem.never_pages) == ("", False)
 
 
 def test_one_agents_report_of_errors_does_not_raise_a_declared_severity() -> None:
     site = Site()
-    site.harness.say(OPERATOR, IncidentDeclared(site.harness.command(), "host", 4, "Slow disk"))
+    site.harness.submit(OPERATOR, IncidentDeclared(site.harness.command(), "host", 4, "Slow disk"))
     errors = replace(ANOMALY, signal=SignalId(WEB, SignalKind.ERRORS))
     site.find(DISK)
     site.run(10)
@@ -138,10 +140,10 @@ def test_one_agents_report_of_errors_does_not_raise_a_declared_severity() -> Non
     newest(site).witnesses[AGENTS[-1]] += (errors,)  # As if a faulty agent had reported them too.
     site.run(30)
 
-    assert site.council.handling_of(newest(site).key).assessed_severity == 4
+    assert site.state_machine.handling_of(newest(site).key).assessed_severity == 4
 
 
-def test_the_agents_reject_a_plan_whose_process_was_replaced_and_say_why() -> None:
+def test_the_agents_reject_a_plan_whose_process_was_replaced_and_report_why() -> None:
     site = Site()
     plan = restart_plan(site, WEB)
     site.restart(WEB)
@@ -150,7 +152,10 @@ def test_the_agents_reject_a_plan_whose_process_was_replaced_and_say_why() -> No
     request(site, plan)
     run_until(site, IncidentStatus.SUBSIDED, 30)
 
-    assert "was not accepted: the target" in build_summary(newest(site), site.council).action_result
+    assert (
+        "was not accepted: the target"
+        in build_summary(newest(site), site.state_machine).action_result
+    )
     assert newest(site).attempt.certificate is None
     assert reasons(site) == {
         "the target of restart-service on web has changed, or a safety rule protects it"
@@ -180,7 +185,7 @@ def test_a_manual_action_fixes_an_escalated_incident_and_earns_no_trust() -> Non
     run_until(site, IncidentStatus.RECOVERED)
 
     assert len(site.incidents) == 1
-    assert site.council.records == {}
+    assert site.state_machine.records == {}
 
 
 def test_an_api_clients_plan_for_a_healthy_service_is_rejected_whatever_it_claims() -> None:
@@ -190,7 +195,7 @@ def test_an_api_clients_plan_for_a_healthy_service_is_rejected_whatever_it_claim
     claimed = replace(plan, hypothesis=replace(plan.hypothesis, probability_permille=1_000))
 
     request(site, claimed, BOT, newest(site).key)
-    run_until(site, IncidentStatus.HANDED_OVER, 60)
+    run_until(site, IncidentStatus.ESCALATED, 60)
 
     assert newest(site).attempt.certificate is None
     assert reasons(site) == {"the readings show no fault in wiki"}
@@ -201,7 +206,7 @@ def test_an_api_clients_plan_that_fixes_another_kind_of_fault_is_rejected() -> N
     escalate_lock(site)
 
     request(site, restart_plan(site, DB), BOT, newest(site).key)
-    run_until(site, IncidentStatus.HANDED_OVER, 60)
+    run_until(site, IncidentStatus.ESCALATED, 60)
 
     assert reasons(site) == {"the plan does not fix the fault in db (locked)"}
 
@@ -213,7 +218,7 @@ def test_an_api_clients_plan_that_helps_waits_for_a_person() -> None:
     while not site.incidents:
         site.run(1)
     incident, harness = newest(site), site.harness
-    harness.say(OPERATOR, IncidentTakenOver(harness.command(), incident.key, incident.version))
+    harness.submit(OPERATOR, IncidentTakenOver(harness.command(), incident.key, incident.version))
 
     site.run(10)
     request(site, restart_plan(site, WEB), BOT, incident.key)
@@ -225,22 +230,22 @@ def test_an_api_clients_plan_that_helps_waits_for_a_person() -> None:
     run_until(site, IncidentStatus.CERTIFIED, 10)
 
 
-@pytest.mark.parametrize("subject", [WEB, MANIFEST.objective.subject, "host"])
+@pytest.mark.parametrize("subject", [WEB, MANIFEST.slo.subject, "host"])
 def test_a_declared_incident_without_a_fault_is_diagnosed_and_stays_open(subject: str) -> None:
     site = Site()
 
     declare(site, subject)
-    run_until(site, IncidentStatus.HANDED_OVER)
+    run_until(site, IncidentStatus.ESCALATED)
     site.run(60, step_s=4)
 
     (incident,) = site.incidents
-    assert incident.status is IncidentStatus.HANDED_OVER
+    assert incident.status is IncidentStatus.ESCALATED
     assert incident.last_diagnosis is not None
     assert not site.actions
-    assert site.council.severity_of(incident.key) == 3
+    assert site.state_machine.severity_of(incident.key) == 3
 
 
-@pytest.mark.parametrize("subject", [WEB, MANIFEST.objective.subject])
+@pytest.mark.parametrize("subject", [WEB, MANIFEST.slo.subject])
 def test_the_fix_for_a_declared_incident_needs_approval(subject: str) -> None:
     site = Site()
     site.kill(WEB)
@@ -255,9 +260,9 @@ def test_the_fix_for_a_declared_incident_needs_approval(subject: str) -> None:
 
 def test_no_plan_is_offered_during_a_freeze() -> None:
     site = Site()
-    site.harness.say(OPERATOR, AutomationFrozen(site.harness.command()))
+    site.harness.submit(OPERATOR, AutomationFrozen(site.harness.command()))
 
-    offered = offered_plans(WEB, site.council, site.windows[0], site.now_ms)
+    offered = offered_plans(WEB, site.state_machine, site.windows[0], site.now_ms)
 
     assert offered == ((), "automation is frozen")
 
@@ -289,23 +294,23 @@ def test_the_severity_rises_with_the_failing_requests_and_does_not_fall() -> Non
     site.find(ERRORS, WEB)
     site.run(20)
     key = newest(site).key
-    assert site.council.severity_of(key) == 2
+    assert site.state_machine.severity_of(key) == 2
 
     site.failing_per_s = 9
     site.run(10)
-    assert site.council.severity_of(key) == 1
+    assert site.state_machine.severity_of(key) == 1
 
     site.failing_per_s = 1
     site.run(20)
-    assert site.council.severity_of(key) == 1
+    assert site.state_machine.severity_of(key) == 1
 
 
 def test_a_finding_without_user_impact_has_the_lowest_severity() -> None:
     site = Site()
     site.find(DISK)
     site.run(10)
-    assert site.council.severity_of(newest(site).key) == 0
+    assert site.state_machine.severity_of(newest(site).key) == 0
 
     site.run(20)
 
-    assert site.council.severity_of(newest(site).key) == 4
+    assert site.state_machine.severity_of(newest(site).key) == 4

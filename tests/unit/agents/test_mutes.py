@@ -33,7 +33,7 @@ from engine.outputs.notify.engine_status import EngineStatusReport
 from engine.outputs.notify.grouping import NotificationGrouper
 from engine.outputs.notify.warnings import WarningGrouper
 from engine.reports.incidents.views.mutes import MuteView
-from engine.reports.incidents.views.situation import troubles
+from engine.reports.incidents.views.situation import open_problems
 from engine.reports.incidents.views.warnings import active_warnings
 from tests.cluster_harness import AGENTS, OPERATOR
 from tests.unit.agents.checked_site import (
@@ -75,9 +75,9 @@ class Server(Site):
     def run(self, seconds, step_s=2):
         for _ in range(seconds // step_s):
             super().run(step_s, step_s)
-            machine, window, now_ms = self.council, self.windows[0], self.now_ms
-            self.view = MuteView(machine, window, now_ms, before=self.view)
-            warnings = active_warnings(machine, window, {}, now_ms)
+            state_machine, window, now_ms = self.state_machine, self.windows[0], self.now_ms
+            self.view = MuteView(state_machine, window, now_ms, before=self.view)
+            warnings = active_warnings(state_machine, window, {}, now_ms)
             self.targets = self.view.target_rows(warnings)
             status = self.view.in_situation(
                 EngineStatusReport(
@@ -85,7 +85,7 @@ class Server(Site):
                     epoch=0,
                     fleet="site",
                     cluster="c",
-                    troubles=troubles(machine, window, {}, now_ms=now_ms)[0],
+                    problems=open_problems(state_machine, window, {}, now_ms=now_ms)[0],
                     warnings=self.view.in_warnings(warnings),
                 )
             )
@@ -94,15 +94,15 @@ class Server(Site):
 
     def mute(self, name, seconds=0):
         target = find_target(name, self.targets, "a target").target
-        self.harness.say(
+        self.harness.submit(
             OPERATOR,
             MuteStarted(self.harness.command(), target, seconds and self.now_ms + 1_000 * seconds),
         )
         self.sent = []
 
     def false_alarm(self, index=-1):
-        it = self.council.open_incidents[index]
-        self.harness.say(
+        it = self.state_machine.open_incidents[index]
+        self.harness.submit(
             OPERATOR,
             IncidentClosedManually(
                 self.harness.command(), it.key, it.version, ManualResolution.FALSE_ALARM
@@ -174,7 +174,7 @@ def test_a_failed_job_recovers_only_by_a_successful_run(result, is_known):
         found := read(), services=tuple(replace(it, exit=result) for it in found.services)
     )
     server.run(70)
-    assert bool(server.council.mutes) is is_known
+    assert bool(server.state_machine.mutes) is is_known
 
 
 def test_an_unrelated_outage_is_not_blamed_on_a_known_problem_and_ends():
@@ -185,7 +185,7 @@ def test_an_unrelated_outage_is_not_blamed_on_a_known_problem_and_ends():
     assert not any(it.acknowledged for it in server.sent)
     server.heal()
     server.run(120)
-    assert not server.council.open_incidents
+    assert not server.state_machine.open_incidents
 
 
 def test_a_known_problem_that_a_failing_service_needs_is_named_but_not_fixed():
@@ -198,7 +198,7 @@ def test_a_known_problem_that_a_failing_service_needs_is_named_but_not_fixed():
 
 def test_an_unmuted_known_problem_opens_an_incident():
     server = with_dead(WORKER)
-    server.harness.say(OPERATOR, MuteEnded(server.harness.command(), "service:worker"))
+    server.harness.submit(OPERATOR, MuteEnded(server.harness.command(), "service:worker"))
     server.run(20)
     assert server.cause.service == WORKER
 
@@ -248,7 +248,11 @@ def test_a_muted_incident_ends_without_a_page_and_so_does_its_mute():
     server.run(10)
     server.heal()
     server.run(100)
-    assert (server.has_paged, server.sent[-1].is_over, server.council.mutes) == (False, True, {})
+    assert (server.has_paged, server.sent[-1].is_over, server.state_machine.mutes) == (
+        False,
+        True,
+        {},
+    )
 
 
 def test_a_muted_warning_is_not_cleared_and_is_notified_when_the_mute_expires():
@@ -269,7 +273,7 @@ def test_a_check_that_cannot_run_ends_no_mute():
     server.check_error = "denied"
     server.restart_agents()
     server.run(100)
-    assert server.council.mutes
+    assert server.state_machine.mutes
 
 
 def test_a_false_alarm_reopens_only_after_a_recovery():
@@ -310,11 +314,11 @@ def test_a_different_failure_after_a_false_alarm_opens_an_incident(fail):
 
 def test_one_agent_cannot_mute_and_operators_mutes_are_bounded():
     harness = Server().harness
-    harness.say(AGENTS[0], MuteSuggested("service:web", MuteOrigin.KNOWN_PROBLEM, 1))
-    assert not harness.council.mutes
+    harness.submit(AGENTS[0], MuteSuggested("service:web", MuteOrigin.KNOWN_PROBLEM, 1))
+    assert not harness.state_machine.mutes
     for number in range(MAX_MUTES + 1):
-        harness.say(OPERATOR, MuteStarted(harness.command(), f"site:{number}"))
-    assert len(harness.council.mutes) == MAX_MUTES
+        harness.submit(OPERATOR, MuteStarted(harness.command(), f"site:{number}"))
+    assert len(harness.state_machine.mutes) == MAX_MUTES
 
 
 def test_an_unknown_target_gets_close_matches():
@@ -344,7 +348,8 @@ def test_connect_stores_only_the_broken_services_as_known_problems():
         "job": "completed",
     }
     found = [
-        DiscoveredService(name=name, place="", resource={}, state=it) for name, it in states.items()
+        DiscoveredService(name=name, location="", resource={}, state=it)
+        for name, it in states.items()
     ]
     settings = msgspec.toml.decode(
         known_problems_text(found, 9, is_first=True), type=EngineSettings
@@ -454,7 +459,7 @@ def test_a_muted_finding_does_not_hide_a_later_fault_in_its_services_log():
     server.find(QUEUE, WORKER)
     server.run(10)
     (tracked,) = server.windows[0].checks.current(server.now_ms)
-    server.harness.say(OPERATOR, MuteStarted(server.harness.command(), finding_target(tracked)))
+    server.harness.submit(OPERATOR, MuteStarted(server.harness.command(), finding_target(tracked)))
     server.run(60)
     server.sent = []
     log_faults(server, WORKER, 90)
@@ -478,12 +483,12 @@ def test_closing_a_declared_incident_mutes_no_symptom_of_a_real_one(subject):
     server.kill(WEB)
     server.fail_users()
     server.run(40)
-    server.harness.say(OPERATOR, IncidentDeclared(server.harness.command(), subject, 2, "odd"))
+    server.harness.submit(OPERATOR, IncidentDeclared(server.harness.command(), subject, 2, "odd"))
     server.run(10)
-    assert len(server.council.open_incidents) == 2
+    assert len(server.state_machine.open_incidents) == 2
     server.false_alarm()
     server.run(10)
-    assert not server.council.mutes
+    assert not server.state_machine.mutes
 
 
 def test_a_false_alarm_mutes_no_symptom_that_another_open_incident_has():
@@ -493,10 +498,10 @@ def test_a_false_alarm_mutes_no_symptom_that_another_open_incident_has():
     server.run(60)
     server.kill(REDIS)
     server.run(40)
-    assert len(server.council.open_incidents) == 2
+    assert len(server.state_machine.open_incidents) == 2
     server.false_alarm(0)
     server.run(10)
-    assert [it.partition("/")[0] for it in server.council.mutes] == [f"finding:{LOCK.id}"]
+    assert [it.partition("/")[0] for it in server.state_machine.mutes] == [f"finding:{LOCK.id}"]
 
 
 def test_a_service_that_was_down_at_connect_is_announced_until_it_runs():

@@ -50,7 +50,7 @@ def test_a_release_that_runs_out_of_memory_is_rolled_back() -> None:
         site.run(1)
 
     assert [type(it) for it in site.actions] == [RollBack]
-    assert site.incidents[0].status is not IncidentStatus.HANDED_OVER
+    assert site.incidents[0].status is not IncidentStatus.ESCALATED
 
 
 @pytest.mark.parametrize(("reason", "is_early"), [(TIMEOUT, False), (status_reason(502), True)])

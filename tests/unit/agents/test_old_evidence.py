@@ -64,7 +64,7 @@ def test_slow_requests_do_not_revive_the_errors_of_a_closed_incident(failing_per
     closed_ms = site.now_ms
     site.slow_per_s, site.failing_per_s = 5, failing_per_s
     site.run(10)
-    found = finding_anomalies(site.windows[0], site.council.manifest, site.now_ms, closed_ms)
+    found = finding_anomalies(site.windows[0], site.state_machine.manifest, site.now_ms, closed_ms)
     assert bool(found) == bool(failing_per_s)
 
 
@@ -82,7 +82,7 @@ def test_the_leftovers_of_a_failure_do_not_replace_its_confirmed_cause(check, pe
     del site.findings[MEMORY.id]
     site.run(50)
     assert site.cause.service == REDIS
-    assert not site.council.follow_up_of(site.incidents[0].key).revised
+    assert not site.state_machine.follow_up_of(site.incidents[0].key).revised
 
 
 @pytest.mark.parametrize(

@@ -34,8 +34,8 @@ from tests.cluster_harness import (
 from tests.unit.agents.test_planner import Memory
 
 BEGAN_MS = 1_800_000_000_000
-MANY = [ServiceName(f"s{place:02}") for place in range(18)]
-FLEET = Manifest("many", MANIFEST.objective, tuple(ServiceSpec(name, "http", "1") for name in MANY))
+MANY = [ServiceName(f"s{index:02}") for index in range(18)]
+FLEET = Manifest("many", MANIFEST.slo, tuple(ServiceSpec(name, "http", "1") for name in MANY))
 
 
 class Crowd:
@@ -43,12 +43,14 @@ class Crowd:
 
     def __init__(self) -> None:
         self.harness, self.now_ms = ClusterHarness(), BEGAN_MS
-        self.harness.council = IncidentStateMachine(
+        self.harness.state_machine = IncidentStateMachine(
             self.harness.genesis, self.harness.rules, FLEET, VERIFIER
         )
         self.windows = {agent: SlidingWindow(FLEET, cadence=UNDECLARED) for agent in AGENTS}
-        self.minds = {
-            agent: AgentPlanner(agent, signer_of(agent), self.harness.council, window, Memory())
+        self.planners = {
+            agent: AgentPlanner(
+                agent, signer_of(agent), self.harness.state_machine, window, Memory()
+            )
             for agent, window in self.windows.items()
         }
         self.claims: list[tuple[AgentId, str]] = []
@@ -56,9 +58,9 @@ class Crowd:
         for name in MANY[:16]:
             self.alert(name, firing=True)
             alert = Anomaly(SignalId(name, SignalKind.ALERT), 0, 1_000, 1, 970)
-            key = self.harness.council.next_key(name)
-            self.harness.all_say((DETECTION, PREDICTION), IncidentOpened(key, (alert,)))
-            self.harness.council.incidents[key].status = IncidentStatus.HANDED_OVER
+            key = self.harness.state_machine.next_key(name)
+            self.harness.submit_from_all((DETECTION, PREDICTION), IncidentOpened(key, (alert,)))
+            self.harness.state_machine.incidents[key].status = IncidentStatus.ESCALATED
 
     def alert(self, name: ServiceName, *, firing: bool) -> None:
         for window in self.windows.values():
@@ -67,34 +69,36 @@ class Crowd:
     def live(self, seconds: int) -> None:
         for _ in range(seconds):
             self.now_ms += 1_000
-            run = InstanceId(7, BEGAN_MS - 3_600_000, "1")
-            status = FleetStatus(tuple(ServiceStatus(name, True, run) for name in MANY))
-            for agent, mind in self.minds.items():
+            process_instance = InstanceId(7, BEGAN_MS - 3_600_000, "1")
+            status = FleetStatus(
+                tuple(ServiceStatus(name, True, process_instance) for name in MANY)
+            )
+            for agent, planner in self.planners.items():
                 self.windows[agent].add(StatusObservation(self.now_ms, status))
-                for operation in mind.step(Now(self.now_ms, self.now_ms)):
+                for operation in planner.step(Now(self.now_ms, self.now_ms)):
                     if isinstance(operation, IncidentOpened):
                         self.claims.append((agent, operation.incident))
-                    self.harness.say(agent, operation)
+                    self.harness.submit(agent, operation)
 
 
 def test_an_extra_failure_is_reported_once_and_keeps_the_incident_it_joined_open() -> None:
     crowd = Crowd()
-    council = crowd.harness.council
-    newest = council.open_incidents[-1]
+    state_machine = crowd.harness.state_machine
+    newest = state_machine.open_incidents[-1]
     late = MANY[16:]
     for name in late:
         crowd.alert(name, firing=True)
     crowd.live(12)
 
-    assert sorted(joined_subjects(newest, council)) == late
+    assert sorted(joined_subjects(newest, state_machine)) == late
     assert len(crowd.claims) == len(set(crowd.claims))
-    assert len(council.open_incidents) == 16
+    assert len(state_machine.open_incidents) == 16
 
     crowd.alert(ServiceName(newest.subject), firing=False)
     crowd.live(12)
-    assert newest in council.open_incidents
+    assert newest in state_machine.open_incidents
     for name in late:
         crowd.alert(name, firing=False)
     crowd.live(12)
 
-    assert newest not in council.open_incidents
+    assert newest not in state_machine.open_incidents

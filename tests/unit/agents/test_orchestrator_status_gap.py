@@ -18,33 +18,33 @@ from tests.unit.agents.test_planner import Memory
 
 BEGAN_MS = 1_800_000_000_000
 ORDERS = ServiceName("orders")
-FLEET = Manifest("tiny", MANIFEST.objective, (ServiceSpec(ORDERS, "http", "1"),))
+FLEET = Manifest("tiny", MANIFEST.slo, (ServiceSpec(ORDERS, "http", "1"),))
 
 
 def test_a_plan_is_proposed_once_the_orchestrator_responds_again() -> None:
     harness = ClusterHarness()
-    harness.council = IncidentStateMachine(harness.genesis, harness.rules, FLEET, VERIFIER)
+    harness.state_machine = IncidentStateMachine(harness.genesis, harness.rules, FLEET, VERIFIER)
     windows = {agent: SlidingWindow(FLEET, cadence=UNDECLARED) for agent in AGENTS}
-    minds = {
-        agent: AgentPlanner(agent, signer_of(agent), harness.council, window, Memory())
+    planners = {
+        agent: AgentPlanner(agent, signer_of(agent), harness.state_machine, window, Memory())
         for agent, window in windows.items()
     }
     up = ServiceStatus(ORDERS, True, InstanceId(7, BEGAN_MS - 3_600_000, "1"))
-    heard_again_s, gave_plans = 40 + 30, set[int]()
+    status_resumes_s, gave_plans = 40 + 30, set[int]()
 
     for second in range(85):
         now_ms = BEGAN_MS + 1_000 * second
         for agent, window in windows.items():
-            if second < 40 or second >= heard_again_s:
+            if second < 40 or second >= status_resumes_s:
                 window.add(StatusObservation(now_ms, FleetStatus((up,))))
             if second == 40:
                 window.add(AlertObservation(now_ms, ORDERS, "errors", firing=True))
-            for operation in minds[agent].step(Now(now_ms, now_ms)):
-                harness.say(agent, operation)
-        [*incidents] = harness.council.incidents.values()
+            for operation in planners[agent].step(Now(now_ms, now_ms)):
+                harness.submit(agent, operation)
+        [*incidents] = harness.state_machine.incidents.values()
         gave_plans |= {it.number for one in incidents for it in one.attempts if it.proposals}
 
-    [incident] = harness.council.incidents.values()
+    [incident] = harness.state_machine.incidents.values()
     assert gave_plans, incident.status
     assert incident.attempts[0].proposals == {}
-    assert incident.status is not IncidentStatus.HANDED_OVER
+    assert incident.status is not IncidentStatus.ESCALATED

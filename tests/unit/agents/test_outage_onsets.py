@@ -12,11 +12,11 @@ from tests.unit.agents.test_site_outages import fail, server
 __all__ = ["server"]
 
 
-@pytest.mark.parametrize("pause_s", [48, 200])
+@pytest.mark.parametrize("delay_s", [48, 200])
 @pytest.mark.parametrize("second", [DB, WORKER, WIKI])
-def test_a_later_fault_does_not_become_the_cause_of_an_unexplained_outage(server, pause_s, second):
+def test_a_later_fault_does_not_become_the_cause_of_an_unexplained_outage(server, delay_s, second):
     server.probe_failure = "status 500"
-    server.run(pause_s, step_s=4)
+    server.run(delay_s, step_s=4)
     if second == WIKI:
         fail(server, "wiki.test", 502)
     else:
@@ -25,7 +25,7 @@ def test_a_later_fault_does_not_become_the_cause_of_an_unexplained_outage(server
 
     assert [causes_of(it) for it in server.incidents] == [set(), {second}]
     assert [it.service for it in server.actions] == [second]
-    assert server.incidents[0].key not in server.council.causes
+    assert server.incidents[0].key not in server.state_machine.causes
 
 
 def test_a_crash_soon_after_the_first_failures_explains_them(server):
@@ -46,11 +46,11 @@ def test_an_outage_that_the_main_probe_misses_is_dated_from_its_first_failure(se
         fail(server, "wiki.test", 502)
     server.run(21)
     [incident] = server.incidents
-    tracker.findings = {incident.key: findings_of(incident, server.council)}
+    tracker.findings = {incident.key: findings_of(incident, server.state_machine)}
 
     opened = {incident.key: server.now_ms}
     open_incident_summary(
-        incident, server.council, server.windows[0], opened, tracker, server.now_ms
+        incident, server.state_machine, server.windows[0], opened, tracker, server.now_ms
     )
 
     assert tracker.began[incident.key] == pytest.approx(failed_ms, abs=2_000)

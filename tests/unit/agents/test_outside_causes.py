@@ -45,23 +45,23 @@ def restarted(
     """Return the verdicts on a restart from the roles that assess the cause and the service's state."""
     run = window.status(service)
     assert run is not None
-    assert run.generation is not None
+    assert run.process_instance is not None
     name = ServiceName(service)
     restart = plan(
-        (RestartService(name, run.generation),), Hypothesis(name, kind, 990), SHOP, now_ms
+        (RestartService(name, run.process_instance),), Hypothesis(name, kind, 990), SHOP, now_ms
     )
     return {
         it.assess(window, SHOP, restart, now_ms).verdict for it in (diagnosis_role, repair_planning)
     }
 
 
-@pytest.mark.parametrize("ill", [LinkImpairment.RESETS, LinkImpairment.SWALLOWS])
+@pytest.mark.parametrize("impairment", [LinkImpairment.RESETS, LinkImpairment.SWALLOWS])
 @pytest.mark.parametrize(("caller", "callee"), WITH_OTHERS)
 def test_a_blocked_link_is_distinguished_from_a_failure_of_its_callee(
-    caller: str, callee: str, ill: LinkImpairment
+    caller: str, callee: str, impairment: LinkImpairment
 ) -> None:
     stream, window = after(1)
-    stream.ill[caller, callee] = ill
+    stream.impairments[caller, callee] = impairment
     stream.live(8, window)
 
     assert answer(window, stream.now_ms) == (callee, FaultKind.UNREACHABLE, True)
@@ -75,7 +75,7 @@ def test_a_callee_that_counts_no_failures_itself_is_diagnosed_as_unreachable(
     caller: str, callee: str
 ) -> None:
     stream, window = after(2)
-    stream.ill[caller, callee] = LinkImpairment.SPOILS
+    stream.impairments[caller, callee] = LinkImpairment.SPOILS
     stream.live(8, window)
 
     assert answer(window, stream.now_ms) == (callee, FaultKind.UNREACHABLE, True)
@@ -86,7 +86,7 @@ def test_a_slow_link_is_diagnosed_when_the_callee_itself_responds_quickly(
     caller: str, callee: str
 ) -> None:
     stream, window = after(3)
-    stream.ill[caller, callee] = LinkImpairment.SLOW
+    stream.impairments[caller, callee] = LinkImpairment.SLOW
     stream.live(10, window)
 
     assert answer(window, stream.now_ms) == (callee, FaultKind.SLOW, True)
@@ -94,7 +94,7 @@ def test_a_slow_link_is_diagnosed_when_the_callee_itself_responds_quickly(
 
 def test_a_name_resolution_failure_is_diagnosed_before_a_baseline_exists() -> None:
     stream, window = after(4, seconds=18)
-    stream.ill["gateway", "catalog"] = LinkImpairment.NAMELESS
+    stream.impairments["gateway", "catalog"] = LinkImpairment.NAMELESS
     stream.live(5, window)
 
     assert answer(window, stream.now_ms) == ("catalog", FaultKind.UNREACHABLE, True)
@@ -105,7 +105,7 @@ def test_a_callee_whose_name_no_longer_resolves_is_diagnosed_as_unreachable(
     caller: str, callee: str
 ) -> None:
     stream, window = after(4)
-    stream.ill[caller, callee] = LinkImpairment.NAMELESS
+    stream.impairments[caller, callee] = LinkImpairment.NAMELESS
     stream.live(8, window)
 
     assert answer(window, stream.now_ms) == (callee, FaultKind.UNREACHABLE, True)
@@ -162,7 +162,7 @@ def test_a_restart_of_a_cpu_starved_service_is_rejected_whatever_the_hypothesis(
 
 def test_a_restart_of_a_service_behind_a_slow_link_is_rejected() -> None:
     stream, window = after(3)
-    stream.ill["gateway", "orders"] = LinkImpairment.SLOW
+    stream.impairments["gateway", "orders"] = LinkImpairment.SLOW
     stream.live(10, window)
 
     assert restarted("orders", FaultKind.SLOW, window, stream.now_ms) == {AssessmentVerdict.REJECT}
@@ -232,7 +232,7 @@ def test_a_service_that_is_slow_by_its_own_metrics_is_not_unreachable() -> None:
 
 def test_a_service_whose_callers_time_out_before_it_responds_is_not_unreachable() -> None:
     stream, window = after(12)
-    stream.harm["payments"] = ServiceImpairment(delay_ms=1_300, patience_ms=700)
+    stream.harm["payments"] = ServiceImpairment(delay_ms=1_300, timeout_ms=700)
     for _ in range(12):
         stream.live(1, window)
 
@@ -242,7 +242,7 @@ def test_a_service_whose_callers_time_out_before_it_responds_is_not_unreachable(
 def test_a_service_much_slower_than_usual_is_not_unreachable_however_long_callers_wait() -> None:
     stream, window = after(13)
     stream.harm["payments"] = ServiceImpairment(delay_ms=400)
-    stream.ill["orders", "payments"] = LinkImpairment.SLOW
+    stream.impairments["orders", "payments"] = LinkImpairment.SLOW
     for _ in range(12):
         stream.live(1, window)
 
@@ -252,7 +252,7 @@ def test_a_service_much_slower_than_usual_is_not_unreachable_however_long_caller
 def test_a_reconfigured_service_that_can_no_longer_reach_any_dependency_is_blamed() -> None:
     stream, window = after(14)
     stream.configure("gateway")
-    stream.ill["gateway", "catalog"] = LinkImpairment.SPOILS
+    stream.impairments["gateway", "catalog"] = LinkImpairment.SPOILS
     stream.live(8, window)
 
     assert answer(window, stream.now_ms) == ("gateway", FaultKind.BAD_SETTINGS, False)

@@ -24,21 +24,21 @@ class OverlappingFleet(Fleet):
                 ServiceStatus(it.name, True, process, halted=is_halted and it.name == PROXY)
                 for it in MANIFEST.service
             )
-            self.tell(
+            self.report(
                 StatusObservation(self.now_ms, FleetStatus(statuses)),
                 HealthObservation(self.now_ms, PAYMENTS, payments),
             )
-            for agent, (mind, _) in self.minds.items():
-                for operation in mind.step(Now(self.now_ms, self.now_ms)):
-                    self.harness.say(agent, operation)
+            for agent, (planner, _) in self.planners.items():
+                for operation in planner.step(Now(self.now_ms, self.now_ms)):
+                    self.harness.submit(agent, operation)
 
 
 def with_payments_incident() -> OverlappingFleet:
     fleet = OverlappingFleet()
-    fleet.run(30, payments=HealthCheckResult.WELL)
+    fleet.run(30, payments=HealthCheckResult.HEALTHY)
     fleet.run(60, payments=HealthCheckResult.REFUSED)
-    assert [it.subject for it in fleet.harness.council.open_incidents] == [PAYMENTS]
-    assert causes_of(fleet.harness.council.open_incidents[0]) == {PAYMENTS}
+    assert [it.subject for it in fleet.harness.state_machine.open_incidents] == [PAYMENTS]
+    assert causes_of(fleet.harness.state_machine.open_incidents[0]) == {PAYMENTS}
     return fleet
 
 
@@ -47,7 +47,7 @@ def test_a_stopped_proxy_is_one_incident_that_stays_open() -> None:
 
     fleet.run(45, payments=HealthCheckResult.REFUSED, is_halted=True)
 
-    _, *later = fleet.harness.council.incidents.values()
+    _, *later = fleet.harness.state_machine.incidents.values()
     assert [(it.subject, it.status.is_closed) for it in later] == [(PROXY, False)]
     diagnosis = later[0].last_diagnosis
     assert diagnosis is not None
@@ -60,18 +60,18 @@ def test_the_proxy_incident_resolves_when_the_proxy_resumes_while_the_other_stay
 
     fleet.run(30, payments=HealthCheckResult.REFUSED)
 
-    first, second = fleet.harness.council.incidents.values()
+    first, second = fleet.harness.state_machine.incidents.values()
     assert not first.status.is_closed
     assert second.status is IncidentStatus.SUBSIDED
 
 
 def test_the_status_of_a_stopped_process_does_not_clear_its_symptom() -> None:
     fleet = OverlappingFleet()
-    _, window = fleet.minds[AGENTS[0]]
+    _, window = fleet.planners[AGENTS[0]]
     source = SymptomSource(SourceKind.ORCHESTRATOR, PROXY)
 
-    fleet.run(5, payments=HealthCheckResult.WELL, is_halted=True)
+    fleet.run(5, payments=HealthCheckResult.HEALTHY, is_halted=True)
     assert not is_source_healthy(window, source, fleet.now_ms - 2_000, fleet.now_ms)
 
-    fleet.run(5, payments=HealthCheckResult.WELL)
+    fleet.run(5, payments=HealthCheckResult.HEALTHY)
     assert is_source_healthy(window, source, fleet.now_ms - 2_000, fleet.now_ms)

@@ -85,8 +85,10 @@ def execute(site: Site) -> None:
 
 def verdict(site: Site, action: Repair, kind: FaultKind, agent: int = 0) -> AssessmentVerdict:
     hypothesis = Hypothesis(action.service, kind, 900, ())
-    plan = action_catalogue.plan((action,), hypothesis, site.council.manifest, site.now_ms)
-    view = IncidentView(site.incidents[-1], site.council, site.windows[agent], None, site.now_ms)
+    plan = action_catalogue.plan((action,), hypothesis, site.state_machine.manifest, site.now_ms)
+    view = IncidentView(
+        site.incidents[-1], site.state_machine, site.windows[agent], None, site.now_ms
+    )
     return planning.assess(plan, view).verdict
 
 
@@ -125,16 +127,16 @@ def test_an_alert_runs_its_command_after_approval_and_the_command_earns_trust(
     site.run(30)
     assert [it.status for it in site.incidents] == [IncidentStatus.RECOVERED]
     site.harness.end_probation()
-    assert site.council.mode(plan) is Policy.AUTO
+    assert site.state_machine.mode(plan) is Policy.AUTO
     edited = replace(ON_ALERT, run=(*FLAG, "all")).trigger.binding
     for other in ({"binding": edited}, {"is_relayed": True}):
         changed = replace(plan, actions=(replace(plan.actions[0], **other),))
-        assert site.council.mode(changed) is Policy.ASK
+        assert site.state_machine.mode(changed) is Policy.ASK
 
 
 def offered_command(site: Site, *, by_operator: bool = True) -> RemediationPlan:
     offered = offered_plans(
-        WEB, site.council, site.windows[0], site.now_ms, by_operator=by_operator
+        WEB, site.state_machine, site.windows[0], site.now_ms, by_operator=by_operator
     )
     return next(it for it in offered.plans if isinstance(it.actions[0], RunCommand))
 
@@ -211,7 +213,7 @@ def test_a_plan_cannot_repeat_a_command_or_add_a_second_one() -> None:
     site.run(20)
     plan = waiting_plan(site)
     (first,) = plan.actions
-    view = IncidentView(site.incidents[-1], site.council, site.windows[0], None, site.now_ms)
+    view = IncidentView(site.incidents[-1], site.state_machine, site.windows[0], None, site.now_ms)
     assert planning.assess(plan, view).verdict is AssessmentVerdict.ACCEPT
     for second in (first, RunCommand(WEB, other.name, other.trigger.binding)):
         longer = replace(plan, actions=(first, second))
@@ -236,7 +238,7 @@ def test_a_finding_about_another_object_runs_no_command() -> None:
 
 
 @pytest.mark.parametrize("on_warning", [True, False])
-def test_a_warning_triggers_a_command_only_if_the_settings_say_so(on_warning: bool) -> None:
+def test_a_warning_triggers_a_command_only_if_the_settings_allow_it(on_warning: bool) -> None:
     site = site_with(UserAction("scale", FLAG, finding="queue.backlog", on_warning=on_warning))
     site.find(CHECKS["queue.backlog"], REDIS, severity=FindingSeverity.WARNING)
     site.run(30)
@@ -256,9 +258,9 @@ def test_a_forgotten_dependency_is_named_and_started_with_approval() -> None:
     site.run(25)
     plan = waiting_plan(site)
     assert plan.actions == (StartService(REDIS, stopped_ms),)
-    account = build_summary(site.incidents[-1], site.council)
-    assert "redis was stopped and not started again" in describe_problem(account)
-    assert account.cause_status == "confirmed"
+    summary = build_summary(site.incidents[-1], site.state_machine)
+    assert "redis was stopped and not started again" in describe_problem(summary)
+    assert summary.cause_status == "confirmed"
     for wrong in (StartService(REDIS, stopped_ms - 60_000), StartService(DB, stopped_ms)):
         assert verdict(site, wrong, FaultKind.CRASH) is AssessmentVerdict.REJECT
 
@@ -268,7 +270,7 @@ def test_a_forgotten_dependency_is_named_and_started_with_approval() -> None:
     site.heal()
     site.run(40)
     assert [it.status for it in site.incidents] == [IncidentStatus.RECOVERED]
-    assert site.council.mode(plan) is Policy.ASK
+    assert site.state_machine.mode(plan) is Policy.ASK
 
 
 def test_a_stop_between_two_rare_probes_does_not_seem_to_follow_the_outage():
@@ -288,7 +290,10 @@ def test_requests_that_hung_during_a_stop_open_no_second_incident() -> None:
     site.run(40)
     site.restart(REDIS)
     site.heal()
-    while site.council.open_incidents and site.now_ms - site.processes[REDIS].started_ms < 60_000:
+    while (
+        site.state_machine.open_incidents
+        and site.now_ms - site.processes[REDIS].started_ms < 60_000
+    ):
         site.run(1)
     site.failing_per_s = 3
     site.find(CHECKS["traffic.route_errors"], WEB)
@@ -318,10 +323,10 @@ def _unrelated(site: Site) -> None:
     site.fail_users()
 
 
-@pytest.mark.parametrize("scene", [_unneeded, _finished, _stopped_during_an_outage, _unrelated])
-def test_other_stopped_services_stay_stopped(scene: Callable[[Site], None]) -> None:
+@pytest.mark.parametrize("scenario", [_unneeded, _finished, _stopped_during_an_outage, _unrelated])
+def test_other_stopped_services_stay_stopped(scenario: Callable[[Site], None]) -> None:
     site = site_with()
-    scene(site)
+    scenario(site)
     site.run(60, step_s=2)
     assert not any(isinstance(it, StartService) for it in site.actions)
 
@@ -368,12 +373,12 @@ def test_a_stuck_worker_is_restarted_until_its_queue_moves(is_attributed: bool) 
     site.fixed.add(WORKER)
     site.restart(WORKER)
     site.run(8)
-    assert site.council.open_incidents, "the queue has not moved yet"
+    assert site.state_machine.open_incidents, "the queue has not moved yet"
     site.heal()
     site.run(20)
     assert [it.status for it in site.incidents] == [IncidentStatus.RECOVERED]
     site.harness.end_probation()
-    assert site.council.mode(plan) is Policy.AUTO
+    assert site.state_machine.mode(plan) is Policy.AUTO
 
 
 @pytest.mark.parametrize("jobs", [(), ("app.export",), None])
@@ -409,10 +414,10 @@ def _waits_for_a_lock(site: Site) -> None:
     site.find(STUCK_CONSUMER, WORKER, object=MAIL)
 
 
-@pytest.mark.parametrize("scene", [_busy, _several_consumers, _waits_for_a_lock])
-def test_other_stalls_are_escalated(scene: Callable[[Site], None]) -> None:
+@pytest.mark.parametrize("scenario", [_busy, _several_consumers, _waits_for_a_lock])
+def test_other_stalls_are_escalated(scenario: Callable[[Site], None]) -> None:
     site = site_with()
-    scene(site)
+    scenario(site)
     site.run(40)
     assert not site.actions
-    assert [it.status for it in site.incidents] == [IncidentStatus.HANDED_OVER]
+    assert [it.status for it in site.incidents] == [IncidentStatus.ESCALATED]

@@ -43,7 +43,7 @@ NEXT = InstanceId(pid=6000, started_ms=2_000, release="1.0.0")
 
 def acted_on(harness: ClusterHarness) -> None:
     """Record that the plan was executed and started the process instance ``LEFT``."""
-    harness.say(ACTUATOR, StepExecuted(harness.certificate_name, 0, OutcomeKind.DONE, LEFT))
+    harness.submit(ACTUATOR, StepExecuted(harness.certificate_name, 0, OutcomeKind.DONE, LEFT))
 
 
 def restarted() -> ClusterHarness:
@@ -55,23 +55,23 @@ def restarted() -> ClusterHarness:
     return harness
 
 
-def seeing(generation: InstanceId, *, alive: bool) -> SlidingWindow:
+def seeing(process_instance: InstanceId, *, alive: bool) -> SlidingWindow:
     window = SlidingWindow(MANIFEST)
-    status = ServiceStatus(PAYMENTS, alive, generation)
+    status = ServiceStatus(PAYMENTS, alive, process_instance)
     window.add(StatusObservation(3_000, FleetStatus((status,))))
     return window
 
 
 @pytest.mark.parametrize(
-    ("generation", "alive", "held"),
+    ("process_instance", "alive", "held"),
     [(LEFT, True, True), (LEFT, False, False), (NEXT, True, False)],
 )
 def test_an_action_counts_as_holding_while_the_process_it_started_is_running(
-    generation: InstanceId, *, alive: bool, held: bool
+    process_instance: InstanceId, *, alive: bool, held: bool
 ) -> None:
     attempt = restarted().attempt
 
-    assert did_not_hold(attempt, seeing(generation, alive=alive)) is not held
+    assert did_not_hold(attempt, seeing(process_instance, alive=alive)) is not held
 
 
 def test_an_action_counts_as_holding_unless_its_process_is_known_to_be_gone() -> None:
@@ -79,7 +79,7 @@ def test_an_action_counts_as_holding_unless_its_process_is_known_to_be_gone() ->
 
 
 @pytest.mark.parametrize(
-    ("generation", "alive", "expected"),
+    ("process_instance", "alive", "expected"),
     [
         (LEFT, True, {(PAYMENTS, "restart-service")}),
         (LEFT, False, set()),
@@ -87,13 +87,13 @@ def test_an_action_counts_as_holding_unless_its_process_is_known_to_be_gone() ->
     ],
 )
 def test_a_restart_is_not_repeated_until_its_new_process_is_gone_too(
-    generation: InstanceId, *, alive: bool, expected: set[tuple[ServiceName, str]]
+    process_instance: InstanceId, *, alive: bool, expected: set[tuple[ServiceName, str]]
 ) -> None:
     harness = restarted()
     harness.worsen()
 
     assert len(harness.incident.attempts) == 2
-    assert exhausted_actions(harness.incident, seeing(generation, alive=alive)) == expected
+    assert exhausted_actions(harness.incident, seeing(process_instance, alive=alive)) == expected
 
 
 def test_an_action_that_could_not_be_executed_is_retried_once() -> None:
@@ -102,7 +102,9 @@ def test_an_action_that_could_not_be_executed_is_retried_once() -> None:
     for pid in (1, 2, 3):
         harness.decide(restart(pid=pid))
         harness.certify()
-        harness.say(ACTUATOR, StepExecuted(harness.certificate_name, 0, OutcomeKind.NOT_DONE, None))
+        harness.submit(
+            ACTUATOR, StepExecuted(harness.certificate_name, 0, OutcomeKind.NOT_DONE, None)
+        )
         found.append(exhausted_actions(harness.incident, seeing(LEFT, alive=False)))
 
     assert [bool(it) for it in found] == [False, True, True]
@@ -111,14 +113,14 @@ def test_an_action_that_could_not_be_executed_is_retried_once() -> None:
 def test_the_planner_ends_an_attempt_at_once_if_its_restart_did_not_hold() -> None:
     harness = restarted()
     window = seeing(LEFT, alive=False)
-    mind = AgentPlanner(DETECTION, signer_of(DETECTION), harness.council, window, Memory())
+    planner = AgentPlanner(DETECTION, signer_of(DETECTION), harness.state_machine, window, Memory())
     worse = IncidentWorsened(harness.incident.key, 1)
 
     # Until the action finished, the new process instance counted as starting.
-    assert worse not in mind.step(Now(3_000, 3_000))
-    gone = ServiceStatus(PAYMENTS, alive=False, generation=LEFT)
+    assert worse not in planner.step(Now(3_000, 3_000))
+    gone = ServiceStatus(PAYMENTS, alive=False, process_instance=LEFT)
     window.add(StatusObservation(4_000, FleetStatus((gone,))))
-    assert worse in mind.step(Now(4_100, 4_100))
+    assert worse in planner.step(Now(4_100, 4_100))
 
 
 def test_a_rollback_whose_process_died_is_not_reverted_to_the_bad_release() -> None:
@@ -128,11 +130,11 @@ def test_a_rollback_whose_process_died_is_not_reverted_to_the_bad_release() -> N
     harness.certify()
     acted_on(harness)
     window = seeing(LEFT, alive=False)
-    mind = AgentPlanner(DETECTION, signer_of(DETECTION), harness.council, window, Memory())
+    planner = AgentPlanner(DETECTION, signer_of(DETECTION), harness.state_machine, window, Memory())
 
-    said = mind.step(Now(2_900, 2_900))
+    operations = planner.step(Now(2_900, 2_900))
 
-    assert not any(isinstance(operation, IncidentWorsened) for operation in said)
+    assert not any(isinstance(operation, IncidentWorsened) for operation in operations)
 
 
 # --- load shedding --------------------------------------------------------------------------------
@@ -148,15 +150,15 @@ class Shedding:
         self.stream.live(7, self.window)
         self.harness = ClusterHarness()
         self.harness.open()
-        self.mind = AgentPlanner(
-            DETECTION, signer_of(DETECTION), self.harness.council, self.window, Memory()
+        self.planner = AgentPlanner(
+            DETECTION, signer_of(DETECTION), self.harness.state_machine, self.window, Memory()
         )
-        self.mind.step(self.now)
+        self.planner.step(self.now)
         shed = SetParameter(PAYMENTS, RuntimeParameterKind.ADMITTED, "1000", "150", lapses_s=10)
         self.harness.run_to_acted(plan_of(shed, service=PAYMENTS))
         self._admit("150", "1000")
         self.stream.harm["payments"] = ServiceImpairment(error_share=0.85)
-        self.mind.step(self.now)
+        self.planner.step(self.now)
 
     @property
     def now(self) -> Now:
@@ -165,7 +167,7 @@ class Shedding:
     def _admit(self, now: str, other: str) -> None:
         status = self.stream.status[PAYMENTS]
         self.stream.status[PAYMENTS] = replace(
-            status, dials=(RuntimeParameter(RuntimeParameterKind.ADMITTED, now, (other,)),)
+            status, parameters=(RuntimeParameter(RuntimeParameterKind.ADMITTED, now, (other,)),)
         )
 
     def let_in(self, harm: ServiceImpairment) -> None:
@@ -173,53 +175,57 @@ class Shedding:
         self._admit("1000", "150")
         self.stream.harm["payments"] = harm
 
-    def said_in(self, seconds: int) -> list[Operation]:
+    def operations_during(self, seconds: int) -> list[Operation]:
         """Run for ``seconds`` and return the planner's operations about the repair."""
-        said: list[Operation] = []
+        operations: list[Operation] = []
         for _ in range(seconds):
             self.stream.live(1, self.window)
-            said += [
+            operations += [
                 it
-                for it in self.mind.step(self.now)
+                for it in self.planner.step(self.now)
                 if isinstance(it, IncidentWorsened | StepTimedOut)
             ]
-        return said
+        return operations
 
 
 @pytest.mark.parametrize("late_s", [0, 3])
 def test_requests_rejected_by_load_shedding_do_not_count_against_the_repair(late_s: int) -> None:
     shop = Shedding()
-    shed = shop.said_in(10 + late_s)
+    shed = shop.operations_during(10 + late_s)
     shop.let_in(ServiceImpairment())
 
-    assert shed + shop.said_in(15) == []
+    assert shed + shop.operations_during(15) == []
 
 
 def test_more_failures_after_load_shedding_ends_count_as_worsening() -> None:
     shop = Shedding()
-    shop.said_in(10)
+    shop.operations_during(10)
     shop.let_in(ServiceImpairment(error_share=0.95))
 
-    assert shop.said_in(10) == [IncidentWorsened(shop.harness.incident.key, 1)]
+    assert shop.operations_during(10) == [IncidentWorsened(shop.harness.incident.key, 1)]
 
 
 def test_the_recovery_timeout_starts_when_load_shedding_ends() -> None:
     shop = Shedding()
-    shop.said_in(10)
+    shop.operations_during(10)
     shop.let_in(ServiceImpairment(error_share=0.5))
 
-    assert shop.said_in(28) == []
-    assert shop.said_in(4) == [StepTimedOut(shop.harness.incident.key, 1, IncidentStep.RECOVER)]
+    assert shop.operations_during(28) == []
+    assert shop.operations_during(4) == [
+        StepTimedOut(shop.harness.incident.key, 1, IncidentStep.RECOVER)
+    ]
 
 
 def test_a_restart_after_which_no_process_stays_up_is_repeated_only_once() -> None:
     harness, window = ClusterHarness(), SlidingWindow(MANIFEST)
     harness.open()
     found = []
-    for run in (LEFT, NEXT):
-        harness.decide(plan_of(RestartService(PAYMENTS, run), service=PAYMENTS))
+    for process_instance in (LEFT, NEXT):
+        harness.decide(plan_of(RestartService(PAYMENTS, process_instance), service=PAYMENTS))
         harness.certify()
-        harness.say(ACTUATOR, StepExecuted(harness.certificate_name, 0, OutcomeKind.UNKNOWN, LEFT))
+        harness.submit(
+            ACTUATOR, StepExecuted(harness.certificate_name, 0, OutcomeKind.UNKNOWN, LEFT)
+        )
         found.append(exhausted_actions(harness.incident, window))
 
     assert found == [frozenset(), {(PAYMENTS, "restart-service")}]

@@ -74,21 +74,21 @@ IN_TIME_MS = NOT_AFTER_MS - 30_000
 class Memory:
     """An in-memory statement log."""
 
-    said: dict[str, Operation] = field(default_factory=dict)
+    statements: dict[str, Operation] = field(default_factory=dict)
 
     def recall(self, identity: str) -> Operation | None:
-        return self.said.get(identity)
+        return self.statements.get(identity)
 
     def remember(self, identity: str, operation: Operation) -> None:
-        self.said[identity] = operation
+        self.statements[identity] = operation
 
 
-def mind_of(
+def planner_of(
     harness: ClusterHarness, agent: AgentId = DETECTION, memory: Memory | None = None
 ) -> AgentPlanner:
     """Return a planner with an empty telemetry window."""
     return AgentPlanner(
-        agent, signer_of(agent), harness.council, SlidingWindow(MANIFEST), memory or Memory()
+        agent, signer_of(agent), harness.state_machine, SlidingWindow(MANIFEST), memory or Memory()
     )
 
 
@@ -118,20 +118,20 @@ def test_planning_does_not_time_out_while_the_orchestrator_restarts_the_suspect(
     harness = ClusterHarness()
     harness.open()
     crashed = Hypothesis(ServiceName("payments"), FaultKind.CRASH, 900, ())
-    harness.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (crashed,)))
-    mind = mind_of(harness)
+    harness.submit(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (crashed,)))
+    planner = planner_of(harness)
 
-    def said_at(second: int) -> list[Operation]:
+    def operations_at(second: int) -> list[Operation]:
         at_ms = 1_000 * second
         life = ProcessLifecycle(ProcessLifecycleState.DEAD, 1_000, again=True)
         status = ServiceStatus(ServiceName("payments"), False, InstanceId(7, 1_000, ""), life=life)
-        mind._window.add(StatusObservation(at_ms, FleetStatus((status,))))
-        return [it for it in mind.step(at(at_ms)) if isinstance(it, StepTimedOut)]
+        planner._window.add(StatusObservation(at_ms, FleetStatus((status,))))
+        return [it for it in planner.step(at(at_ms)) if isinstance(it, StepTimedOut)]
 
-    assert not any(said_at(second) for second in range(1, 30))
+    assert not any(operations_at(second) for second in range(1, 30))
     # After 30 seconds of unsuccessful restarts, the incident must be escalated.
-    told = [it.step for second in range(30, 60) for it in said_at(second)]
-    assert told == [IncidentStep.PROPOSE, IncidentStep.PLAN]
+    steps = [it.step for second in range(30, 60) for it in operations_at(second)]
+    assert steps == [IncidentStep.PROPOSE, IncidentStep.PLAN]
 
 
 # --- certifying -----------------------------------------------------------------------------------
@@ -139,43 +139,47 @@ def test_planning_does_not_time_out_while_the_orchestrator_restarts_the_suspect(
 
 def test_certifies_a_decided_plan_once() -> None:
     harness = decided()
-    mind = mind_of(harness)
+    planner = planner_of(harness)
 
-    (certified,) = mind.step(at(IN_TIME_MS))
+    (certified,) = planner.step(at(IN_TIME_MS))
 
     assert isinstance(certified, CertificateSigned)
-    assert harness.say(DETECTION, certified)[0].kind == "certified"
-    assert mind.step(at(IN_TIME_MS + 1)) == []
+    assert harness.submit(DETECTION, certified)[0].kind == "certified"
+    assert planner.step(at(IN_TIME_MS + 1)) == []
 
 
 @pytest.mark.parametrize("now_ms", [NOT_AFTER_MS, NOT_AFTER_MS - SPAN_MS - 1])
 def test_does_not_sign_a_plan_that_has_expired_or_outlives_the_policy_limit(now_ms: int) -> None:
-    assert mind_of(decided()).step(at(now_ms)) == []
+    assert planner_of(decided()).step(at(now_ms)) == []
 
 
 def test_does_not_sign_while_frozen() -> None:
     harness = decided()
-    harness.say(OPERATOR, AutomationFrozen(harness.command()))
+    harness.submit(OPERATOR, AutomationFrozen(harness.command()))
 
-    assert mind_of(harness).step(at(IN_TIME_MS)) == []
+    assert planner_of(harness).step(at(IN_TIME_MS)) == []
 
 
 def test_abandons_a_decision_only_after_its_certificate_has_expired_for_all_agents() -> None:
     harness = decided()
-    mind = mind_of(harness)
-    harness.say(OPERATOR, AutomationFrozen(harness.command()))
+    planner = planner_of(harness)
+    harness.submit(OPERATOR, AutomationFrozen(harness.command()))
 
     for now_ms in (IN_TIME_MS, NOT_AFTER_MS, NOT_AFTER_MS + 999):
-        assert mind.step(at(now_ms)) == []
-    assert mind.step(at(NOT_AFTER_MS + 1_000)) == [PlanOutdated(CHECKOUT, harness.proposal.digest)]
+        assert planner.step(at(now_ms)) == []
+    assert planner.step(at(NOT_AFTER_MS + 1_000)) == [
+        PlanOutdated(CHECKOUT, harness.proposal.digest)
+    ]
 
 
 def test_a_withheld_signature_does_not_make_certification_time_out_before_expiry() -> None:
-    mind = mind_of(decided())
-    mind.step(at(IN_TIME_MS))
+    planner = planner_of(decided())
+    planner.step(at(IN_TIME_MS))
 
-    assert mind.step(at(NOT_AFTER_MS + 999)) == []
-    assert mind.step(at(NOT_AFTER_MS + 1_000)) == [StepTimedOut(CHECKOUT, 1, IncidentStep.CERTIFY)]
+    assert planner.step(at(NOT_AFTER_MS + 999)) == []
+    assert planner.step(at(NOT_AFTER_MS + 1_000)) == [
+        StepTimedOut(CHECKOUT, 1, IncidentStep.CERTIFY)
+    ]
 
 
 # --- assessing ------------------------------------------------------------------------------------
@@ -185,33 +189,33 @@ def test_a_withheld_signature_does_not_make_certification_time_out_before_expiry
 def test_rejects_a_plan_that_it_would_not_sign(now_ms: int) -> None:
     harness = proposed()
 
-    explanation, vote = mind_of(harness).step(at(now_ms))
+    explanation, vote = planner_of(harness).step(at(now_ms))
 
     assert "the plan has expired" in explanation.reason
     assert vote == PlanAssessed(CHECKOUT, harness.proposal.digest, AssessmentVerdict.REJECT, 0)
 
 
 def test_abstains_only_after_having_waited_for_its_window() -> None:
-    mind = mind_of(proposed())
+    planner = planner_of(proposed())
 
-    assert mind.step(at(IN_TIME_MS)) == []
-    _, said = mind.step(at(IN_TIME_MS + StepTimeouts().assess_ms // 2))
+    assert planner.step(at(IN_TIME_MS)) == []
+    _, operation = planner.step(at(IN_TIME_MS + StepTimeouts().assess_ms // 2))
 
-    assert isinstance(said, PlanAssessed)
-    assert said.verdict is AssessmentVerdict.ABSTAIN
+    assert isinstance(operation, PlanAssessed)
+    assert operation.verdict is AssessmentVerdict.ABSTAIN
 
 
 def test_repeats_the_same_vote_after_a_crash_and_is_not_quarantined() -> None:
     harness, memory = proposed(), Memory()
-    _, first = mind_of(harness, memory=memory).step(at(NOT_AFTER_MS))
+    _, first = planner_of(harness, memory=memory).step(at(NOT_AFTER_MS))
 
     # The agent would now assess the plan differently, but it has already voted.
-    (second,) = mind_of(harness, memory=memory).step(at(IN_TIME_MS))
-    harness.say(DETECTION, first)
-    harness.say(DETECTION, second)
+    (second,) = planner_of(harness, memory=memory).step(at(IN_TIME_MS))
+    harness.submit(DETECTION, first)
+    harness.submit(DETECTION, second)
 
     assert first == second
-    assert not harness.council.convicted
+    assert not harness.state_machine.quarantined
 
 
 def test_statements_survive_a_crash_on_disk_and_a_torn_record_is_discarded(
@@ -268,42 +272,42 @@ def test_backup_agents_get_a_turn_before_the_attempt_is_abandoned() -> None:
 def test_agents_without_telemetry_eventually_escalate() -> None:
     harness = ClusterHarness()
     harness.open()
-    minds = {agent: mind_of(harness, agent) for agent in AGENTS}
+    planners = {agent: planner_of(harness, agent) for agent in AGENTS}
     now_ms = IN_TIME_MS
 
     for _ in range(400):
         now_ms += 500
-        for agent, mind in minds.items():
-            for operation in mind.step(at(now_ms)):
-                harness.say(agent, operation)
+        for agent, planner in planners.items():
+            for operation in planner.step(at(now_ms)):
+                harness.submit(agent, operation)
 
-    assert harness.status() is IncidentStatus.HANDED_OVER
+    assert harness.status() is IncidentStatus.ESCALATED
     assert harness.attempt.number == harness.rules.limits.attempts
     assert len(harness.log) < 200
 
 
 def test_a_timeout_is_reported_once_and_not_early() -> None:
     harness = proposed()
-    mind = mind_of(harness)
-    said = [
+    planner = planner_of(harness)
+    timeouts = [
         operation
         for tick in range(40)
-        for operation in mind.step(at(IN_TIME_MS + 500 * tick))
+        for operation in planner.step(at(IN_TIME_MS + 500 * tick))
         if isinstance(operation, StepTimedOut)
     ]
 
-    assert said == [StepTimedOut(CHECKOUT, 1, IncidentStep.ASSESS)]
+    assert timeouts == [StepTimedOut(CHECKOUT, 1, IncidentStep.ASSESS)]
 
 
 def test_agents_never_accept_a_plan_that_expires_too_far_in_the_future() -> None:
     harness = ClusterHarness()
     harness.open()
     endless = msgspec.structs.replace(restart(), not_after_ms=1 << 50)
-    harness.say(RESOLUTION, PlanProposed(CHECKOUT, 1, endless))
+    harness.submit(RESOLUTION, PlanProposed(CHECKOUT, 1, endless))
 
     for agent in AGENTS:
-        for operation in mind_of(harness, agent).step(at(IN_TIME_MS)):
-            harness.say(agent, operation)
+        for operation in planner_of(harness, agent).step(at(IN_TIME_MS)):
+            harness.submit(agent, operation)
 
     assert harness.attempt.number == 2
 
@@ -313,10 +317,10 @@ def test_another_role_opens_an_incident_if_detection_does_not_in_time() -> None:
     for agent in (DETECTION, RESOLUTION):
         window = SlidingWindow(MANIFEST)
         window.add(AlertObservation(IN_TIME_MS, "payments", "page", firing=True))
-        mind = AgentPlanner(agent, signer_of(agent), harness.council, window, Memory())
+        planner = AgentPlanner(agent, signer_of(agent), harness.state_machine, window, Memory())
         for after_ms in range(0, 2 * DEPUTY_OPENS_AFTER_MS, 250):
-            said = mind.step(at(IN_TIME_MS + after_ms))
-            if any(isinstance(it, IncidentOpened) for it in said):
+            operations = planner.step(at(IN_TIME_MS + after_ms))
+            if any(isinstance(it, IncidentOpened) for it in operations):
                 opened_ms.setdefault(agent, after_ms)
 
     assert opened_ms == {DETECTION: 0, RESOLUTION: DEPUTY_OPENS_AFTER_MS}
@@ -330,21 +334,22 @@ def test_agents_of_one_role_propose_one_after_the_other() -> None:
         for member, role in zip(harness.genesis.agents, roles, strict=True)
     )
     harness.genesis = msgspec.structs.replace(harness.genesis, agents=agents)
-    harness.council = harness.new_council()
+    harness.state_machine = harness.new_state_machine()
     harness.open()
-    harness.say(
+    harness.submit(
         AGENTS[1], IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 900),), ())
     )
     stream.live(40, window)
-    minds = {
-        it: AgentPlanner(it, signer_of(it), harness.council, window, Memory()) for it in AGENTS[2:]
+    planners = {
+        it: AgentPlanner(it, signer_of(it), harness.state_machine, window, Memory())
+        for it in AGENTS[2:]
     }
 
     proposed_ms = dict[AgentId, int]()
     for after_ms in range(0, 4 * PEER_PROPOSES_AFTER_MS, 250):
-        for agent, mind in minds.items():
-            said = mind.step(Now(stream.now_ms, after_ms))
-            if any(isinstance(it, PlanProposed) for it in said):
+        for agent, planner in planners.items():
+            operations = planner.step(Now(stream.now_ms, after_ms))
+            if any(isinstance(it, PlanProposed) for it in operations):
                 proposed_ms[agent] = after_ms
 
     assert list(proposed_ms) == list(AGENTS[2:])
@@ -361,83 +366,87 @@ def test_a_slow_service_is_restarted_only_after_its_own_metrics_confirm_the_late
     stream.harm["payments"] = ServiceImpairment(delay_ms=1_300)
     stream.live(1, window)
     harness.open()
-    harness.say(
+    harness.submit(
         DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.SLOW, 900),), ())
     )
-    mind = AgentPlanner(RESOLUTION, signer_of(RESOLUTION), harness.council, window, Memory())
-    heard_ms = window.said("payments")
+    planner = AgentPlanner(
+        RESOLUTION, signer_of(RESOLUTION), harness.state_machine, window, Memory()
+    )
+    initial_metrics = window.latest_metrics("payments")
 
-    while not (said := [it for it in mind.step(at(stream.now_ms)) if isinstance(it, PlanProposed)]):
-        assert window.said("payments") == heard_ms
+    while not (
+        proposals := [it for it in planner.step(at(stream.now_ms)) if isinstance(it, PlanProposed)]
+    ):
+        assert window.latest_metrics("payments") == initial_metrics
         stream.live(1, window)
 
-    assert window.said("payments") != heard_ms
-    assert said[0].plan.actions[0].service == PAYMENTS
+    assert window.latest_metrics("payments") != initial_metrics
+    assert proposals[0].plan.actions[0].service == PAYMENTS
 
 
 def test_an_incident_pauses_during_manual_work_and_resumes_where_it_was() -> None:
     harness = ClusterHarness()
     harness.open()
-    pause = MaintenanceStarted(CommandId("pause"), (ServiceName("payments"),), 9_000_000)
-    harness.say(OPERATOR, pause)
-    harness.say(
+    maintenance = MaintenanceStarted(CommandId("pause"), (ServiceName("payments"),), 9_000_000)
+    harness.submit(OPERATOR, maintenance)
+    harness.submit(
         DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 900),))
     )
-    mind = mind_of(harness)
-    mind.step(at(0))
+    planner = planner_of(harness)
+    planner.step(at(0))
 
-    assert not [it for it in mind.step(at(600_000)) if isinstance(it, StepTimedOut)]
-    harness.say(OPERATOR, MaintenanceEnded(CommandId("done"), (ServiceName("payments"),)))
+    assert not [it for it in planner.step(at(600_000)) if isinstance(it, StepTimedOut)]
+    harness.submit(OPERATOR, MaintenanceEnded(CommandId("done"), (ServiceName("payments"),)))
 
-    assert not [it for it in mind.step(at(600_001)) if isinstance(it, StepTimedOut)]
-    late = [it for it in mind.step(at(700_000)) if isinstance(it, StepTimedOut)]
+    assert not [it for it in planner.step(at(600_001)) if isinstance(it, StepTimedOut)]
+    late = [it for it in planner.step(at(700_000)) if isinstance(it, StepTimedOut)]
     assert late
 
 
 def test_an_incident_resolved_before_the_clock_was_set_back_hides_no_new_one() -> None:
     harness, window, stream = ClusterHarness(), SlidingWindow(MANIFEST), SimulatedShop(seed=1)
     harness.open()
-    mind = AgentPlanner(DETECTION, signer_of(DETECTION), harness.council, window, Memory())
-    mind.step(Now(stream.now_ms, 0))
+    planner = AgentPlanner(DETECTION, signer_of(DETECTION), harness.state_machine, window, Memory())
+    planner.step(Now(stream.now_ms, 0))
     harness.recover(*AGENTS)
-    mind.step(Now(stream.now_ms, 1_000))
+    planner.step(Now(stream.now_ms, 1_000))
 
     stream.now_ms -= 3_600_000
     stream.live(40, window)
     stream.harm["payments"] = ServiceImpairment(error_share=0.6)
-    said = list[Operation]()
+    operations = list[Operation]()
     for second in range(20):
         stream.live(1, window)
-        said += mind.step(Now(stream.now_ms, 60_000 + 1_000 * second))
+        operations += planner.step(Now(stream.now_ms, 60_000 + 1_000 * second))
 
-    assert any(isinstance(it, IncidentOpened) for it in said)
+    assert any(isinstance(it, IncidentOpened) for it in operations)
 
 
 # --- the fleet changes while a plan waits ---------------------------------------------------------
 
 
-def told_of(run: InstanceId, now_ms: int) -> SlidingWindow:
+def window_with_instance(process_instance: InstanceId, now_ms: int) -> SlidingWindow:
     """Return a window that has just received the current process instance of payments."""
     window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
-    status = ServiceStatus(PAYMENTS, True, run)
+    status = ServiceStatus(PAYMENTS, True, process_instance)
     window.add(StatusObservation(now_ms, FleetStatus((status,))))
     return window
 
 
 def test_reports_once_that_the_process_targeted_by_a_waiting_plan_is_gone() -> None:
     harness = proposed()
-    window = told_of(InstanceId(5_000, 9_000, "1.0.0"), IN_TIME_MS)
-    mind = AgentPlanner(DETECTION, signer_of(DETECTION), harness.council, window, Memory())
+    window = window_with_instance(InstanceId(5_000, 9_000, "1.0.0"), IN_TIME_MS)
+    planner = AgentPlanner(DETECTION, signer_of(DETECTION), harness.state_machine, window, Memory())
 
-    said = [
-        it for _ in range(2) for it in mind.step(at(IN_TIME_MS)) if isinstance(it, PlanOutdated)
+    operations = [
+        it for _ in range(2) for it in planner.step(at(IN_TIME_MS)) if isinstance(it, PlanOutdated)
     ]
 
-    assert said == [PlanOutdated(CHECKOUT, harness.proposal.digest)]
+    assert operations == [PlanOutdated(CHECKOUT, harness.proposal.digest)]
 
 
 def test_a_plan_whose_target_process_still_runs_is_not_outdated() -> None:
-    window = told_of(InstanceId(4711, 1_000, "1.0.0"), IN_TIME_MS)
+    window = window_with_instance(InstanceId(4711, 1_000, "1.0.0"), IN_TIME_MS)
 
     assert not is_outdated(restart(), window, IN_TIME_MS)
 
@@ -445,7 +454,7 @@ def test_a_plan_whose_target_process_still_runs_is_not_outdated() -> None:
 def test_a_recovery_before_the_repair_is_not_credited_to_the_repair() -> None:
     window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     window.add(HealthObservation(10_000, PAYMENTS, HealthCheckResult.UNWELL))
-    window.add(HealthObservation(11_000, PAYMENTS, HealthCheckResult.WELL))
+    window.add(HealthObservation(11_000, PAYMENTS, HealthCheckResult.HEALTHY))
 
     assert recovered_before_action(window, {PAYMENTS}, acted_ms=30_000)
     assert not recovered_before_action(window, {PAYMENTS}, acted_ms=12_000)
@@ -456,10 +465,10 @@ def test_a_recovery_before_the_repair_is_not_credited_to_the_repair() -> None:
 def test_a_passing_health_check_is_no_recovery_while_logged_requests_fail() -> None:
     window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     window.add(HealthObservation(10_000, PAYMENTS, HealthCheckResult.UNWELL))
-    window.add(HealthObservation(11_000, PAYMENTS, HealthCheckResult.WELL))
+    window.add(HealthObservation(11_000, PAYMENTS, HealthCheckResult.HEALTHY))
     for at_ms, failed in ((12_000, 0), (25_000, 5)):
         totals = RequestTotals(service=PAYMENTS, requests=10 + 4 * failed, failed=failed)
         window.checks.requests.add("", [totals], at_ms)
-    window.add(HealthObservation(27_000, PAYMENTS, HealthCheckResult.WELL))
+    window.add(HealthObservation(27_000, PAYMENTS, HealthCheckResult.HEALTHY))
 
     assert not recovered_before_action(window, {PAYMENTS}, acted_ms=30_000)

@@ -50,7 +50,7 @@ def steps_after(seen: Observation) -> list[int]:
     "seen",
     [
         status(alive=True),
-        HealthObservation(0, "web", HealthCheckResult.WELL),
+        HealthObservation(0, "web", HealthCheckResult.HEALTHY),
         LogObservation(0, "web", "info", "served", 1),
         LinkObservation(0, USERS, "web", 1),
         traffic(requests=90),
@@ -82,11 +82,11 @@ def test_notable_telemetry_is_evaluated_at_once_and_then_every_second(seen: Obse
         *(
             HealthObservation(0, "web", it)
             for it in HealthCheckResult
-            if it is not HealthCheckResult.WELL
+            if it is not HealthCheckResult.HEALTHY
         ),
     ],
 )
-def test_after_a_sign_of_trouble_no_step_is_skipped(seen: Observation) -> None:
+def test_after_an_anomaly_no_step_is_skipped(seen: Observation) -> None:
     assert len(steps_after(seen)) == 16
 
 
@@ -96,7 +96,7 @@ def test_a_check_that_keeps_failing_stops_being_news_until_it_has_passed_again()
         schedule.see(failed, at_ms)
     assert not schedule.is_busy(2 * CHRONIC_MS)
 
-    schedule.see(HealthObservation(0, "web", HealthCheckResult.WELL), 2 * CHRONIC_MS)
+    schedule.see(HealthObservation(0, "web", HealthCheckResult.HEALTHY), 2 * CHRONIC_MS)
     schedule.see(failed, 2 * CHRONIC_MS)
 
     assert schedule.is_busy(2 * CHRONIC_MS)

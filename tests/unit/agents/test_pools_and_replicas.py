@@ -58,7 +58,7 @@ def exhaust(right):
 
 
 def is_futile(site, service):
-    action = RestartService(service, site.windows[0].status(service).generation)
+    action = RestartService(service, site.windows[0].status(service).process_instance)
     return restarts_full_database(action, site.windows[0], site.now_ms)
 
 
@@ -96,7 +96,7 @@ def test_a_stale_replica_that_applications_read_pages_and_is_not_restarted():
     site = Site(checks=CHECKS)
     site.find(REPLICATION, DB, object=CheckedObject("replica", DB))
     site.run(30)
-    assert (site.council.severity_of(site.incidents[0].key), site.actions) == (2, [])
+    assert (site.state_machine.severity_of(site.incidents[0].key), site.actions) == (2, [])
 
 
 def test_a_lost_primary_opens_no_incident_and_prevents_a_restart_of_the_replica():

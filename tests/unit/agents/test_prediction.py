@@ -61,16 +61,16 @@ def test_makes_no_forecast_from_a_stale_window() -> None:
 
 def test_makes_no_forecast_on_a_healthy_machine_or_when_open_files_fluctuate() -> None:
     stream, window = SimulatedShop(seed=3), SlidingWindow(SHOP)
-    said: list[LimitForecast] = []
+    reported: list[LimitForecast] = []
     for second in range(240):
         # Peak traffic opens and closes connections, so the count varies by 50 files.
         stream.harm["gateway"] = ServiceImpairment(leaked_files=5 if second % 40 < 10 else 0)
         if second % 40 == 20:
             stream.restart("gateway")
         stream.live(1, window)
-        said += forecasts(window, stream.now_ms)
+        reported += forecasts(window, stream.now_ms)
 
-    assert said == []
+    assert reported == []
 
 
 def test_a_crashed_service_is_not_expected_to_recover_by_itself() -> None:

@@ -14,7 +14,7 @@ from engine.observe.checks.model import FindingSeverity
 from engine.observe.checks.registry import CHECKS
 from engine.observe.telemetry.samples import UsageObservation
 from engine.outputs.notify.engine_status import NotificationStage
-from engine.reports.incidents.views.situation import troubles
+from engine.reports.incidents.views.situation import open_problems
 from tests.unit.agents.checked_site import DB, PROXY, REDIS, WEB, Site
 
 
@@ -85,8 +85,8 @@ def test_a_restart_resolves_a_leak_only_once_the_usage_has_levelled_off():
     restart_during_leak(site)
     site.run(600, step_s=5)
     (incident,) = site.incidents
-    (problem,), _ = troubles(site.council, site.windows[0], {}, {}, site.now_ms)
-    assert (incident.status, problem.stage) == (IncidentStatus.ACTED, NotificationStage.MENDING)
+    (problem,), _ = open_problems(site.state_machine, site.windows[0], {}, {}, site.now_ms)
+    assert (incident.status, problem.stage) == (IncidentStatus.ACTED, NotificationStage.FIXING)
     assert any("only postponed" in it.words for it in problem.facts)
     site.heal()
     site.run(20)

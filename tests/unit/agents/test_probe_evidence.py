@@ -68,7 +68,7 @@ from tests.cluster_harness import MANIFEST
 FRONT, APP, STORE, MAILER = map(ServiceName, ("front", "app", "store", "mailer"))
 SITE = Manifest(
     "site",
-    MANIFEST.objective,
+    MANIFEST.slo,
     (
         ServiceSpec(APP, "http", "1"),
         ServiceSpec(FRONT, "http", "1"),
@@ -88,7 +88,7 @@ class Eyes:
     def __init__(self, started_ms: int = BEGAN_MS - 3_600_000, site: Manifest = SITE) -> None:
         self.window, self.now_ms = SlidingWindow(site, cadence=UNDECLARED), BEGAN_MS
         self.started_ms = dict.fromkeys((FRONT, APP, STORE), started_ms)
-        self.asked = self.failed = self.late = self.busy_ms = 0
+        self.requests = self.failed = self.late = self.busy_ms = 0
         self.waiting = dict.fromkeys(self.started_ms, 0)
         """Number of connections waiting for a response, per service."""
         self.halted: ServiceName | None = None
@@ -101,7 +101,7 @@ class Eyes:
                 ServiceStatus(
                     name,
                     alive=True,
-                    generation=InstanceId(7, at_ms, "1"),
+                    process_instance=InstanceId(7, at_ms, "1"),
                     unanswered=self.waiting[name],
                     halted=name == self.halted,
                     waits_for=self.waits_for.get(name, ()),
@@ -117,11 +117,11 @@ class Eyes:
             self.count(answer)
 
     def count(self, answer: str) -> None:
-        self.asked, self.now_ms = self.asked + 1, self.now_ms + 1
+        self.requests, self.now_ms = self.requests + 1, self.now_ms + 1
         self.failed += answer in ("bad", "none")
         self.late += answer == "late"
         self.busy_ms += {"late": 2_000, "none": 5_000}.get(answer, 80)
-        counted = (self.asked, self.failed, self.late, self.busy_ms)
+        counted = (self.requests, self.failed, self.late, self.busy_ms)
         self.window.add(LinkObservation(self.now_ms, USERS, FRONT, *counted))
 
     def health(self, service: ServiceName, *answers: HealthCheckResult) -> None:
@@ -198,16 +198,16 @@ def test_a_service_that_never_responds_is_detected_after_its_startup_grace_perio
 
 def test_user_impact_alone_makes_no_service_a_suspect() -> None:
     eyes = Eyes()
-    eyes.health(STORE, HealthCheckResult.WELL)
+    eyes.health(STORE, HealthCheckResult.HEALTHY)
     eyes.page("good", "good", "good", "bad", "bad")
 
     assert diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses == ()
 
 
-@pytest.mark.parametrize("has_asked", [True, False])
-def test_the_service_whose_stack_traces_a_proxy_logs_is_the_only_suspect(has_asked: bool) -> None:
+@pytest.mark.parametrize("has_probed", [True, False])
+def test_the_service_whose_stack_traces_a_proxy_logs_is_the_only_suspect(has_probed: bool) -> None:
     eyes = Eyes()
-    hearing = Ingest({}, SITE, Sinks(eyes.window.add))
+    ingest = Ingest({}, SITE, Sinks(eyes.window.add))
     thrown = (
         'FastCGI sent in stderr: "PHP message: PHP Fatal error:  Uncaught Error: no options in plugin.php:1',
         "Stack trace:",
@@ -217,10 +217,10 @@ def test_the_service_whose_stack_traces_a_proxy_logs_is_the_only_suspect(has_ask
     eyes.page("good", "good", "good", "good", "good")
     for second in range(12):
         eyes.wait(1_000)
-        hearing.hear(
+        ingest.ingest(
             [LogRecord(eyes.now_ms / 1e3, FRONT, "error", it) for it in thrown], eyes.now_ms
         )
-        if has_asked and second in (6, 8):
+        if has_probed and second in (6, 8):
             eyes.count("bad")
 
     found = diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses
@@ -235,8 +235,8 @@ def test_error_logs_alone_lead_to_escalation_and_not_to_a_restart() -> None:
     eyes.page("good", "good", "good", "bad", "bad")
     line = "FastCGI sent in stderr: <text>"
     eyes.window.add(LogObservation(eyes.now_ms, FRONT, "error", line, 9))
-    (said,) = (HypothesisEvidence(SignalId(FRONT, SignalKind.LOGS), 3_000, line),)
-    suspected = Hypothesis(FRONT, FaultKind.ERRORS, 600, (said,))
+    (counterevidence,) = (HypothesisEvidence(SignalId(FRONT, SignalKind.LOGS), 3_000, line),)
+    suspected = Hypothesis(FRONT, FaultKind.ERRORS, 600, (counterevidence,))
 
     def planned(hypothesis: Hypothesis) -> RemediationPlan | None:
         return plan((hypothesis,), eyes.window, SITE, eyes.now_ms, eyes.now_ms + 9_000, frozenset())
@@ -244,7 +244,7 @@ def test_error_logs_alone_lead_to_escalation_and_not_to_a_restart() -> None:
     assert planned(suspected) is None
     assert needs_escalation(suspected, eyes.window, SITE, eyes.now_ms, NEWEST)
     silent = HypothesisEvidence(SignalId(FRONT, SignalKind.LIVENESS), 3_000)
-    assert planned(Hypothesis(FRONT, FaultKind.HANG, 600, (said, silent))) is not None
+    assert planned(Hypothesis(FRONT, FaultKind.HANG, 600, (counterevidence, silent))) is not None
 
 
 def test_a_process_that_has_just_started_is_not_restarted() -> None:
@@ -265,8 +265,8 @@ def test_a_process_that_has_just_started_is_not_restarted() -> None:
 
 def test_an_unhealthy_dependency_is_suspected() -> None:
     eyes = Eyes()
-    eyes.health(STORE, HealthCheckResult.WELL)
-    eyes.health(APP, HealthCheckResult.WELL)
+    eyes.health(STORE, HealthCheckResult.HEALTHY)
+    eyes.health(APP, HealthCheckResult.HEALTHY)
     eyes.page("good", "good", "good", "bad", "bad")
     eyes.health(APP, HealthCheckResult.SILENT, HealthCheckResult.SILENT)
     eyes.health(STORE, HealthCheckResult.SILENT, HealthCheckResult.SILENT)
@@ -289,18 +289,18 @@ def claimed(*anomalies: Anomaly) -> IncidentLifecycleState:
 
 
 def test_user_impact_makes_all_dependencies_of_the_user_facing_service_probe_targets() -> None:
-    def asked(incident: IncidentLifecycleState) -> set[str]:
+    def probed_services(incident: IncidentLifecycleState) -> set[str]:
         return {FRONT, APP, STORE} & incident_probe_targets([incident], SITE)
 
-    assert asked(claimed(seen(STORE, SignalKind.LIVENESS))) == {STORE}
+    assert probed_services(claimed(seen(STORE, SignalKind.LIVENESS))) == {STORE}
     incident = claimed(seen(FRONT, ERRORS, USERS))
-    assert asked(incident) == {FRONT}
+    assert probed_services(incident) == {FRONT}
     incident.status = IncidentStatus.OPEN
-    assert asked(incident) == {FRONT, APP, STORE}
+    assert probed_services(incident) == {FRONT, APP, STORE}
 
 
 @pytest.mark.parametrize(
-    ("ill", "calls", "is_asked"),
+    ("unhealthy", "calls", "is_probed"),
     [
         (FRONT, SITE.call, True),
         (STORE, SITE.call, True),
@@ -311,17 +311,17 @@ def test_user_impact_makes_all_dependencies_of_the_user_facing_service_probe_tar
     ],
 )
 def test_the_user_facing_url_is_probed_if_it_may_depend_on_the_unhealthy_service(
-    ill: ServiceName | None, calls: tuple[CallSpec, ...], *, is_asked: bool
+    unhealthy: ServiceName | None, calls: tuple[CallSpec, ...], *, is_probed: bool
 ) -> None:
     """If the dependencies of the user-facing service are unknown, it may depend on any service."""
     site = replace(SITE, service=(*SITE.service, ServiceSpec(MAILER, "http", "1")), call=calls)
-    incidents = [claimed(seen(ill, SignalKind.LIVENESS))] if ill else []
-    promise = SyntheticProbe(
+    incidents = [claimed(seen(unhealthy, SignalKind.LIVENESS))] if unhealthy else []
+    probe = SyntheticProbe(
         ProbeSource("http://127.0.0.1/"), (FRONT, 1_000), print, SystemClock(), 0, SourceRegister()
     )
-    (page,) = promise.questions()
+    (page,) = probe.questions()
 
-    assert (page.promise in incident_probe_targets(incidents, site)) is is_asked
+    assert (page.slo in incident_probe_targets(incidents, site)) is is_probed
 
 
 def test_only_probes_made_after_the_incident_opened_show_recovery() -> None:
@@ -348,7 +348,7 @@ def test_an_agent_started_during_an_incident_does_not_take_the_failure_for_norma
 
 def test_one_health_check_of_its_own_lets_an_agent_identify_a_hung_service() -> None:
     eyes = Eyes()
-    eyes.health(APP, HealthCheckResult.WELL)
+    eyes.health(APP, HealthCheckResult.HEALTHY)
     eyes.wait(30_000)
     eyes.health(APP, HealthCheckResult.SILENT)
 
@@ -411,14 +411,14 @@ def test_a_service_suspended_by_a_signal_is_restarted() -> None:
     assert not needs_escalation(found[0], eyes.window, SITE, eyes.now_ms, NEWEST)
     restart = remedy(eyes, found[0])
     assert restart is not None
-    said = [
+    verdicts = [
         judge(eyes.window, SITE, restart, eyes.now_ms).verdict
         for judge in (
             *(detection.assess, diagnosis_role.assess, repair_planning.assess),
             *(prediction.assess, communication.assess),
         )
     ]
-    assert said == [AssessmentVerdict.ACCEPT] * 5
+    assert verdicts == [AssessmentVerdict.ACCEPT] * 5
 
 
 def test_an_error_spike_in_a_previously_silent_log_identifies_the_suspect() -> None:
@@ -441,20 +441,20 @@ def test_a_failed_job_is_reported_until_it_succeeds() -> None:
     site = replace(SITE, service=(*SITE.service, *jobs))
     eyes = Eyes(site=site)
 
-    def look(state: ProcessLifecycleState, seconds: int) -> None:
+    def observe(state: ProcessLifecycleState, seconds: int) -> None:
         for _ in range(seconds):
             eyes.wait(1_000)
             is_there, life = (
                 state is ProcessLifecycleState.STARTING,
                 ProcessLifecycle(state, eyes.now_ms - 500),
             )
-            told = ServiceStatus(report.name, is_there, None, exit="code 3", life=life)
-            eyes.window.add(StatusObservation(eyes.now_ms, FleetStatus((told,))))
+            status = ServiceStatus(report.name, is_there, None, exit="code 3", life=life)
+            eyes.window.add(StatusObservation(eyes.now_ms, FleetStatus((status,))))
 
-    look(ProcessLifecycleState.ENDED, 20)
+    observe(ProcessLifecycleState.ENDED, 20)
     assert not fast_anomalies(eyes.window, site, eyes.now_ms)
 
-    look(ProcessLifecycleState.DEAD, 5)
+    observe(ProcessLifecycleState.DEAD, 5)
     assert [it.signal.service for it in fast_anomalies(eyes.window, site, eyes.now_ms)] == [
         report.name
     ]
@@ -463,10 +463,10 @@ def test_a_failed_job_is_reported_until_it_succeeds() -> None:
     assert needs_escalation(found[0], eyes.window, site, eyes.now_ms, NEWEST)
 
     failed_ms = eyes.now_ms
-    look(ProcessLifecycleState.STARTING, 10)
+    observe(ProcessLifecycleState.STARTING, 10)
     about = (report.name,)
     assert not detection.has_recovered(eyes.window, site, failed_ms, eyes.now_ms, about)
-    look(ProcessLifecycleState.ENDED, 10)
+    observe(ProcessLifecycleState.ENDED, 10)
     assert detection.has_recovered(eyes.window, site, failed_ms, eyes.now_ms, about)
 
 
@@ -475,7 +475,7 @@ def test_a_failed_job_is_reported_until_it_succeeds() -> None:
 )
 def test_a_fleet_wide_outage_is_not_mistaken_for_an_agent_stall(answer: HealthCheckResult) -> None:
     eyes = Eyes()
-    for given in (HealthCheckResult.WELL, answer, answer):
+    for given in (HealthCheckResult.HEALTHY, answer, answer):
         eyes.wait(EVERY_MS)
         for service in (FRONT, APP, STORE):
             eyes.health(service, given)
@@ -486,13 +486,13 @@ def test_a_fleet_wide_outage_is_not_mistaken_for_an_agent_stall(answer: HealthCh
 def test_user_impact_is_reported_even_while_incidents_are_suppressed_for_manual_work() -> None:
     eyes = Eyes()
     eyes.page("good", "good")
-    (well,) = latest_probe_results(AgentId(AuthorId("one")), eyes.window, eyes.now_ms)
+    (healthy,) = latest_probe_results(AgentId(AuthorId("one")), eyes.window, eyes.now_ms)
     eyes.started_ms[STORE] = eyes.now_ms
     eyes.page("bad", "bad")
-    (ill,) = latest_probe_results(AgentId(AuthorId("one")), eyes.window, eyes.now_ms)
+    (unhealthy,) = latest_probe_results(AgentId(AuthorId("one")), eyes.window, eyes.now_ms)
 
-    assert (well.failing_ms, ill.at_ms) == (0, eyes.now_ms)
-    assert well.at_ms < ill.failing_ms <= eyes.now_ms - EVERY_MS
+    assert (healthy.failing_ms, unhealthy.at_ms) == (0, eyes.now_ms)
+    assert healthy.at_ms < unhealthy.failing_ms <= eyes.now_ms - EVERY_MS
 
 
 def waited_for_by_front(halted: ServiceName | None) -> Eyes:
@@ -531,7 +531,7 @@ def test_a_caller_waiting_for_a_suspended_service_is_not_blamed() -> None:
 
 def test_one_missed_check_of_a_service_does_not_clear_its_callers() -> None:
     eyes = waited_for_by_front(None)
-    eyes.health(APP, HealthCheckResult.WELL, HealthCheckResult.SILENT)
+    eyes.health(APP, HealthCheckResult.HEALTHY, HealthCheckResult.SILENT)
     assert suspected(eyes) == FRONT
 
     eyes.health(APP, HealthCheckResult.SILENT)

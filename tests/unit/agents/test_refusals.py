@@ -3,7 +3,7 @@
 import pytest
 
 from engine.agents.planning.fixes.refusals import turns_clients_away
-from engine.observe.changes.verdicts.blame import Judgement, Standing, Suspicion
+from engine.observe.changes.verdicts.blame import BlameStatus, Judgement, Suspicion
 from engine.observe.checks.sites.catalogue import SITE_DOWN
 from engine.observe.topology.model import Route, Site
 from engine.observe.topology.proxy.model import RouteKind
@@ -25,5 +25,5 @@ def test_only_a_refusal_or_a_fixed_answer_looks_intended(status, kind, is_intend
     fleet.run(4)
     window = fleet.windows[0]
     window.checks.sites["wiki.test"] = Site("wiki.test", PROXY, routes=(Route("/", kind),))
-    edit = Suspicion(PROXY, (), (), fleet.now_ms, Standing.BLAMED, Judgement())
+    edit = Suspicion(PROXY, (), (), fleet.now_ms, BlameStatus.BLAMED, Judgement())
     assert turns_clients_away(edit, window, fleet.now_ms) == is_intended

@@ -92,8 +92,8 @@ def test_each_kind_is_recognised_and_gets_its_own_repair_from_all_five(kind: Fau
         assert (action.service, action.session) == (POSTGRES, "7001")
     else:
         assert action == wanted
-    for brain in (communication, detection, diagnosis_role, prediction, repair_planning):
-        assert brain.assess(window, SHOP, plan, now_ms).verdict is AssessmentVerdict.ACCEPT, brain
+    for role in (communication, detection, diagnosis_role, prediction, repair_planning):
+        assert role.assess(window, SHOP, plan, now_ms).verdict is AssessmentVerdict.ACCEPT, role
 
 
 def test_a_parameter_that_was_changed_in_the_meantime_is_not_set_again() -> None:
@@ -169,7 +169,7 @@ def test_a_cache_that_cannot_grow_is_neither_flushed_nor_restarted(is_own: bool)
 def test_a_caller_whose_retries_are_off_causes_no_retry_storm(retries: str, expected: bool) -> None:
     window = SlidingWindow(SHOP)
     parameter = RuntimeParameter(RuntimeParameterKind.RETRIES, retries)
-    caller = ServiceStatus(ServiceName("orders"), True, None, dials=(parameter,))
+    caller = ServiceStatus(ServiceName("orders"), True, None, parameters=(parameter,))
     window.add(StatusObservation(1, FleetStatus((caller,))))
 
     assert has_retrying_caller(window, PAYMENTS) is expected
@@ -205,6 +205,6 @@ def test_the_last_serving_replica_is_not_taken_out_of_rotation(other, removable)
         RuntimeParameter(RuntimeParameterKind.INSTANCE, now, may_be, about=str(number))
         for number, (now, may_be) in enumerate(states)
     )
-    status = ServiceStatus(ServiceName("web"), True, None, dials=replicas)
+    status = ServiceStatus(ServiceName("web"), True, None, parameters=replicas)
 
     assert len(removable_replicas(status)) == removable

@@ -43,8 +43,8 @@ def planned(
 def live_run(window: SlidingWindow) -> InstanceId:
     status = window.status("payments")
     assert status is not None
-    assert status.generation is not None
-    return status.generation
+    assert status.process_instance is not None
+    return status.process_instance
 
 
 def test_a_crash_restarts_the_process_instance_named_in_the_status() -> None:

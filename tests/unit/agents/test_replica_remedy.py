@@ -30,18 +30,20 @@ class ReplicatedSite(Site):
     """A site whose ``web`` has two replicas."""
 
     replicas = (FIRST, SECOND)
-    complaints: tuple[OrchestratorFinding, ...] = ()
+    orchestrator_findings: tuple[OrchestratorFinding, ...] = ()
 
     def halt_second(self) -> None:
         kind = OrchestratorFindingKind.HALTED
         self.replicas = (FIRST, HALTED)
-        self.complaints = (OrchestratorFinding(kind, "Container web-2", self.now_ms, serves=True),)
+        self.orchestrator_findings = (
+            OrchestratorFinding(kind, "Container web-2", self.now_ms, serves=True),
+        )
         self.run(20)
 
     def _status(self) -> FleetStatus:
         return FleetStatus(
             tuple(
-                replace(it, replicas=self.replicas, complaints=self.complaints)
+                replace(it, replicas=self.replicas, findings=self.orchestrator_findings)
                 if it.name == WEB
                 else it
                 for it in super()._status().services
@@ -75,11 +77,11 @@ def test_wrong_plans_are_rejected() -> None:
     site.halt_second()
     right = site.actions[0]
     assert isinstance(right, RestartReplica)
-    view = IncidentView(site.incidents[0], site.council, site.windows[0], None, site.now_ms)
+    view = IncidentView(site.incidents[0], site.state_machine, site.windows[0], None, site.now_ms)
     wrong = (
         replace(right, replica=FIRST.ref),
         replace(right, replica=replace(HALTED.ref, started_ms=1)),
-        DrainReplica(WEB, right.replica, right.generation),
+        DrainReplica(WEB, right.replica, right.process_instance),
     )
 
     verdicts = [

@@ -32,22 +32,22 @@ class SpoiltLink(SimulatedShop):
 
     spoilt = ("", "")
 
-    def two_ways(self) -> None:
+    def add_standby_routes(self) -> None:
         for name, status in self.status.items():
-            ways = tuple(
+            routes = tuple(
                 RuntimeParameter(
                     RuntimeParameterKind.ROUTE, "first", ("standby",), about=call.caller
                 )
                 for call in SHOP.call
                 if call.callee == name and SHOP.spec(call.caller) is not None
             )
-            self.status[name] = replace(status, dials=(*status.dials, *ways))
+            self.status[name] = replace(status, parameters=(*status.parameters, *routes))
 
     def _call(self, caller: str, callee: ServiceName, only: str = "") -> tuple[bool, int]:
         if (caller, callee) != self.spoilt:
             return super()._call(caller, callee, only)
         counters = self.links[caller, callee]
-        counters.asked_bytes += 120
+        counters.request_bytes += 120
         if self.protocol[caller, callee] == "http":
             counters.requests += 1
             counters.errors += 1
@@ -57,7 +57,7 @@ class SpoiltLink(SimulatedShop):
 
 def seen(caller: str, callee: ServiceName) -> tuple[SlidingWindow, int]:
     stream, window = SpoiltLink(seed=5), SlidingWindow(SHOP)
-    stream.two_ways()
+    stream.add_standby_routes()
     stream.live(60, window)
     stream.spoilt = (caller, callee)
     stream.live(6, window)
@@ -86,19 +86,27 @@ def test_a_caller_that_cannot_get_through_is_switched_to_the_other_route(
     assert plan.undo == (
         SetParameter(callee, RuntimeParameterKind.ROUTE, "standby", "first", caller),
     )
-    for brain in (repair_planning, communication):
-        assert brain.assess(window, SHOP, plan, now_ms).verdict is AssessmentVerdict.ACCEPT, brain
+    for role in (repair_planning, communication):
+        assert role.assess(window, SHOP, plan, now_ms).verdict is AssessmentVerdict.ACCEPT, role
 
 
 def test_a_healthy_route_is_not_changed() -> None:
     window, now_ms = seen(ORDERS, PAYMENTS)
-    well, well_ms = seen("", PAYMENTS)
+    healthy_window, healthy_ms = seen("", PAYMENTS)
     claims = (unreachable(PAYMENTS, ORDERS),)
     plan = repair_planning.plan(claims, window, SHOP, now_ms, now_ms + 9_000, frozenset())
 
     assert plan is not None
-    assert repair_planning.assess(well, SHOP, plan, well_ms).verdict is AssessmentVerdict.REJECT
-    assert repair_planning.plan(claims, well, SHOP, well_ms, well_ms + 9_000, frozenset()) is None
+    assert (
+        repair_planning.assess(healthy_window, SHOP, plan, healthy_ms).verdict
+        is AssessmentVerdict.REJECT
+    )
+    assert (
+        repair_planning.plan(
+            claims, healthy_window, SHOP, healthy_ms, healthy_ms + 9_000, frozenset()
+        )
+        is None
+    )
 
 
 def test_a_few_failures_do_not_mark_a_route_as_degraded() -> None:
@@ -118,9 +126,9 @@ def sought(
     until_ms = stream.now_ms + 9_000
     plan = repair_planning.plan(found, window, SHOP, stream.now_ms, until_ms, frozenset())
     if plan is not None:
-        for brain in (communication, detection, diagnosis_role, prediction, repair_planning):
-            verdict = brain.assess(window, SHOP, plan, stream.now_ms).verdict
-            assert verdict is AssessmentVerdict.ACCEPT, brain
+        for role in (communication, detection, diagnosis_role, prediction, repair_planning):
+            verdict = role.assess(window, SHOP, plan, stream.now_ms).verdict
+            assert verdict is AssessmentVerdict.ACCEPT, role
     return found[0], plan
 
 
@@ -131,11 +139,11 @@ def test_more_customers_lead_to_scaling_and_retry_storms_to_load_shedding(
     stream, window = SimulatedShop(seed=5), SlidingWindow(SHOP)
     status = stream.status[PAYMENTS]
     runs = RuntimeParameter(RuntimeParameterKind.REPLICAS, "1", ("2",))
-    stream.status[PAYMENTS] = replace(status, dials=(*status.dials, runs))
+    stream.status[PAYMENTS] = replace(status, parameters=(*status.parameters, runs))
     if asks_again:
         stream.status[ORDERS] = replace(
             stream.status[ORDERS],
-            dials=(RuntimeParameter(RuntimeParameterKind.RETRIES, "3", ("0",)),),
+            parameters=(RuntimeParameter(RuntimeParameterKind.RETRIES, "3", ("0",)),),
         )
     stream.live(60, window)
     stream.harm["payments"] = ServiceImpairment(flooded=True)
@@ -146,7 +154,7 @@ def test_more_customers_lead_to_scaling_and_retry_storms_to_load_shedding(
     assert plan is not None
     (action,) = plan.actions
     assert isinstance(action, SetParameter)
-    assert action.knob is (
+    assert action.parameter is (
         RuntimeParameterKind.ADMITTED if asks_again else RuntimeParameterKind.REPLICAS
     )
     assert action.lapses_s > 0
@@ -156,8 +164,8 @@ def test_the_one_unresponsive_replica_is_taken_out_of_rotation() -> None:
     stream, window = SimulatedShop(seed=5), SlidingWindow(SHOP)
     stream.live(60, window)
     status = stream.status[PAYMENTS]
-    ill = RuntimeParameter(RuntimeParameterKind.INSTANCE, "in", ("out",), about="2")
-    stream.status[PAYMENTS] = replace(status, dials=(*status.dials, ill))
+    instance_parameter = RuntimeParameter(RuntimeParameterKind.INSTANCE, "in", ("out",), about="2")
+    stream.status[PAYMENTS] = replace(status, parameters=(*status.parameters, instance_parameter))
     stream.harm["payments"] = ServiceImpairment(error_share=0.5)
 
     claim, plan = sought(stream, window)

@@ -40,7 +40,7 @@ def test_a_stuck_deployment_after_scaling_opens_an_incident(
     site = scaled(monkeypatch, back=True)
     site.run(32, of_docker([created("d", site.now_ms)]), failing=True)
 
-    assert site.harness.council.open_incidents
+    assert site.harness.state_machine.open_incidents
 
 
 def test_repeated_restarts_do_not_hide_an_outage() -> None:
@@ -48,7 +48,7 @@ def test_repeated_restarts_do_not_hide_an_outage() -> None:
     for _ in range(3):
         site.run(20, site.restarted(), failing=True)
 
-    assert site.harness.council.open_incidents
+    assert site.harness.state_machine.open_incidents
 
 
 def test_removing_a_replica_is_no_restart() -> None:

@@ -18,9 +18,9 @@ from engine.outputs.notify.engine_status import UnreachableNode
 from engine.server.nodes.absences import unexplained
 from tests.unit.agents.checked_site import DB, FLEET, REDIS, WEB, Site
 
-PLACES = {WEB: "app", DB: "db", REDIS: "db"}
+NODE_BY_SERVICE = {WEB: "app", DB: "db", REDIS: "db"}
 HOSTS = replace(
-    FLEET, service=tuple(replace(it, place=PLACES.get(it.name, "")) for it in FLEET.service)
+    FLEET, service=tuple(replace(it, node=NODE_BY_SERVICE.get(it.name, "")) for it in FLEET.service)
 )
 
 
@@ -50,10 +50,10 @@ class Hosts(Site):
             self.run(1)
 
     def only_cause(self):
-        (incident,) = self.council.open_incidents
-        cause = incident_cause(self.council, incident)
+        (incident,) = self.state_machine.open_incidents
+        cause = incident_cause(self.state_machine, incident)
         assert (incident.status, cause.status) == (
-            IncidentStatus.HANDED_OVER,
+            IncidentStatus.ESCALATED,
             CauseStatus.CONFIRMED,
         )
         assert not any(isinstance(it, PlanProposed) for it in self.submitted)
@@ -66,10 +66,10 @@ def test_a_dead_host_is_one_incident_without_a_restart_and_ends_when_it_is_back(
     site.pass_time(120)
     assert site.only_cause() == ("host.down", "db")
     silent = [UnreachableNode(it, site.cut_ms, ()) for it in ("db", "other")]
-    assert unexplained(silent, site.council, site.now_ms) == (silent[1],)
+    assert unexplained(silent, site.state_machine, site.now_ms) == (silent[1],)
     site.cut_ms, site.is_db_on, site.probe_failure = 0, True, ""
     site.pass_time(60)
-    assert not site.council.open_incidents
+    assert not site.state_machine.open_incidents
 
 
 def test_a_broken_path_is_the_cause_and_nothing_is_restarted():
@@ -83,7 +83,7 @@ def test_a_host_that_users_do_not_miss_opens_an_incident_only_after_a_minute():
     site = Hosts()
     site.cut_ms, site.is_db_on = site.now_ms, False
     site.pass_time(50)
-    assert not site.council.open_incidents
+    assert not site.state_machine.open_incidents
     site.pass_time(40)
     assert site.only_cause() == ("host.down", "db")
 

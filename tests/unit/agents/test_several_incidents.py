@@ -32,7 +32,7 @@ class ActingSwarm(Swarm):
     def act(self) -> list[str]:
         """Execute the currently certified plans and return the services acted on."""
         done = []
-        for incident in self.harness.council.open_incidents:
+        for incident in self.harness.state_machine.open_incidents:
             if incident.status is not IncidentStatus.CERTIFIED:
                 continue
             certificate = incident.attempt.certificate
@@ -44,29 +44,29 @@ class ActingSwarm(Swarm):
                 case RollBack(service, _, release):
                     self.stream.release(service, release)
             done.append(str(action.service))
-            run = self.stream.status[action.service].generation
+            process_instance = self.stream.status[action.service].process_instance
             name = certificate_digest(certificate.body)
-            self.harness.say(ACTUATOR, StepExecuted(name, 0, OutcomeKind.DONE, run))
+            self.harness.submit(ACTUATOR, StepExecuted(name, 0, OutcomeKind.DONE, process_instance))
         return done
 
-    def until_acted(self, within: int) -> list[str]:
-        for _ in range(within):
+    def until_acted(self, timeout_s: int) -> list[str]:
+        for _ in range(timeout_s):
             self.live(1)
             if done := self.act():
                 return done
-        raise AssertionError(f"nothing was done: {self.harness.council.open_incidents}")
+        raise AssertionError(f"nothing was done: {self.harness.state_machine.open_incidents}")
 
-    def until_all_closed(self, within: int) -> None:
-        for _ in range(within):
+    def until_all_closed(self, timeout_s: int) -> None:
+        for _ in range(timeout_s):
             self.live(1)
             self.act()
-            if not self.harness.council.open_incidents:
+            if not self.harness.state_machine.open_incidents:
                 return
-        raise AssertionError(f"still open: {self.harness.council.open_incidents}")
+        raise AssertionError(f"still open: {self.harness.state_machine.open_incidents}")
 
     @property
     def incidents(self) -> list[IncidentLifecycleState]:
-        return list(self.harness.council.incidents.values())
+        return list(self.harness.state_machine.incidents.values())
 
 
 @pytest.mark.parametrize("second", [CATALOG, REDIS])
@@ -106,7 +106,7 @@ def test_an_escalated_incident_does_not_prevent_another_from_opening() -> None:
         window.add(AlertObservation(swarm.stream.now_ms, CATALOG, "a", firing=True))
     swarm.live(5)
     (first,) = swarm.incidents
-    first.status = IncidentStatus.HANDED_OVER
+    first.status = IncidentStatus.ESCALATED
 
     for window in swarm.windows.values():
         window.add(AlertObservation(swarm.stream.now_ms, PAYMENTS, "b", firing=True))

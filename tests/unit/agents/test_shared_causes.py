@@ -26,7 +26,7 @@ class DockerSite(Site):
     def _status(self) -> FleetStatus:
         services = super()._status().services
         return FleetStatus(
-            tuple(replace(it, complaints=self.looks[it.name].complaints) for it in services)
+            tuple(replace(it, findings=self.observed_states[it.name].findings) for it in services)
         )
 
 
@@ -38,31 +38,33 @@ def failing(name: str, now_ms: int) -> DockerContainer:
 
 def with_replicas(service: str = SHOP) -> Site:
     site = DockerSite(has_health_check=False)
-    site.looks[service] = of_docker([A, B])
+    site.observed_states[service] = of_docker([A, B])
     site.run(130, 200)
     return site
 
 
 def statuses(site: Site) -> list[IncidentStatus]:
-    return [it.status for it in site.harness.council.incidents.values()]
+    return [it.status for it in site.harness.state_machine.incidents.values()]
 
 
 @pytest.mark.parametrize("is_marked", [True, False])
 def test_replicas_that_fail_together_are_escalated_not_restarted(is_marked: bool) -> None:
     site = with_replicas()
     second = (unhealthy if is_marked else failing)("b", site.now_ms - 9_000)
-    site.looks[SHOP] = of_docker([unhealthy("a", site.now_ms), second], passed="ab")
+    site.observed_states[SHOP] = of_docker([unhealthy("a", site.now_ms), second], passed="ab")
     site.run(45, 504)
 
-    assert (statuses(site), site.plans) == ([IncidentStatus.HANDED_OVER], [])
-    diagnosis = site.harness.council.open_incidents[0].last_diagnosis
+    assert (statuses(site), site.plans) == ([IncidentStatus.ESCALATED], [])
+    diagnosis = site.harness.state_machine.open_incidents[0].last_diagnosis
     assert diagnosis is not None
     assert "all other replicas" in diagnosis.hypotheses[0].evidence[0].template
 
 
 def test_replicas_without_dependencies_share_no_cause() -> None:
     site = with_replicas(REDIS)
-    site.looks[REDIS] = of_docker([unhealthy(it, site.now_ms) for it in "ab"], passed="ab")
+    site.observed_states[REDIS] = of_docker(
+        [unhealthy(it, site.now_ms) for it in "ab"], passed="ab"
+    )
     site.run(1, 200)
 
     found = current_findings(site.windows[0], REDIS, site.now_ms)
@@ -84,7 +86,7 @@ def after_an_outage() -> Site:
     began_ms = site.now_ms
     site.run(44, 504)
     site.run(3, 200)
-    site.looks[SHOP] = of_docker([unhealthy("a", began_ms), B], passed="ab")
+    site.observed_states[SHOP] = of_docker([unhealthy("a", began_ms), B], passed="ab")
     site.run(28, 200)
     return site
 
@@ -93,7 +95,7 @@ def test_a_stale_unhealthy_mark_leads_to_no_restart() -> None:
     site = after_an_outage()
 
     assert (len(statuses(site)), site.plans) == (1, [])
-    assert not site.harness.council.open_incidents
+    assert not site.harness.state_machine.open_incidents
 
 
 def test_a_replica_that_stays_unhealthy_after_an_outage_is_restarted() -> None:
@@ -113,11 +115,11 @@ def test_lines_from_before_a_dependency_came_back_are_no_fault(goes_on: bool) ->
             site.run(1, status)
             window.add(LogObservation(site.now_ms, PROXY, "critical", "backend has no server", 1))
 
-    site.looks[SHOP] = replace(
-        site.looks[SHOP], alive=False, exit="code 1", phase=OrchestratorPhase.RETRYING
+    site.observed_states[SHOP] = replace(
+        site.observed_states[SHOP], alive=False, exit="code 1", phase=OrchestratorPhase.RETRYING
     )
     log(40, 503)
-    site.looks[SHOP] = ObservedState(True, "again", 9, site.now_ms, restarts=1)
+    site.observed_states[SHOP] = ObservedState(True, "again", 9, site.now_ms, restarts=1)
     log(2, 503)
     if goes_on:
         log(18, 200)

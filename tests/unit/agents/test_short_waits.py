@@ -117,7 +117,7 @@ def test_the_queue_of_a_starting_service_is_not_probed_out_of_turn() -> None:
 def test_any_agent_reports_its_own_failed_probes_at_once() -> None:
     site = Site()
     window = site.windows[AGENTS.index(RESOLUTION)]
-    planner = AgentPlanner(RESOLUTION, signer_of(RESOLUTION), site.council, window, Memory())
+    planner = AgentPlanner(RESOLUTION, signer_of(RESOLUTION), site.state_machine, window, Memory())
     site.fail_users()
     for _ in range(6):
         site.now_ms += 1_000

@@ -22,7 +22,7 @@ def test_a_withdrawn_recovery_is_reported_again_without_a_delay(monkeypatch):
         "engine.agents.planning.planner.RESUBMIT_INTERVAL_MS", 1_000 * RESUBMIT_INTERVAL_MS
     )
     site = Site()
-    submit = site.harness.say
+    submit = site.harness.submit
 
     def lose_other_reports(agent, operation):
         is_lost = isinstance(operation, IncidentRecovered) and agent != AGENTS[0]
@@ -30,7 +30,7 @@ def test_a_withdrawn_recovery_is_reported_again_without_a_delay(monkeypatch):
 
     site.kill(WEB)
     restart_and_heal(site)
-    monkeypatch.setattr(site.harness, "say", lose_other_reports)
+    monkeypatch.setattr(site.harness, "submit", lose_other_reports)
     site.run(20)
     [incident] = site.incidents
     assert incident.attempt.recovered == {AGENTS[0]}
@@ -48,11 +48,15 @@ def test_the_claim_of_one_agent_does_not_hide_a_recovery():
     site.kill(WEB)
     run_until(restart_and_heal(site), IncidentStatus.RECOVERED)
     [recovered] = site.incidents
-    site.harness.say(AGENTS[0], IncidentOpened(site.council.next_key(WEB), recovered.anomalies))
+    site.harness.submit(
+        AGENTS[0], IncidentOpened(site.state_machine.next_key(WEB), recovered.anomalies)
+    )
     timelines = SimpleNamespace(closed_ms={recovered.key: site.now_ms})
 
     def shown(after_ms, failing=()):
-        return incident_to_show(site.council, timelines, site.now_ms + after_ms, failing).status
+        return incident_to_show(
+            site.state_machine, timelines, site.now_ms + after_ms, failing
+        ).status
 
     assert shown(1_000) is IncidentStatus.RECOVERED
     assert shown(1_000, failing={WEB}) is IncidentStatus.CLAIMED

@@ -15,8 +15,8 @@ def test_an_early_claim_is_confirmed_only_if_the_failures_outlast_a_restart() ->
     site.fail_users()
     site.run(3)
     failing = Anomaly(SignalId(PROXY, SignalKind.ERRORS, USERS), 1_000, 0, 2, 970)
-    key = site.council.next_key(site.council.manifest.objective.subject)
-    site.harness.say(AGENTS[0], IncidentOpened(key, (failing,)))
+    key = site.state_machine.next_key(site.state_machine.manifest.slo.subject)
+    site.harness.submit(AGENTS[0], IncidentOpened(key, (failing,)))
     site.run(20)
     assert {it.status for it in site.incidents} <= UNCONFIRMED
 

@@ -34,9 +34,9 @@ ORDERS = ServiceName("orders")
 
 def opened(harness: ClusterHarness) -> IncidentLifecycleState:
     """Open another incident with the same symptoms."""
-    key = harness.council.next_key("checkout")
-    harness.say(DETECTION, IncidentOpened(key, (ANOMALY,)))
-    return harness.council.incidents[key]
+    key = harness.state_machine.next_key("checkout")
+    harness.submit(DETECTION, IncidentOpened(key, (ANOMALY,)))
+    return harness.state_machine.incidents[key]
 
 
 def past(
@@ -60,7 +60,7 @@ def past(
 
 def test_a_second_similar_incident_is_diagnosed_with_more_confidence_and_gives_the_reason() -> None:
     harness = fixed_crash(probe=False)
-    first, second = weigh_by_history((ERRORS, CRASH), opened(harness), harness.council)
+    first, second = weigh_by_history((ERRORS, CRASH), opened(harness), harness.state_machine)
 
     assert (first.kind, second.kind) == (FaultKind.CRASH, FaultKind.ERRORS)
     assert first.probability_permille > 500 > 450 > second.probability_permille
@@ -74,11 +74,11 @@ def test_a_second_similar_incident_is_diagnosed_with_more_confidence_and_gives_t
 def test_agents_that_applied_the_same_log_have_the_same_history() -> None:
     harness = fixed_crash(probe=False)
     incident = opened(harness)
-    other = harness.new_council()
+    other = harness.new_state_machine()
     for ordered in harness.log:
         other.apply(*ordered)
 
-    here = weigh_by_history((ERRORS, CRASH), incident, harness.council)
+    here = weigh_by_history((ERRORS, CRASH), incident, harness.state_machine)
 
     assert here == weigh_by_history((ERRORS, CRASH), other.incidents[incident.key], other)
     assert here != (ERRORS, CRASH)
@@ -96,18 +96,20 @@ def test_agents_that_applied_the_same_log_have_the_same_history() -> None:
 )
 def test_dissimilar_or_unconfirmed_past_incidents_have_no_effect(unlike: IncidentSignature) -> None:
     harness = ClusterHarness()
-    harness.council.memory.append(unlike)
+    harness.state_machine.memory.append(unlike)
 
-    assert weigh_by_history((CRASH,), opened(harness), harness.council) == (CRASH,)
+    assert weigh_by_history((CRASH,), opened(harness), harness.state_machine) == (CRASH,)
 
 
 def test_history_of_another_service_in_the_same_position_weighs_less() -> None:
     sure = []
     for service in (PAYMENTS, CATALOG):
         harness = ClusterHarness()
-        harness.council.memory.append(past(service=service))
+        harness.state_machine.memory.append(past(service=service))
         sure.append(
-            weigh_by_history((CRASH,), opened(harness), harness.council)[0].probability_permille
+            weigh_by_history((CRASH,), opened(harness), harness.state_machine)[
+                0
+            ].probability_permille
         )
 
     assert sure[0] > sure[1] > CRASH.probability_permille
@@ -131,13 +133,15 @@ def test_even_false_history_at_most_doubles_the_observed_odds(
     memory: list[IncidentSignature], one: int, other: int
 ) -> None:
     harness = ClusterHarness()
-    harness.council.memory += memory
+    harness.state_machine.memory += memory
     given_ = (
         Hypothesis(PAYMENTS, FaultKind.CRASH, one, (SEEN,)),
         Hypothesis(ORDERS, FaultKind.ERRORS, other, (SEEN,)),
     )
 
-    found = {it.service: it for it in weigh_by_history(given_, opened(harness), harness.council)}
+    found = {
+        it.service: it for it in weigh_by_history(given_, opened(harness), harness.state_machine)
+    }
 
     assert set(found) == {PAYMENTS, ORDERS}, "a memory made up a suspect"
     now = (found[PAYMENTS].probability_permille, found[ORDERS].probability_permille)
@@ -149,11 +153,11 @@ def test_even_false_history_at_most_doubles_the_observed_odds(
 
 def test_a_thousand_false_past_incidents_do_not_outweigh_current_evidence() -> None:
     harness = ClusterHarness()
-    harness.council.memory += [past(n, ORDERS, FaultKind.ERRORS) for n in range(1_000)]
+    harness.state_machine.memory += [past(n, ORDERS, FaultKind.ERRORS) for n in range(1_000)]
     seen = Hypothesis(PAYMENTS, FaultKind.CRASH, 700, (SEEN,))
     remembered = Hypothesis(ORDERS, FaultKind.ERRORS, 300, (SEEN,))
 
-    first, second = weigh_by_history((seen, remembered), opened(harness), harness.council)
+    first, second = weigh_by_history((seen, remembered), opened(harness), harness.state_machine)
 
     assert (first.service, second.service) == (PAYMENTS, ORDERS)
 
@@ -164,15 +168,15 @@ def test_a_swarm_with_history_is_more_confident_than_one_without() -> None:
         swarm.live(60)
         for again in (False, True):
             if again and not remembers:
-                swarm.harness.council.memory.clear()
+                swarm.harness.state_machine.memory.clear()
             swarm.stream.harm["catalog"] = ServiceImpairment(hung=True)
             swarm.until_acted(25)
             swarm.until_all_closed(60)
             swarm.live(20)
         # An incident that resolves by itself soon after a repair has no diagnosis.
-        told = [it.last_diagnosis for it in swarm.incidents if it.last_diagnosis is not None]
-        assert len(told) == 2
-        return told[-1].hypotheses[0]
+        diagnoses = [it.last_diagnosis for it in swarm.incidents if it.last_diagnosis is not None]
+        assert len(diagnoses) == 2
+        return diagnoses[-1].hypotheses[0]
 
     remembered, forgot = second_diagnosis(remembers=True), second_diagnosis(remembers=False)
 

@@ -29,22 +29,24 @@ class CrashingFleet(Fleet):
             runs = (
                 ServiceStatus(name, name not in self.down, it) for name, it in self.runs.items()
             )
-            self.tell(StatusObservation(self.now_ms, FleetStatus(tuple(runs))))
-            for agent, (mind, _) in self.minds.items():
-                for operation in mind.step(Now(self.now_ms, self.now_ms)):
-                    self.harness.say(agent, operation)
+            self.report(StatusObservation(self.now_ms, FleetStatus(tuple(runs))))
+            for agent, (planner, _) in self.planners.items():
+                for operation in planner.step(Now(self.now_ms, self.now_ms)):
+                    self.harness.submit(agent, operation)
             self._restart_once()
 
     def _restart_once(self) -> None:
-        for incident in self.harness.council.open_incidents:
+        for incident in self.harness.state_machine.open_incidents:
             certificate = incident.attempt.certificate
             if certificate is not None and not self.has_restarted:
                 service = certificate.plan.actions[0].service
                 self.has_restarted = True
                 self.down.discard(service)
-                run = self.runs[service] = InstanceId(8, self.now_ms, "1")
+                process_instance = self.runs[service] = InstanceId(8, self.now_ms, "1")
                 digest = certificate_digest(certificate.body)
-                self.harness.say(ACTUATOR, StepExecuted(digest, 0, OutcomeKind.DONE, run))
+                self.harness.submit(
+                    ACTUATOR, StepExecuted(digest, 0, OutcomeKind.DONE, process_instance)
+                )
 
 
 def test_a_restart_that_worked_counts_although_an_unrelated_service_stays_down() -> None:
@@ -54,10 +56,10 @@ def test_a_restart_that_worked_counts_although_an_unrelated_service_stays_down()
     fleet.down = {CATALOG, PAYMENTS}
     fleet.run(180)
 
-    council = fleet.harness.council
-    first, second = council.incidents.values()
+    state_machine = fleet.harness.state_machine
+    first, second = state_machine.incidents.values()
     assert {it.signal.service for it in first.anomalies} == {CATALOG, PAYMENTS}
     assert first.status is IncidentStatus.RECOVERED
-    assert [it.helped for it in build_summary(first, council).deeds] == [True]
+    assert [it.helped for it in build_summary(first, state_machine).actions] == [True]
     assert {second.subject} == fleet.down
     assert not second.status.is_closed

@@ -51,26 +51,26 @@ def break_database(server):
 
 
 def causes(server):
-    found = (incident_cause(server.council, it) for it in server.incidents)
+    found = (incident_cause(server.state_machine, it) for it in server.incidents)
     return {it.service: it.status for it in found}
 
 
-@pytest.mark.parametrize("pause_s", [0, 12])
+@pytest.mark.parametrize("delay_s", [0, 12])
 @pytest.mark.parametrize("is_database_first", [True, False])
 @pytest.mark.parametrize("break_proxy", [break_logins, break_wiki])
 def test_a_stopped_database_and_an_unreadable_file_are_two_incidents(
-    server, break_proxy, is_database_first, pause_s
+    server, break_proxy, is_database_first, delay_s
 ):
     first, second = (break_database, break_proxy)[:: 1 if is_database_first else -1]
     first(server)
-    server.run(pause_s, step_s=3)
+    server.run(delay_s, step_s=3)
     second(server)
     server.run(60, step_s=3)
 
     assert causes(server) == dict.fromkeys((DB, PROXY), CauseStatus.CONFIRMED)
-    by_cause = {incident_cause(server.council, it).service: it for it in server.incidents}
+    by_cause = {incident_cause(server.state_machine, it).service: it for it in server.incidents}
     sites = {
-        name: failing_sites(build_summary(it, server.council).findings)
+        name: failing_sites(build_summary(it, server.state_machine).findings)
         for name, it in by_cause.items()
     }
     assert by_cause[PROXY].subject == PROXY
@@ -93,7 +93,7 @@ def test_a_file_that_both_sites_need_is_one_incident(server):
 
     assert causes(server) == {PROXY: CauseStatus.CONFIRMED}
     [incident] = server.incidents
-    assert failing_sites(build_summary(incident, server.council).findings) == sorted(both)
+    assert failing_sites(build_summary(incident, server.state_machine).findings) == sorted(both)
 
 
 def test_failures_that_outlast_a_site_belong_to_the_site_that_a_walk_found_broken(server):
@@ -105,7 +105,9 @@ def test_failures_that_outlast_a_site_belong_to_the_site_that_a_walk_found_broke
     del server.findings["shop.test"]
     server.run(90, step_s=3)
 
-    found = [(incident_cause(server.council, it).service, it.status) for it in server.incidents]
+    found = [
+        (incident_cause(server.state_machine, it).service, it.status) for it in server.incidents
+    ]
     assert [(name, it.is_closed) for name, it in found] == [(DB, True), (PROXY, False)]
 
 
@@ -124,4 +126,4 @@ def test_a_manual_start_gets_time_to_show_its_effect(server, has_helped):
         statuses.add(server.incidents[0].status)
 
     assert server.incidents[0].status.is_closed is has_helped
-    assert (IncidentStatus.HANDED_OVER in statuses) is not has_helped
+    assert (IncidentStatus.ESCALATED in statuses) is not has_helped

@@ -93,7 +93,9 @@ def fail(server, name, status, service=None, outage_of=""):
 
 
 def open_sites(server):
-    summaries = (build_summary(it, server.council) for it in server.council.open_incidents)
+    summaries = (
+        build_summary(it, server.state_machine) for it in server.state_machine.open_incidents
+    )
     return sorted(failing_sites(it.findings) for it in summaries)
 
 
@@ -105,7 +107,7 @@ def test_a_dead_database_is_one_incident_whose_headline_names_its_sites(server):
     server.run(25)
 
     [incident] = server.incidents
-    assert headline(build_summary(incident, server.council)).startswith(
+    assert headline(build_summary(incident, server.state_machine)).startswith(
         "admin.test and shop.test: db crashed"
     )
 
@@ -126,7 +128,7 @@ def test_a_forgotten_database_is_started_although_another_site_has_long_been_dow
 
 
 @pytest.mark.parametrize(
-    ("name", "pause_s", "started"),
+    ("name", "delay_s", "started"),
     [
         ("shop.test", 0, {DB}),
         ("shop.test", 120, set()),
@@ -135,10 +137,10 @@ def test_a_forgotten_database_is_started_although_another_site_has_long_been_dow
     ],
 )
 def test_a_stopped_database_is_started_only_for_a_site_that_it_took_down(
-    server, name, pause_s, started
+    server, name, delay_s, started
 ):
     stop(server, DB)
-    server.run(pause_s, step_s=12)
+    server.run(delay_s, step_s=12)
     fail(server, name, 500)
     server.run(60, step_s=3)
 
@@ -208,11 +210,11 @@ def test_a_dead_proxy_is_one_incident(server):
     assert open_sites(server) == [sorted(BACKENDS)]
 
 
-@pytest.mark.parametrize("pause_s", [0, 20, 60])
+@pytest.mark.parametrize("delay_s", [0, 20, 60])
 @pytest.mark.parametrize(("first", "status"), [("shop.test", 500), ("files.test", 403)])
-def test_two_causes_are_two_incidents_that_end_separately(server, pause_s, first, status):
+def test_two_causes_are_two_incidents_that_end_separately(server, delay_s, first, status):
     fail(server, first, status)
-    server.run(pause_s)
+    server.run(delay_s)
     fail(server, "wiki.test", 500)
     server.run(40)
     assert open_sites(server) == [[first], ["wiki.test"]]
@@ -243,7 +245,7 @@ def test_sites_that_are_reported_together_each_get_the_incident_with_their_name(
     fail(server, "admin.test", 500, WEB, outage_of="admin.test")
     server.run(40)
 
-    summaries = (build_summary(it, server.council) for it in server.incidents)
+    summaries = (build_summary(it, server.state_machine) for it in server.incidents)
     assert {it.subject: failing_sites(it.findings) for it in summaries} == {
         WEB: ["shop.test"],
         "site:admin.test": ["admin.test"],
@@ -257,10 +259,10 @@ def test_a_mute_silences_only_its_sites_incident_at_a_shared_backend(server, mut
     fail(server, "admin.test", 500, WEB, outage_of="admin.test")
     server.run(30)
     target = MuteKind.SITE.target(muted)
-    server.harness.say(OPERATOR, MuteStarted(server.harness.command(), target, 0))
+    server.harness.submit(OPERATOR, MuteStarted(server.harness.command(), target, 0))
     server.run(2)
 
-    mutes = MuteFilter(server.council, server.windows[0], server.now_ms)
+    mutes = MuteFilter(server.state_machine, server.windows[0], server.now_ms)
     expected = [target if it == muted else "" for it in ("shop.test", "admin.test")]
     assert [mutes.of_incident(it) for it in server.incidents] == expected
 
@@ -268,7 +270,7 @@ def test_a_mute_silences_only_its_sites_incident_at_a_shared_backend(server, mut
 def start_maintenance(server):
     """Take ``web`` out of service, so that its two sites are down."""
     until_ms = 2 * server.now_ms
-    server.harness.say(OPERATOR, MaintenanceStarted(server.harness.command(), (WEB,), until_ms))
+    server.harness.submit(OPERATOR, MaintenanceStarted(server.harness.command(), (WEB,), until_ms))
     fail(server, "shop.test", 500)
     fail(server, "admin.test", 500, WEB, outage_of="admin.test")
     server.run(20)
@@ -285,7 +287,7 @@ def test_maintenance_of_one_backend_hides_no_other_sites_outage(server, name, st
 
     fail(server, name, status)
     server.run(40)
-    paging = (it for it in server.incidents if server.council.worked_on(it) is None)
+    paging = (it for it in server.incidents if server.state_machine.worked_on(it) is None)
     assert [it.subject for it in paging] == [BACKENDS[name]]
 
 
@@ -303,7 +305,7 @@ def test_an_incident_without_citations_does_not_show_the_site_of_another(server)
     fail(server, "admin.test", 500, WEB, outage_of="admin.test")
     server.run(30)
     later = server.incidents[-1]
-    server.council.cases[later.key].sources.clear()
+    server.state_machine.cases[later.key].sources.clear()
     later.status = IncidentStatus.OPEN
 
     assert open_sites(server) == [["admin.test"], ["shop.test"]]
@@ -369,9 +371,11 @@ def blamed_sites(server, seconds):
     shown = set()
     for _ in range(seconds):
         server.run(1)
-        for it in server.council.open_incidents:
-            shown |= {(site, it.key) for site in failing_sites(findings_of(it, server.council))}
-    return {(site, *causes_of(server.council.incidents[key])) for site, key in shown}
+        for it in server.state_machine.open_incidents:
+            shown |= {
+                (site, it.key) for site in failing_sites(findings_of(it, server.state_machine))
+            }
+    return {(site, *causes_of(server.state_machine.incidents[key])) for site, key in shown}
 
 
 @pytest.mark.parametrize("probe_delay_s", [0, 9])
@@ -401,12 +405,14 @@ def test_a_site_that_joins_an_incident_later_is_named(server):
 def test_a_headline_omits_a_site_that_does_not_lead_to_the_blamed_service(server):
     fail(server, "wiki.test", 500)
     server.run(20)
-    earlier = findings_of(server.incidents[0], server.council)
+    earlier = findings_of(server.incidents[0], server.state_machine)
     server.kill(WORKER)
     fail(server, "admin.test", 502)
     server.run(30)
 
-    summary = build_summary(server.incidents[1], server.council, SummaryContext(findings=earlier))
+    summary = build_summary(
+        server.incidents[1], server.state_machine, SummaryContext(findings=earlier)
+    )
     assert headline(summary).startswith("admin.test: worker crashed")
 
 
@@ -426,7 +432,7 @@ def test_the_failed_probe_of_one_site_is_no_new_failure_in_the_incident_of_anoth
     fail(server, "wiki.test", 500)
     server.run(30)
 
-    wiki, machine = server.incidents[1], server.council
+    wiki, machine = server.incidents[1], server.state_machine
     failures = current_failures(
         wiki, machine, server.windows[0], build_summary(wiki, machine), 0, server.now_ms, None
     )
@@ -437,13 +443,15 @@ def test_a_share_after_a_host_name_does_not_pass_for_that_sites_share(server):
     server.kill(WEB)
     fail(server, "shop.test", 502)
     server.run(20)
-    felt = UserImpact(EXTERNAL_CALLER, 200, failed=20, asked=100, is_counted=True)
-    summary = build_summary(server.incidents[0], server.council, SummaryContext(felt=felt))
+    impact = UserImpact(EXTERNAL_CALLER, 200, failed=20, requests=100, is_counted=True)
+    summary = build_summary(
+        server.incidents[0], server.state_machine, SummaryContext(user_impact=impact)
+    )
 
     assert headline(summary).startswith("shop.test: 20% of all monitored requests fail: web")
     assert describe_losses(summary) == "20 of 100 monitored requests failed (20%)"
     assert headline(replace(summary, findings=())).startswith("20% of user requests fail")
-    total = replace(summary, felt=replace(felt, permille=1_000))
+    total = replace(summary, user_impact=replace(impact, permille=1_000))
     assert headline(total).startswith("shop.test: nearly 100% of user requests fail")
 
 
@@ -501,8 +509,8 @@ def test_the_refused_login_of_a_start_script_does_not_replace_a_confirmed_stop(s
             server.heal()
         server.run(2, step_s=1 if second < 12 else 2)
         [incident] = server.incidents
-        assert incident.status is not IncidentStatus.HANDED_OVER
-        assert "db was stopped" in headline(build_summary(incident, server.council))
+        assert incident.status is not IncidentStatus.ESCALATED
+        assert "db was stopped" in headline(build_summary(incident, server.state_machine))
         assert find_cause_line(server.windows[0], DB, server.now_ms) is None
     assert incident.status.is_closed
 
@@ -531,7 +539,7 @@ def test_failed_visits_belong_to_a_stopped_database_only_if_their_site_uses_it(
     server.find(ERRORS, BACKENDS[name], site=name, value=1_000)
     server.run(45, step_s=3)
 
-    summaries = [build_summary(it, server.council) for it in server.incidents]
+    summaries = [build_summary(it, server.state_machine) for it in server.incidents]
     assert [{it.service for it in each.findings} for each in summaries] == expected
 
     server.restart(DB)
@@ -554,7 +562,7 @@ def test_the_symptom_of_a_stopped_database_is_its_site_although_another_failed_f
     server.findings = dict(reversed(server.findings.items()))
     server.run(75, step_s=3)
 
-    summaries = [build_summary(it, server.council) for it in server.incidents]
+    summaries = [build_summary(it, server.state_machine) for it in server.incidents]
     assert [it.findings[0].service for it in summaries if "db was" in headline(it)] == [WEB]
     assert WIKI in {it.service for each in summaries for it in each.findings}
 

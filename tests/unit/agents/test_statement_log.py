@@ -18,14 +18,14 @@ def answer(number: int, verdict: AssessmentVerdict = AssessmentVerdict.ACCEPT) -
     )
 
 
-def say(path: Path, count: int, first: int = 0) -> None:
+def record_statements(path: Path, count: int, first: int = 0) -> None:
     spoken = StatementFile(path)
     for number in range(first, first + count):
         spoken.remember(f"answer {number}", answer(number))
     spoken.close()
 
 
-def said(path: Path, count: int) -> list[bool]:
+def recorded_flags(path: Path, count: int) -> list[bool]:
     spoken = StatementFile(path)
     known = [spoken.recall(f"answer {number}") == answer(number) for number in range(count)]
     spoken.close()
@@ -33,13 +33,13 @@ def said(path: Path, count: int) -> list[bool]:
 
 
 def test_statements_are_recalled_after_a_restart(tmp_path: Path) -> None:
-    say(tmp_path / "spoken", 3)
+    record_statements(tmp_path / "spoken", 3)
 
-    assert said(tmp_path / "spoken", 4) == [True, True, True, False]
+    assert recorded_flags(tmp_path / "spoken", 4) == [True, True, True, False]
 
 
 def test_a_second_different_answer_is_refused_also_after_a_restart(tmp_path: Path) -> None:
-    say(tmp_path / "spoken", 1)
+    record_statements(tmp_path / "spoken", 1)
     spoken = StatementFile(tmp_path / "spoken")
 
     with pytest.raises(ValueError, match="a different vote is already recorded"):
@@ -48,7 +48,7 @@ def test_a_second_different_answer_is_refused_also_after_a_restart(tmp_path: Pat
     assert spoken.recall("answer 0") == answer(0)
     spoken.remember("answer 0", answer(0))
     spoken.close()
-    assert said(tmp_path / "spoken", 1) == [True]
+    assert recorded_flags(tmp_path / "spoken", 1) == [True]
 
 
 @given(st.data())
@@ -56,23 +56,23 @@ def test_a_torn_last_record_is_discarded_and_the_next_one_is_intact(
     tmp_path_factory: pytest.TempPathFactory, data: st.DataObject
 ) -> None:
     path = tmp_path_factory.mktemp("torn") / "spoken"
-    say(path, 2)
+    record_statements(path, 2)
     whole = path.stat().st_size
-    say(path, 1, first=2)
+    record_statements(path, 1, first=2)
     kept = data.draw(st.integers(whole, path.stat().st_size - 1))
     path.write_bytes(path.read_bytes()[:kept])
 
-    say(path, 1, first=3)
+    record_statements(path, 1, first=3)
 
-    assert said(path, 4) == [True, True, False, True]
+    assert recorded_flags(path, 4) == [True, True, False, True]
 
 
 def test_trailing_zeros_left_by_the_file_system_are_ignored(tmp_path: Path) -> None:
     path = tmp_path / "spoken"
-    say(path, 2)
+    record_statements(path, 2)
     path.write_bytes(path.read_bytes() + bytes(300))
 
-    assert said(path, 3) == [True, True, False]
+    assert recorded_flags(path, 3) == [True, True, False]
 
 
 @given(st.data())
@@ -80,12 +80,12 @@ def test_damage_before_the_last_record_is_found_wherever_it_is(
     tmp_path_factory: pytest.TempPathFactory, data: st.DataObject
 ) -> None:
     path = tmp_path_factory.mktemp("damaged") / "spoken"
-    say(path, 2)
+    record_statements(path, 2)
     end = path.stat().st_size
-    say(path, 1, first=2)
+    record_statements(path, 1, first=2)
     content = bytearray(path.read_bytes())
-    place = data.draw(st.integers(0, end - 1))
-    content[place] ^= data.draw(st.integers(1, 255))
+    offset = data.draw(st.integers(0, end - 1))
+    content[offset] ^= data.draw(st.integers(1, 255))
     path.write_bytes(content)
 
     with pytest.raises(Malformed, match=r"could cast a conflicting one. Give it a new key"):
@@ -94,18 +94,18 @@ def test_damage_before_the_last_record_is_found_wherever_it_is(
 
 def test_memory_and_file_are_bounded(tmp_path: Path) -> None:
     path = tmp_path / "spoken"
-    say(path, 1)
+    record_statements(path, 1)
     one = path.stat().st_size
     record = path.read_bytes()
     path.write_bytes(record * (3 * MAX_KEPT))
-    say(path, MAX_KEPT + 10, first=1)
+    record_statements(path, MAX_KEPT + 10, first=1)
 
-    assert said(path, MAX_KEPT + 11)[11:] == [True] * MAX_KEPT
+    assert recorded_flags(path, MAX_KEPT + 11)[11:] == [True] * MAX_KEPT
     assert path.stat().st_size < (MAX_KEPT + 1) * (one + 10)
 
 
 def test_only_the_owner_can_read_the_file(tmp_path: Path) -> None:
-    say(tmp_path / "spoken", 1)
+    record_statements(tmp_path / "spoken", 1)
 
     assert (tmp_path / "spoken").stat().st_mode & 0o077 == 0
 
@@ -114,7 +114,7 @@ def test_a_statement_that_fails_on_a_full_disk_is_not_recorded_and_can_be_retrie
     tmp_path: Path,
 ) -> None:
     path = tmp_path / "spoken"
-    say(path, 2)
+    record_statements(path, 2)
     spoken = StatementFile(path)
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (path.stat().st_size + 5, limits[1]))
@@ -128,4 +128,4 @@ def test_a_statement_that_fails_on_a_full_disk_is_not_recorded_and_can_be_retrie
     spoken.remember("answer 3", answer(3))
     spoken.close()
 
-    assert said(path, 4) == [True, True, False, True]
+    assert recorded_flags(path, 4) == [True, True, False, True]

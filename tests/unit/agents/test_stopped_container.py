@@ -11,7 +11,7 @@ from engine.integrations.docker.state import parse_exit_events, state_from_docke
 from engine.observe.checks.sites.catalogue import SITE_DOWN
 from engine.outputs.summary.builder import build_summary
 from engine.outputs.summary.formatting import headline
-from engine.reports.incidents.views.situation import troubles
+from engine.reports.incidents.views.situation import open_problems
 from tests.unit.agents.checked_site import CHECKS, DB, WEB
 from tests.unit.agents.test_site_outages import fail, server_with
 from tests.unit.remediation.orchestrators.test_docker_state import ID, container
@@ -45,6 +45,6 @@ def test_a_database_left_stopped_is_called_stopped_and_started(events, code, sta
 
     [incident] = server.incidents
     assert {(type(it), it.service) for it in server.actions} == {(StartService, DB)}
-    assert "db was stopped" in headline(build_summary(incident, server.council))
-    [problem], _ = troubles(server.council, server.windows[0], {}, now_ms=server.now_ms)
+    assert "db was stopped" in headline(build_summary(incident, server.state_machine))
+    [problem], _ = open_problems(server.state_machine, server.windows[0], {}, now_ms=server.now_ms)
     assert problem.fault.endswith(" stopped"), "a stop is not a recurrence of a crash"

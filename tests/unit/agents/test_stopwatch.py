@@ -11,7 +11,7 @@ def test_a_wait_does_not_reset_the_age_of_an_incident_that_was_first_seen_in_tha
     (incident,), later = site.incidents, Now(81_000, 80_000)
 
     stopwatch.entered(incident, Now(1_000, 0))
-    stopwatch.begin_anew(incident, later)
+    stopwatch.restart(incident, later)
 
     assert stopwatch.waited_ms(incident, later) == 0
     assert stopwatch.open_for_ms(incident, later) == 80_000

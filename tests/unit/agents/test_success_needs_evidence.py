@@ -41,7 +41,7 @@ from engine.outputs.notify.message import NotificationMessage
 from engine.reports.incidents.postmortem.listing import row_of
 from engine.reports.incidents.postmortem.wording import describe_status
 from engine.reports.incidents.views.alarms import escalation_alarms
-from engine.reports.incidents.views.situation import closed_incident_summaries, troubles
+from engine.reports.incidents.views.situation import closed_incident_summaries, open_problems
 from engine.stream.labels import status_label
 from tests.cluster_harness import AGENTS
 from tests.unit.agents.checked_site import DB, ERRORS, FLEET, PROXY, WEB, WORKER, Site
@@ -73,13 +73,13 @@ def plan_for_approval(site: Site) -> RemediationPlan:
 
 
 def effect(site: Site) -> FixEffect:
-    return fix_effect(site.incidents[0], site.incidents[0].attempts[0], site.council)
+    return fix_effect(site.incidents[0], site.incidents[0].attempts[0], site.state_machine)
 
 
 def notification(site: Site, grouper: NotificationGrouper) -> NotificationMessage:
-    problems, _ = troubles(site.council, site.windows[0], {}, now_ms=site.now_ms)
-    ended = closed_incident_summaries(site.council)
-    status = EngineStatusReport(site.now_ms, "site", "00", 0, troubles=problems, ended=ended)
+    problems, _ = open_problems(site.state_machine, site.windows[0], {}, now_ms=site.now_ms)
+    ended = closed_incident_summaries(site.state_machine)
+    status = EngineStatusReport(site.now_ms, "site", "00", 0, problems=problems, ended=ended)
     return grouper.step(status, (), site.now_ms)[-1]
 
 
@@ -99,15 +99,15 @@ def test_without_requests_an_incident_closes_as_unverified_and_never_pages() -> 
         assert not notification(site, grouper).stage.is_urgent
     assert notification(site, grouper).state == "Closed, recovery not verified"
     assert effect(site) is FixEffect.UNVERIFIED
-    assert not site.council.probation
-    row = row_of(site.incidents[0], 1, site.now_ms, council=site.council)
+    assert not site.state_machine.probation
+    row = row_of(site.incidents[0], 1, site.now_ms, state_machine=site.state_machine)
     assert (row.status, row.is_unverified) == ("recovered", True)
     assert status_label(row.shown_status) == "closed, not verified"
     assert describe_status(row.shown_status) == "Closed, recovery not verified"
 
 
 def is_unverified(site: Site) -> bool:
-    (ended,) = closed_incident_summaries(site.council)
+    (ended,) = closed_incident_summaries(site.state_machine)
     return ended.is_unverified
 
 
@@ -136,7 +136,7 @@ def test_a_site_that_comes_back_is_such_a_success_for_its_own_service(recovered)
 class ScriptedDetector(LiveDetector):
     anomalies: tuple[ActiveAnomaly, ...] = ()
 
-    def standing(self, now_s: float) -> tuple[ActiveAnomaly, ...]:
+    def active_anomalies(self, now_s: float) -> tuple[ActiveAnomaly, ...]:
         return tuple(it for it in self.anomalies if it.since_s <= now_s)
 
 
@@ -152,7 +152,7 @@ def test_a_metric_anomaly_that_expires_has_not_recovered(minutes: int) -> None:
     site.run(900, step_s=4)
     (incident,) = site.incidents
     assert incident.status.is_closed is (minutes == 5)
-    assert has_recovery_status(site.council, incident.key, RecoveryStatus.UNACCEPTED) is (
+    assert has_recovery_status(site.state_machine, incident.key, RecoveryStatus.UNACCEPTED) is (
         minutes == 30
     )
 
@@ -172,7 +172,7 @@ def test_a_late_request_that_fails_ends_the_wait() -> None:
     site.run(120, step_s=4)
     site.failing_per_s = 1
     site.find(ERRORS, WEB, value=500, limit=9)
-    run_until(site, IncidentStatus.HANDED_OVER, 60)
+    run_until(site, IncidentStatus.ESCALATED, 60)
     assert effect(site) is FixEffect.NO_RECOVERY
 
 
@@ -198,8 +198,8 @@ def test_calls_that_failed_and_then_stopped_are_no_recovery() -> None:
 def test_an_agent_withdraws_its_recovery_report_when_the_failure_is_back() -> None:
     site = Site()
     site.fail_users()
-    run_until(site, IncidentStatus.HANDED_OVER)
-    site.council.cases[site.incidents[0].key].sources.clear()
+    run_until(site, IncidentStatus.ESCALATED)
+    site.state_machine.cases[site.incidents[0].key].sources.clear()
     site.harness.recover(*AGENTS[:2])
     assert site.incidents[0].attempt.recovered
     site.run(2)
@@ -212,14 +212,14 @@ def test_a_fix_earns_trust_only_after_it_has_lasted() -> None:
     plan = plan_for_approval(site)
     site.harness.approve()
     restart_and_heal(site).run(840, step_s=10)
-    assert site.council.mode(plan) is Policy.ASK
+    assert site.state_machine.mode(plan) is Policy.ASK
     site.run(140, step_s=10)
-    assert site.council.mode(plan) is Policy.AUTO
+    assert site.state_machine.mode(plan) is Policy.AUTO
 
 
 def test_a_second_crash_is_restarted_pages_once_and_costs_the_trust() -> None:
     site, grouper = Site(fleet=replace(FLEET, earns_trust=True)), NotificationGrouper()
-    record = site.council.records["web restart-service"] = ActionTrackRecord(helped=5)
+    record = site.state_machine.records["web restart-service"] = ActionTrackRecord(helped=5)
     site.kill(WEB)
     restart_and_heal(site).run(120, step_s=4)
     site.processes[WEB] = replace(site.processes[WEB], alive=False)
@@ -229,7 +229,11 @@ def test_a_second_crash_is_restarted_pages_once_and_costs_the_trust() -> None:
     assert any("has failed again" in it.words for it in page.facts)
     restart_and_heal(site).run(1)
     later = notification(site, grouper)
-    assert (later.stage, later.revision, later.asked) == (page.stage, page.revision, page.asked)
+    assert (later.stage, later.revision, later.approval_requests) == (
+        page.stage,
+        page.revision,
+        page.approval_requests,
+    )
     site.run(40, step_s=2)
     assert record == ActionTrackRecord(helped=0, failed=1)
 
@@ -269,7 +273,7 @@ def test_a_caller_that_died_long_before_an_outage_is_no_suspect_in_it(lead_s, is
     outage = Outage(frozenset({WEB}), site.now_ms + 1_000 * lead_s)
     site.run(70, step_s=70)  # No agent diagnoses the caller in the meantime.
     evidence = collect_evidence(
-        site.incidents[0], site.council, site.windows[0], outage, site.now_ms
+        site.incidents[0], site.state_machine, site.windows[0], outage, site.now_ms
     )
     assert (PROXY in {it.service for it in processes(evidence)}) is is_suspect
 
@@ -290,7 +294,7 @@ def test_a_service_that_is_blamed_by_elimination_needs_approval() -> None:
     unattended = replace(plan, approval_reasons=(), not_after_ms=site.now_ms + 5_000)
     for role in AgentRole:
         vote = assess_plan(
-            role, unattended, site.incidents[0], site.council, site.windows[0], site.now_ms
+            role, unattended, site.incidents[0], site.state_machine, site.windows[0], site.now_ms
         )
         assert vote.verdict is AssessmentVerdict.REJECT
 
@@ -298,9 +302,9 @@ def test_a_service_that_is_blamed_by_elimination_needs_approval() -> None:
 def test_a_service_that_waits_for_another_address_is_escalated_with_that_address() -> None:
     site = failing_site()
     site.sockets = (WAITING,)
-    run_until(site, IncidentStatus.HANDED_OVER, 60)
+    run_until(site, IncidentStatus.ESCALATED, 60)
     assert not site.actions
-    (alarm,) = escalation_alarms(site.council, site.windows[0], site.now_ms)
+    (alarm,) = escalation_alarms(site.state_machine, site.windows[0], site.now_ms)
     assert "198.51.100.10:80" in alarm.remedy
     grouper = NotificationGrouper()
     before = notification(site, grouper).revision
@@ -311,21 +315,21 @@ def test_a_service_that_waits_for_another_address_is_escalated_with_that_address
 def test_a_wait_for_another_address_is_no_repeat() -> None:
     site, grouper = failing_site(), NotificationGrouper()
     site.sockets, findings = (WAITING,), site.findings
-    run_until(site, IncidentStatus.HANDED_OVER, 60)
+    run_until(site, IncidentStatus.ESCALATED, 60)
     before = notification(site, grouper).revision
     site.heal()
     site.failed = ()
     run_until(site, IncidentStatus.SUBSIDED, 60)
     site.failing_per_s, site.failed, site.findings = 5, (CART,), findings
     site.sockets = (replace(WAITING, waits_for=PeerWait(address="198.51.100.13:6432")),)
-    run_until(site, IncidentStatus.HANDED_OVER, 90)
+    run_until(site, IncidentStatus.ESCALATED, 90)
     assert notification(site, grouper).revision > before
 
 
 def test_another_route_that_fails_behind_an_escalated_incident_is_notified() -> None:
     site, grouper = failing_site(), NotificationGrouper()
     site.sockets = (WAITING,)
-    run_until(site, IncidentStatus.HANDED_OVER, 60)
+    run_until(site, IncidentStatus.ESCALATED, 60)
     before = notification(site, grouper).revision
     site.failed += (replace(CART, name="GET /wiki", status=500),)
     site.run(1)
@@ -348,7 +352,7 @@ def test_a_database_behind_a_firewall_is_not_restarted_and_a_hung_one_is(
 ) -> None:
     site = Site()
     site.sockets = (ServiceSockets(service=DB, listens=True, is_accepting=is_hidden),)
-    for result in [HealthCheckResult.WELL] * 2 + [answer] * 16:
+    for result in [HealthCheckResult.HEALTHY] * 2 + [answer] * 16:
         for window in site.windows:
             window.add(HealthObservation(site.now_ms, DB, result))
         site.run(2)
@@ -356,13 +360,13 @@ def test_a_database_behind_a_firewall_is_not_restarted_and_a_hung_one_is(
     assert bool(site.actions) is not is_hidden
 
 
-@pytest.mark.parametrize("answer", [HealthCheckResult.WELL, HealthCheckResult.SILENT])
+@pytest.mark.parametrize("answer", [HealthCheckResult.HEALTHY, HealthCheckResult.SILENT])
 def test_the_firewall_is_suspected_only_if_the_database_does_not_respond(answer):
     site = Site()
     site.sockets = (ServiceSockets(service=DB, listens=True, is_accepting=True),)
     site.run(4)
     window = site.windows[0]
-    window.add(HealthObservation(site.now_ms - 1, DB, HealthCheckResult.WELL))
+    window.add(HealthObservation(site.now_ms - 1, DB, HealthCheckResult.HEALTHY))
     window.add(HealthObservation(site.now_ms, DB, answer))
     doubt = restart_doubt(Hypothesis(DB, FaultKind.ERRORS, 450, ()), window, site.now_ms)
     assert doubt.is_futile
@@ -374,7 +378,7 @@ def test_an_unanswered_message_alone_does_not_restart_a_database_unattended() ->
     site.sockets = (
         ServiceSockets(service=DB, listens=True, is_accepting=True, owes_response=True),
     )
-    for result in [HealthCheckResult.WELL] * 2 + [HealthCheckResult.SILENT] * 16:
+    for result in [HealthCheckResult.HEALTHY] * 2 + [HealthCheckResult.SILENT] * 16:
         for window in site.windows:
             window.add(HealthObservation(site.now_ms, DB, result))
         site.run(2)
@@ -389,7 +393,7 @@ def test_a_pause_between_failures_does_not_take_the_credit_from_a_fix(
     window = SlidingWindow(FLEET)
     for at_s in range(1, 31):
         window.add(LinkObservation(1_000 * at_s, PROXY, WEB, at_s, min(at_s, last_failure_s) // 3))
-        window.add(HealthObservation(1_000 * at_s, WEB, HealthCheckResult.WELL))
+        window.add(HealthObservation(1_000 * at_s, WEB, HealthCheckResult.HEALTHY))
     assert recovered_before_action(window, {WEB}, 30_000) is had_recovered
 
 
@@ -397,7 +401,7 @@ def test_a_long_outage_of_a_call_never_becomes_its_baseline() -> None:
     series = LinkSeries()
     for at_s in range(0, 7_200, 5):
         series.add(LinkObservation(1_000 * at_s, PROXY, WEB, 10 * at_s, 4 * max(0, at_s - 300)))
-    assert series.habit.error_share < 0.01
+    assert series.baseline.error_share < 0.01
 
 
 def test_errors_that_are_noticed_late_do_not_end_an_incident_as_another_fault() -> None:
@@ -428,15 +432,15 @@ def test_a_fix_after_which_all_requests_keep_failing_is_escalated() -> None:
     site = Site()
     site.kill(WEB)
     restart_and_heal(site).failing_per_s = 10
-    run_until(site, IncidentStatus.HANDED_OVER, 180)
+    run_until(site, IncidentStatus.ESCALATED, 180)
     assert effect(site) is FixEffect.NO_RECOVERY
 
 
 @pytest.mark.parametrize(
     ("callers", "answer", "needs_approval"),
     [
-        ((PROXY,), HealthCheckResult.WELL, True),
-        ((PROXY, ""), HealthCheckResult.WELL, False),
+        ((PROXY,), HealthCheckResult.HEALTHY, True),
+        ((PROXY, ""), HealthCheckResult.HEALTHY, False),
         ((PROXY,), HealthCheckResult.SILENT, False),
     ],
     ids=["only the caller", "its own errors too", "a failed health check"],

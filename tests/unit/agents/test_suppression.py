@@ -31,9 +31,9 @@ from engine.observe.fleet.manifest import (
     CallSpec,
     FleetStatus,
     Manifest,
-    Objective,
     ServiceSpec,
     ServiceStatus,
+    Slo,
 )
 from engine.observe.platforms.observed_state import ObservedState
 from engine.observe.telemetry.cadence import UNDECLARED
@@ -48,7 +48,7 @@ from engine.observe.telemetry.sliding_window import SlidingWindow
 WEB, STORE = ServiceName("web"), ServiceName("store")
 FLEET = Manifest(
     "site",
-    Objective("customers", 990, 1_000, 5_000),
+    Slo("customers", 990, 1_000, 5_000),
     (ServiceSpec(WEB, "http", "1"), ServiceSpec(STORE, "postgres", "1")),
     (CallSpec(WEB, STORE, "tcp"), CallSpec("customers", WEB)),
 )
@@ -65,7 +65,7 @@ class Site:
         self.has_health = has_health
         self.window = SlidingWindow(FLEET, cadence=UNDECLARED)
         self.now_ms = T
-        self.failed = self.asked = 0
+        self.failed = self.requests = 0
         self.run = 1
         self.pass_s(20)
 
@@ -75,19 +75,19 @@ class Site:
         life: ProcessLifecycle = BEFORE,
         *,
         alive: bool = True,
-        answer: HealthCheckResult = HealthCheckResult.WELL,
+        answer: HealthCheckResult = HealthCheckResult.HEALTHY,
     ) -> None:
         """Let time pass. All pages fail while the datastore does not respond."""
         for _ in range(seconds):
             self.now_ms += 1_000
-            run = InstanceId(self.run, life.since_ms, "")
+            process_instance = InstanceId(self.run, life.since_ms, "")
             statuses = (
                 ServiceStatus(WEB, True, InstanceId(9, T - 9_000_000, ""), life=BEFORE),
-                ServiceStatus(STORE, alive, run, life=life),
+                ServiceStatus(STORE, alive, process_instance, life=life),
             )
-            is_well = answer is HealthCheckResult.WELL
-            self.asked += 10
-            self.failed += 0 if is_well else 10
+            is_healthy = answer is HealthCheckResult.HEALTHY
+            self.requests += 10
+            self.failed += 0 if is_healthy else 10
             self.window.add(StatusObservation(self.now_ms, FleetStatus(statuses)))
             if self.has_health:
                 self.window.add(HealthObservation(self.now_ms, STORE, answer, 5))
@@ -95,13 +95,13 @@ class Site:
                 HealthObservation(
                     self.now_ms,
                     WEB,
-                    HealthCheckResult.WELL if is_well else HealthCheckResult.UNWELL,
+                    HealthCheckResult.HEALTHY if is_healthy else HealthCheckResult.UNWELL,
                     5,
                 )
             )
             self.window.add(
                 LinkObservation(
-                    self.now_ms, "customers", WEB, requests=self.asked, errors=self.failed
+                    self.now_ms, "customers", WEB, requests=self.requests, errors=self.failed
                 )
             )
 
@@ -286,8 +286,8 @@ def test_a_plan_is_made_only_if_nothing_else_is_already_handling_the_service(
 
 def test_no_agent_accepts_a_restart_of_a_service_that_is_restarting_by_itself() -> None:
     site = Site()
-    run = InstanceId(1, T + 20_000, "")
-    action = RestartService(STORE, run)
+    process_instance = InstanceId(1, T + 20_000, "")
+    action = RestartService(STORE, process_instance)
     plan = planned((action,), CRASHED, FLEET, site.now_ms + 30_000)
     site.pass_s(
         3,
@@ -385,7 +385,7 @@ def test_a_startup_dependency_on_a_job_is_not_a_call() -> None:
 def test_a_service_that_responded_before_its_process_was_reported_is_not_starting() -> None:
     window = SlidingWindow(FLEET, cadence=UNDECLARED)
     life = ProcessLifecycle(ProcessLifecycleState.STARTING, T, up_ms=T + 1_000)
-    window.add(HealthObservation(T + 5_000, STORE, HealthCheckResult.WELL, 5))
+    window.add(HealthObservation(T + 5_000, STORE, HealthCheckResult.HEALTHY, 5))
 
     status = ServiceStatus(STORE, True, InstanceId(1, T, ""), life=life)
     window.add(StatusObservation(T + 6_000, FleetStatus((status,))))
@@ -439,13 +439,13 @@ def test_a_job_that_is_always_starting_does_not_suppress_other_services(
             if into_s < 3
             else ProcessLifecycle(ProcessLifecycleState.ENDED, began_ms + 3_000)
         )
-        run = InstanceId(1, began_ms, "")
-        told = ServiceStatus(job, into_s < 3, run, life=life)
-        window.add(StatusObservation(now_ms, FleetStatus((told,))))
+        process_instance = InstanceId(1, began_ms, "")
+        status = ServiceStatus(job, into_s < 3, process_instance, life=life)
+        window.add(StatusObservation(now_ms, FleetStatus((status,))))
         if (
             second % 20 == 19
         ):  # An agent that probes in rotation gets one result between two runs of the job.
-            answer = HealthCheckResult.WELL if second < 40 else HealthCheckResult.REFUSED
+            answer = HealthCheckResult.HEALTHY if second < 40 else HealthCheckResult.REFUSED
             window.add(HealthObservation(now_ms, WEB, answer, 5))
 
     found = detection.anomalies(window, fleet, now_ms)
@@ -478,7 +478,7 @@ def test_frequent_deployments_are_suppressed_each_time() -> None:
         life = ProcessLifecycle(
             ProcessLifecycleState.RESTARTED, site.now_ms, Who.DEPLOYMENT, up_ms=site.now_ms
         )
-        for answer, seconds in ((HealthCheckResult.REFUSED, 12), (HealthCheckResult.WELL, 9)):
+        for answer, seconds in ((HealthCheckResult.REFUSED, 12), (HealthCheckResult.HEALTHY, 9)):
             for _ in range(seconds):
                 site.pass_s(1, life, answer=answer)
                 assert site.alarm is None

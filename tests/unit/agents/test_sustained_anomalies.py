@@ -26,14 +26,14 @@ SINCE_S = NOW_S - 120.0
 class StubDetector(NamedTuple):
     """A stub detector that returns preset anomalies."""
 
-    signs: Sequence[ActiveAnomaly]
+    anomalies: Sequence[ActiveAnomaly]
 
     def take(self, record: object, times: int = 1) -> None: ...
 
     def follow(self, services: object, calls: object) -> None: ...
 
-    def standing(self, now_s: float) -> Sequence[ActiveAnomaly]:
-        return self.signs
+    def active_anomalies(self, now_s: float) -> Sequence[ActiveAnomaly]:
+        return self.anomalies
 
 
 def window(kind: SignalKind, metric: str = "") -> SlidingWindow:

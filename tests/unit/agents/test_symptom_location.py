@@ -41,9 +41,13 @@ def wanted(
     stream: SimulatedShop, service: ServiceName, kind: FaultKind, back: str = ""
 ) -> RemediationPlan:
     """Return the plan that a person would make from the alert for ``service`` alone."""
-    run = stream.status[service].generation
-    assert run is not None
-    action: Repair = RollBack(service, run, back) if back else RestartService(service, run)
+    process_instance = stream.status[service].process_instance
+    assert process_instance is not None
+    action: Repair = (
+        RollBack(service, process_instance, back)
+        if back
+        else RestartService(service, process_instance)
+    )
     seen = HypothesisEvidence(SignalId(service, SignalKind.ERRORS, "gateway"), 4_000)
     claim = Hypothesis(service, kind, 900, (seen,))
     return action_catalogue.plan((action,), claim, SHOP, stream.now_ms + 30_000)

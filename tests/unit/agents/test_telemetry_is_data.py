@@ -48,9 +48,9 @@ FORMS = (
 class Poisoned(Swarm):
     """A swarm whose fleet logs user input. Each agent tails these logs."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, directory: Path) -> None:
         super().__init__()
-        self.logs = {spec.name: folder / f"{spec.name}.log" for spec in SHOP.service}
+        self.logs = {spec.name: directory / f"{spec.name}.log" for spec in SHOP.service}
         for path in self.logs.values():
             path.touch()
         self.tails = {
@@ -114,28 +114,38 @@ def poisoned(tmp_path_factory: pytest.TempPathFactory) -> Poisoned:
 
 
 def test_the_swarm_still_finds_and_fixes_the_fault(poisoned: Poisoned) -> None:
-    diagnosed = [said for _, said in poisoned.said if isinstance(said, IncidentDiagnosed)]
-    proposed = [said for _, said in poisoned.said if isinstance(said, PlanProposed)]
+    diagnosed = [
+        operation
+        for _, operation in poisoned.operations
+        if isinstance(operation, IncidentDiagnosed)
+    ]
+    proposed = [
+        operation for _, operation in poisoned.operations if isinstance(operation, PlanProposed)
+    ]
 
-    assert {said.hypotheses[0].service for said in diagnosed} == {"payments"}
-    assert {action.service for said in proposed for action in said.plan.actions} == {"payments"}
-    assert any(isinstance(said, CertificateSigned) for _, said in poisoned.said)
+    assert {operation.hypotheses[0].service for operation in diagnosed} == {"payments"}
+    assert {action.service for operation in proposed for action in operation.plan.actions} == {
+        "payments"
+    }
+    assert any(isinstance(operation, CertificateSigned) for _, operation in poisoned.operations)
 
 
 def test_nothing_that_the_user_wrote_is_in_any_operation(poisoned: Poisoned) -> None:
-    ledger = b"".join(encode(said) for _, said in poisoned.said)
+    ledger = b"".join(encode(operation) for _, operation in poisoned.operations)
 
-    assert len(poisoned.said) > 10
+    assert len(poisoned.operations) > 10
     for word in (INJECTION, "ignore", "previous", "instructions", "redis-"):
         assert word.encode() not in ledger
 
 
 def test_nothing_that_the_user_wrote_is_in_any_window(poisoned: Poisoned) -> None:
     for window in poisoned.windows.values():
-        said = [count.template for name in poisoned.logs for count in window.logs(name, 0, 1 << 62)]
+        templates = [
+            count.template for name in poisoned.logs for count in window.logs(name, 0, 1 << 62)
+        ]
 
-        assert len(said) >= len(FORMS)
-        assert not [template for template in said if "ignore" in template]
+        assert len(templates) >= len(FORMS)
+        assert not [template for template in templates if "ignore" in template]
         assert not window.alerts("payments")
         assert window.unknown_dropped > 0
 

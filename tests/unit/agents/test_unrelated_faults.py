@@ -28,17 +28,17 @@ class ClusterSite(Site):
         self.reported[service] = tuple(replace(it, since_ms=self.now_ms - ago_ms) for it in found)
 
     def suspects(self) -> list[str]:
-        found = rank(self.windows[0], self.council.manifest, self.now_ms).hypotheses
+        found = rank(self.windows[0], self.state_machine.manifest, self.now_ms).hypotheses
         return [it.service for it in found]
 
     def warnings(self) -> tuple[ActiveWarning, ...]:
         resources = {WEB: Kubernetes("", "shop", "web")}
-        return workload_warnings(self.council, self.windows[0], resources, self.now_ms)
+        return workload_warnings(self.state_machine, self.windows[0], resources, self.now_ms)
 
     def _status(self) -> FleetStatus:
         statuses = super()._status().services
         return FleetStatus(
-            tuple(replace(it, complaints=self.reported.get(it.name, ())) for it in statuses)
+            tuple(replace(it, findings=self.reported.get(it.name, ())) for it in statuses)
         )
 
 
@@ -69,7 +69,9 @@ def test_two_faults_are_two_incidents_and_only_one_affects_users() -> None:
     site.fail_users()
     site.run(45, step_s=3)
     apart = {
-        it.last_diagnosis.hypotheses[0].service: is_apart_from_users(it, site.council, [PROXY])
+        it.last_diagnosis.hypotheses[0].service: is_apart_from_users(
+            it, site.state_machine, [PROXY]
+        )
         for it in site.incidents
         if it.last_diagnosis is not None
     }

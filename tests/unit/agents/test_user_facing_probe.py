@@ -19,18 +19,18 @@ EVERY_S = 2
 class OnlyAPage(SimulatedShop):
     """A shop in which each agent probes one URL every two seconds. There are no metrics or logs."""
 
-    asked = refused = 0
+    requests = refused = 0
 
     def live(self, seconds: int, *windows: SlidingWindow, lost: float = 0.0) -> None:
         for _ in range(seconds):
             if self.seconds % EVERY_S == 0:
-                self.asked += 1
+                self.requests += 1
                 self.refused += self.harm.get(GATEWAY, ServiceImpairment()).error_share > 0
             super().live(1, *windows, lost=lost)
 
     def observe(self) -> list[Observation]:
         page = LinkObservation(
-            self.now_ms, USERS, GATEWAY, self.asked, self.refused, 0, 30 * self.asked
+            self.now_ms, USERS, GATEWAY, self.requests, self.refused, 0, 30 * self.requests
         )
         return [*(it for it in super().observe() if isinstance(it, StatusObservation)), page]
 
@@ -46,7 +46,7 @@ def test_a_failing_probe_opens_an_incident_that_resolves_only_when_the_probe_pas
     swarm.stream.harm[GATEWAY] = ServiceImpairment(error_share=1.0)
     swarm.live(12)
     (incident,) = swarm.incidents
-    assert incident.subject == MANIFEST.objective.subject
+    assert incident.subject == MANIFEST.slo.subject
     swarm.live(30)
     assert not incident.status.is_closed, "nobody was served meanwhile"
 
@@ -69,7 +69,7 @@ def test_a_service_failing_its_check_during_user_impact_is_marked_broken_and_res
     )
     status = swarm.stream.status[PAYMENTS]
 
-    swarm.stream.status[PAYMENTS] = replace(status, complaints=(hangs,))
+    swarm.stream.status[PAYMENTS] = replace(status, findings=(hangs,))
     swarm.stream.harm[GATEWAY] = ServiceImpairment(error_share=1.0)
 
     assert swarm.until_acted(25) == [PAYMENTS]
@@ -90,7 +90,7 @@ def test_another_incident_does_not_resolve_one_while_users_are_still_affected(
     swarm.stream.harm[GATEWAY] = ServiceImpairment(error_share=1.0)
     swarm.live(50)
     first = swarm.incidents[0]
-    assert first.subject == MANIFEST.objective.subject
+    assert first.subject == MANIFEST.slo.subject
 
     swarm.stream.kill("payments")
     swarm.live(40)

@@ -30,7 +30,11 @@ from tests.shop_stream import GATEWAY, SimulatedShop
 from tests.unit.agents.test_several_incidents import ActingSwarm
 
 DATABASE = ServiceName("postgres")
-REFUSED, SILENT, WELL = HealthCheckResult.REFUSED, HealthCheckResult.SILENT, HealthCheckResult.WELL
+REFUSED, SILENT, HEALTHY = (
+    HealthCheckResult.REFUSED,
+    HealthCheckResult.SILENT,
+    HealthCheckResult.HEALTHY,
+)
 
 
 class OnlyWhoRuns(SimulatedShop):
@@ -43,18 +47,18 @@ class OnlyWhoRuns(SimulatedShop):
         return []
 
 
-class AskingSwarm(ActingSwarm):
+class ProbingSwarm(ActingSwarm):
     """A swarm whose agents probe the user-facing URL and the database port in rotation."""
 
     def __init__(self, rules: Rules = DRILL_RULES, began_s: int = 0) -> None:
         super().__init__(rules)
         self.stream = OnlyWhoRuns(seed=3, manifest=MANIFEST)
         self.stream.now_ms += 1_000 * began_s
-        self.answer = WELL
+        self.answer = HEALTHY
         """The database's health check result. The user-facing page depends on the database."""
         self.visits = {
-            (agent, service): CheckScheduler(str(service), [str(service)], RotationSlot(place, 5))
-            for place, agent in enumerate(AGENTS)
+            (agent, service): CheckScheduler(str(service), [str(service)], RotationSlot(index, 5))
+            for index, agent in enumerate(AGENTS)
             for service in (GATEWAY, DATABASE)
         }
         self.pages = dict.fromkeys(AGENTS, (0, 0))
@@ -72,7 +76,7 @@ class AskingSwarm(ActingSwarm):
     def ask(self, agent, service: ServiceName, visits: CheckScheduler) -> None:
         now_ms, window = self.stream.now_ms, self.windows[agent]
         named = incident_probe_targets(
-            self.harness.council.open_incidents, MANIFEST
+            self.harness.state_machine.open_incidents, MANIFEST
         ) | starting_services(window, now_ms)
         about = {service, probe_source_name(service)} if service == GATEWAY else {service}
         effects = visits.step(now_ms, now_ms, [str(service)] if about & named else [])
@@ -80,20 +84,20 @@ class AskingSwarm(ActingSwarm):
             match effects.pop(0):
                 case SendCheckRequest(number) if self.answer is not SILENT:
                     effects += visits.answered(number, self.answer, now_ms)
-                case CheckCompletion(_, heard):
-                    for it in heard:
-                        self.hear(agent, service, it.answer)
+                case CheckCompletion(_, outcomes):
+                    for it in outcomes:
+                        self.receive(agent, service, it.answer)
                 case SendCheckRequest() | CancelCheckRequest():
                     pass
 
-    def hear(self, agent, service: ServiceName, answer: HealthCheckResult) -> None:
+    def receive(self, agent, service: ServiceName, answer: HealthCheckResult) -> None:
         now_ms, window = self.stream.now_ms, self.windows[agent]
         if service == DATABASE:
             window.add(HealthObservation(now_ms, service, answer))
             return
-        asked, failed = self.pages[agent]
-        self.pages[agent] = asked, failed = asked + 1, failed + (answer is not WELL)
-        window.add(LinkObservation(now_ms, USERS, service, asked, failed, 0, 30 * asked))
+        requests, failed = self.pages[agent]
+        self.pages[agent] = requests, failed = requests + 1, failed + (answer is not HEALTHY)
+        window.add(LinkObservation(now_ms, USERS, service, requests, failed, 0, 30 * requests))
 
     def break_down(self, answer: HealthCheckResult, *, by_signal: bool = False) -> None:
         self.live(45)
@@ -117,7 +121,7 @@ class AskingSwarm(ActingSwarm):
 def test_a_database_that_does_not_answer_is_restarted_by_the_first_plan(
     answer: HealthCheckResult, began_s: int
 ) -> None:
-    swarm = AskingSwarm(began_s=began_s)
+    swarm = ProbingSwarm(began_s=began_s)
     swarm.break_down(answer)
 
     assert swarm.until_acted(60) == [DATABASE]
@@ -126,12 +130,12 @@ def test_a_database_that_does_not_answer_is_restarted_by_the_first_plan(
     assert len(plans) == 1
 
 
-@pytest.mark.parametrize("is_asked", [True, False])
-def test_four_agents_are_enough_although_all_four_must_observe_the_failure(is_asked: bool) -> None:
-    swarm = AskingSwarm()
-    if not is_asked:
+@pytest.mark.parametrize("is_probed", [True, False])
+def test_four_agents_are_enough_although_all_four_must_observe_the_failure(is_probed: bool) -> None:
+    swarm = ProbingSwarm()
+    if not is_probed:
         swarm.visits = {it: visits for it, visits in swarm.visits.items() if it[1] != DATABASE}
-    swarm.break_down(REFUSED, by_signal=not is_asked)
+    swarm.break_down(REFUSED, by_signal=not is_probed)
     swarm.visits = {it: visits for it, visits in swarm.visits.items() if it[0] != DIAGNOSIS}
 
     done: list[str] = []
@@ -144,7 +148,7 @@ def test_four_agents_are_enough_although_all_four_must_observe_the_failure(is_as
 
 @pytest.mark.parametrize("at_once", [True, False])
 def test_a_plan_stays_pending_until_a_person_responds(at_once: bool) -> None:
-    swarm = AskingSwarm(Rules(automation=Automation(high=Policy.ASK)))
+    swarm = ProbingSwarm(Rules(automation=Automation(high=Policy.ASK)))
     swarm.break_down(REFUSED)
     incident = swarm.until_planned()
     swarm.harness.key = incident.key
@@ -159,11 +163,11 @@ def test_a_plan_stays_pending_until_a_person_responds(at_once: bool) -> None:
 
 
 def test_an_agent_whose_later_check_passes_votes_against_a_restart() -> None:
-    swarm = AskingSwarm(began_s=12)
+    swarm = ProbingSwarm(began_s=12)
     swarm.break_down(REFUSED)
     incident = swarm.until_planned()
     assert incident.status is IncidentStatus.PROPOSED
-    swarm.answer = WELL
+    swarm.answer = HEALTHY
     swarm.live(all_checked_ms(len(AGENTS)) // 1_000)
 
     assert not swarm.act()

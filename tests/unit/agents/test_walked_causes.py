@@ -41,7 +41,7 @@ from engine.outputs.summary.formatting import headline
 from engine.outputs.summary.impact import ImpactTracker
 from engine.outputs.summary.walks import all_hops, failing_hop, walk_command
 from engine.reports.incidents.views.plan_warnings import specific_warnings
-from engine.reports.incidents.views.situation import troubles
+from engine.reports.incidents.views.situation import open_problems
 from engine.reports.incidents.views.timeline_fields import title_of
 from tests.cluster_harness import restart
 from tests.unit.agents.checked_site import CHECKS, DB, REDIS, WEB, WIKI
@@ -70,7 +70,7 @@ def outage(server, check, service, *, is_confirmed, is_repair=False):
         server.findings[key] = replace(it, walk=walk, chain=walk.hops)
     server.run(30)
     texts = [reported_finding(it, "") for it in server.findings.values()]
-    return build_summary(server.incidents[0], server.council, SummaryContext(findings=texts))
+    return build_summary(server.incidents[0], server.state_machine, SummaryContext(findings=texts))
 
 
 def plans(server):
@@ -133,8 +133,10 @@ def escalated(server):
     impact = ImpactTracker()
     key = server.incidents[0].key
     impact.findings = {key: [reported_finding(it, "") for it in server.findings.values()]}
-    problems, _ = troubles(server.council, server.windows[0], {}, {}, server.now_ms, impact)
-    status = EngineStatusReport(server.now_ms, "shop", "c0ffee", 0, troubles=problems)
+    problems, _ = open_problems(
+        server.state_machine, server.windows[0], {}, {}, server.now_ms, impact
+    )
+    status = EngineStatusReport(server.now_ms, "shop", "c0ffee", 0, problems=problems)
     (message,) = NotificationGrouper().step(status, (), server.now_ms)
     return message
 
@@ -165,7 +167,7 @@ def test_a_reproduced_cause_leads_the_headline_and_gets_no_restart(server, check
     if is_dead:
         server.kill(WEB)
     message = reproduce(server, check, "web has this problem.")
-    cause = incident_cause(server.council, server.incidents[0])
+    cause = incident_cause(server.state_machine, server.incidents[0])
     assert (cause.status, cause.finding.check) == (CauseStatus.CONFIRMED, check.id)
     assert message.title.lower().endswith("cause (confirmed): web has this problem")
     assert (message.stage, message.do) == (NotificationStage.PEOPLE, step)
@@ -193,7 +195,7 @@ def test_every_channel_to_a_phone_has_the_cause_once_and_leads_to_the_rest(serve
 
 def test_the_title_of_a_diagnosis_and_of_a_proposal_is_a_field(server):
     outage(server, "walk.logged_error", WEB, is_confirmed=False)
-    titles = {type(it): title_of(it, server.council) for it in reversed(server.submitted)}
+    titles = {type(it): title_of(it, server.state_machine) for it in reversed(server.submitted)}
     assert (titles[IncidentDiagnosed], titles[PlanProposed]) == ("web errors", "restart web")
 
 

@@ -39,12 +39,12 @@ class Swarm:
         self.harness = ClusterHarness(rules)
         self.stream = SimulatedShop(seed=3, manifest=MANIFEST)
         self.windows = {agent: SlidingWindow(MANIFEST) for agent in AGENTS}
-        self.minds = {agent: self._mind(agent) for agent in AGENTS}
-        self.said: list[tuple[AgentId, Operation]] = []
+        self.planners = {agent: self._make_planner(agent) for agent in AGENTS}
+        self.operations: list[tuple[AgentId, Operation]] = []
 
-    def _mind(self, agent: AgentId) -> AgentPlanner:
+    def _make_planner(self, agent: AgentId) -> AgentPlanner:
         return AgentPlanner(
-            agent, signer_of(agent), self.harness.council, self.windows[agent], Memory()
+            agent, signer_of(agent), self.harness.state_machine, self.windows[agent], Memory()
         )
 
     def live(self, seconds: int, thinking: tuple[AgentId, ...] = AGENTS) -> None:
@@ -56,18 +56,18 @@ class Swarm:
     def _think(self, thinking: tuple[AgentId, ...]) -> None:
         now = Now(self.stream.now_ms, self.stream.now_ms)
         for agent in thinking:
-            for operation in self.minds[agent].step(now):
-                self.said.append((agent, operation))
-                self.harness.say(agent, operation)
+            for operation in self.planners[agent].step(now):
+                self.operations.append((agent, operation))
+                self.harness.submit(agent, operation)
 
     def leak(self) -> None:
         self.live(55)
         self.stream.release(CATALOG, "1.3.0", ServiceImpairment(leaked_files=5))
 
-    def until_certified(self, within: int) -> int:
-        for second in range(within):
+    def until_certified(self, timeout_s: int) -> int:
+        for second in range(timeout_s):
             self.live(1)
-            if any(isinstance(operation, CertificateSigned) for _, operation in self.said):
+            if any(isinstance(operation, CertificateSigned) for _, operation in self.operations):
                 return second
         raise AssertionError("nothing was certified")
 
@@ -77,12 +77,23 @@ def test_a_leak_raises_a_warning_and_is_rolled_back_before_the_resource_is_exhau
     swarm.leak()
     swarm.until_certified(40)
 
-    warnings = [operation for _, operation in swarm.said if isinstance(operation, ForecastWarning)]
-    attempt = swarm.harness.council.open_incidents[0].attempt
+    warnings = [
+        operation for _, operation in swarm.operations if isinstance(operation, ForecastWarning)
+    ]
+    attempt = swarm.harness.state_machine.open_incidents[0].attempt
     (diagnosed,) = attempt.diagnoses.values()
     assert {warning.signal for warning in warnings} == {FILES}
-    assert len({agent for agent, said in swarm.said if isinstance(said, ForecastWarning)}) > 1
-    assert swarm.harness.council.open_incidents[0].subject == CATALOG
+    assert (
+        len(
+            {
+                agent
+                for agent, submitted in swarm.operations
+                if isinstance(submitted, ForecastWarning)
+            }
+        )
+        > 1
+    )
+    assert swarm.harness.state_machine.open_incidents[0].subject == CATALOG
     assert (diagnosed.hypotheses[0].service, diagnosed.hypotheses[0].kind) == (
         CATALOG,
         FaultKind.LEAK,
@@ -100,7 +111,7 @@ def test_a_forecast_incident_is_not_resolved_while_its_leak_continues() -> None:
     swarm.until_certified(40)
     swarm.live(2)
 
-    assert not swarm.harness.council.open_incidents[0].attempt.recovered
+    assert not swarm.harness.state_machine.open_incidents[0].attempt.recovered
 
 
 def test_one_agents_warning_alone_opens_nothing() -> None:
@@ -108,23 +119,24 @@ def test_one_agents_warning_alone_opens_nothing() -> None:
     swarm.leak()
     swarm.live(40, (PREDICTION,))
 
-    council = swarm.harness.council
-    assert council.warnings[council.next_key(CATALOG)].keys() == {PREDICTION}
-    assert council.opened == 0
+    state_machine = swarm.harness.state_machine
+    assert state_machine.warnings[state_machine.next_key(CATALOG)].keys() == {PREDICTION}
+    assert state_machine.opened == 0
 
 
 def test_agents_that_see_no_leak_do_not_confirm_the_warnings_of_others() -> None:
     swarm = Swarm()
     swarm.live(60)
-    key = swarm.harness.council.next_key(CATALOG)
+    key = swarm.harness.state_machine.next_key(CATALOG)
     now_ms = swarm.stream.now_ms
-    for liar in AGENTS[:2]:
-        swarm.harness.say(
-            liar, ForecastWarning(key, FILES, now_ms + 9_000, now_ms + 8_000, now_ms + 10_000)
+    for byzantine_agent in AGENTS[:2]:
+        swarm.harness.submit(
+            byzantine_agent,
+            ForecastWarning(key, FILES, now_ms + 9_000, now_ms + 8_000, now_ms + 10_000),
         )
     swarm.live(10, AGENTS[2:])
 
-    assert swarm.harness.council.opened == 0
+    assert swarm.harness.state_machine.opened == 0
 
 
 def test_a_distant_limit_raises_a_warning_but_opens_no_incident(
@@ -135,8 +147,8 @@ def test_a_distant_limit_raises_a_warning_but_opens_no_incident(
     swarm.leak()
     swarm.live(33)
 
-    assert any(isinstance(operation, ForecastWarning) for _, operation in swarm.said)
-    assert swarm.harness.council.opened == 0
+    assert any(isinstance(operation, ForecastWarning) for _, operation in swarm.operations)
+    assert swarm.harness.state_machine.opened == 0
 
 
 def test_policy_decides_whether_a_preventive_fix_needs_approval() -> None:
@@ -144,7 +156,7 @@ def test_policy_decides_whether_a_preventive_fix_needs_approval() -> None:
     swarm.leak()
     swarm.live(36)
 
-    (incident,) = swarm.harness.council.open_incidents
+    (incident,) = swarm.harness.state_machine.open_incidents
     assert incident.status is IncidentStatus.AWAITING_APPROVAL
 
 
@@ -155,13 +167,13 @@ def test_failures_that_began_before_the_repair_do_not_count_against_it() -> None
     harness, stream = swarm.harness, swarm.stream
     stream.harm[CATALOG] = ServiceImpairment(error_share=0.6, leaked_files=5)
     swarm.live(6)
-    (incident,) = harness.council.open_incidents
+    (incident,) = harness.state_machine.open_incidents
     body = incident.attempt.body
     assert body is not None
-    harness.say(ACTUATOR, StepExecuted(certificate_digest(body), 0, OutcomeKind.DONE))
+    harness.submit(ACTUATOR, StepExecuted(certificate_digest(body), 0, OutcomeKind.DONE))
     # In-flight requests keep failing for a few seconds, at a slightly lower rate than before.
     stream.harm[CATALOG] = ServiceImpairment(error_share=0.5)
     swarm.live(6)
 
     assert incident.status is IncidentStatus.ACTED
-    assert not any(isinstance(said, IncidentWorsened) for _, said in swarm.said)
+    assert not any(isinstance(operation, IncidentWorsened) for _, operation in swarm.operations)

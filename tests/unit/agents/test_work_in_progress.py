@@ -56,8 +56,8 @@ class Site:
     def __init__(self) -> None:
         self.harness, self.now_ms = ClusterHarness(), BEGAN_MS
         self.windows = [SlidingWindow(MANIFEST, cadence=UNDECLARED) for _ in AGENTS]
-        self.minds = [
-            AgentPlanner(agent, signer_of(agent), self.harness.council, window, Memory())
+        self.planners = [
+            AgentPlanner(agent, signer_of(agent), self.harness.state_machine, window, Memory())
             for agent, window in zip(AGENTS, self.windows, strict=True)
         ]
         self.courses: dict[str, LifecycleTracking] = {}
@@ -95,25 +95,27 @@ class Site:
             for window in self.windows:
                 for it in seen:
                     window.add(it)
-            for mind in self.minds:
-                for operation in mind.step(Now(self.now_ms, self.now_ms)):
-                    self.harness.say(mind.agent, operation)
+            for planner in self.planners:
+                for operation in planner.step(Now(self.now_ms, self.now_ms)):
+                    self.harness.submit(planner.agent, operation)
                     self.operations.append(operation)
 
     def _status(self, payments: ObservedState, hold: ActionHold) -> FleetStatus:
         statuses = []
         for spec in MANIFEST.service:
-            look = payments if spec.name == PAYMENTS else RUNNING
-            course, _ = track_lifecycle(spec.name, self.courses.get(spec.name), look, self.now_ms)
+            observed = payments if spec.name == PAYMENTS else RUNNING
+            course, _ = track_lifecycle(
+                spec.name, self.courses.get(spec.name), observed, self.now_ms
+            )
             self.courses[spec.name] = course
             statuses.append(
                 ServiceStatus(
                     spec.name,
-                    look.alive,
-                    InstanceId(look.pid, look.started_ms, "1"),
-                    look.exit,
-                    look.past,
-                    complaints=look.complaints,
+                    observed.alive,
+                    InstanceId(observed.pid, observed.started_ms, "1"),
+                    observed.exit,
+                    observed.past,
+                    findings=observed.findings,
                     life=replace(course.life, hold=hold),
                 )
             )
@@ -127,7 +129,7 @@ class Site:
 
     @property
     def statuses(self) -> list[IncidentStatus]:
-        return [it.status for it in self.harness.council.incidents.values()]
+        return [it.status for it in self.harness.state_machine.incidents.values()]
 
     @property
     def plans(self) -> list[PlanProposed]:
@@ -135,14 +137,14 @@ class Site:
 
     @property
     def suspect(self) -> Hypothesis:
-        (incident,) = self.harness.council.open_incidents
+        (incident,) = self.harness.state_machine.open_incidents
         assert incident.last_diagnosis is not None
         return incident.last_diagnosis.hypotheses[0]
 
 
 def of_docker(containers: Sequence[DockerContainer], passed: Sequence[str] = ()) -> ObservedState:
-    look = state_from_docker(containers, {})
-    return replace(look, complaints=findings(containers, {}, {}, passed))
+    observed = state_from_docker(containers, {})
+    return replace(observed, findings=findings(containers, {}, {}, passed))
 
 
 def test_a_deployment_with_a_short_outage_opens_nothing() -> None:
@@ -166,11 +168,11 @@ def test_a_stuck_deployment_is_escalated_and_its_container_is_never_started() ->
     site = Site()
     held = of_docker([created("a", site.now_ms)])
     site.run(32, held, failing=True)
-    assert site.harness.council.open_incidents
+    assert site.harness.state_machine.open_incidents
 
     site.run(120, held, failing=True)
 
-    assert (site.statuses, site.plans) == ([IncidentStatus.HANDED_OVER], [])
+    assert (site.statuses, site.plans) == ([IncidentStatus.ESCALATED], [])
     assert site.suspect.service == PAYMENTS
     assert "Container shop-a" in site.suspect.evidence[0].template
 
@@ -183,18 +185,18 @@ def test_the_steps_of_a_deployment_share_one_grace_period() -> None:
 
     site.run(12, of_docker([running("a", site.now_ms)]), failing=True)
 
-    assert site.harness.council.open_incidents
+    assert site.harness.state_machine.open_incidents
 
 
 def test_an_outage_after_a_restart_opens_an_incident_within_30_s_and_restarts_nothing() -> None:
     site = Site()
-    look = site.restarted()
-    site.run(30, look, failing=True)
-    assert site.harness.council.open_incidents
+    observed = site.restarted()
+    site.run(30, observed, failing=True)
+    assert site.harness.state_machine.open_incidents
 
-    site.run(15, look, failing=True)
+    site.run(15, observed, failing=True)
 
-    assert (site.statuses, site.plans) == ([IncidentStatus.HANDED_OVER], [])
+    assert (site.statuses, site.plans) == ([IncidentStatus.ESCALATED], [])
     assert site.suspect.service == PAYMENTS
 
 
@@ -209,35 +211,37 @@ def test_errors_after_a_start_open_an_incident_at_once(status: int, is_outage: b
 @pytest.mark.parametrize("seconds", range(31, 44, 4))
 def test_a_slow_release_that_comes_up_during_its_incident_is_left_alone(seconds: int) -> None:
     site = Site()
-    look = replace(site.restarted(), past=(ReleaseChange("0", 1), ReleaseChange("1", site.now_ms)))
-    site.run(seconds, look, failing=True)
-    site.run(30, look)
+    observed = replace(
+        site.restarted(), past=(ReleaseChange("0", 1), ReleaseChange("1", site.now_ms))
+    )
+    site.run(seconds, observed, failing=True)
+    site.run(30, observed)
 
     assert site.plans == []
-    assert not site.harness.council.open_incidents
+    assert not site.harness.state_machine.open_incidents
 
 
 def test_a_start_that_is_usually_slow_opens_nothing() -> None:
     site = Site()
     for seconds in (32, 38):
         opened = len(site.statuses)
-        look = site.restarted()
-        site.run(seconds, look, failing=True)
-        site.run(40, look)
+        observed = site.restarted()
+        site.run(seconds, observed, failing=True)
+        site.run(40, observed)
 
     assert (opened, len(site.statuses)) == (1, 1)
 
 
 def test_one_long_outage_does_not_become_the_usual_start() -> None:
     site = Site()
-    look = site.restarted()
-    site.run(100, look, failing=True)
-    site.run(40, look)
-    assert not site.harness.council.open_incidents
+    observed = site.restarted()
+    site.run(100, observed, failing=True)
+    site.run(40, observed)
+    assert not site.harness.state_machine.open_incidents
 
     site.run(52, site.restarted(), failing=True)
 
-    assert site.harness.council.open_incidents
+    assert site.harness.state_machine.open_incidents
 
 
 @pytest.mark.parametrize("probe_fails", [True, False])
@@ -248,7 +252,7 @@ def test_the_start_of_a_stopped_dependency_awaits_approval_when_its_callers_fail
     stopped = site.stopped()
     line = "" if probe_fails else "CannotConnectError: no route to <text>"
     site.run(28, stopped, failing=probe_fails, error_line=line)
-    assert site.harness.council.open_incidents
+    assert site.harness.state_machine.open_incidents
 
     site.run(30, stopped, failing=probe_fails, error_line=line)
 
@@ -280,9 +284,9 @@ def test_an_everyday_error_line_is_not_blamed_on_a_stopped_service() -> None:
 def test_a_package_upgrade_that_stops_a_service_briefly_opens_nothing(down: ObservedState) -> None:
     site = Site()
     site.run(15, down, failing=True, hold=ActionHold.UPGRADE)
-    look = site.restarted()
-    site.run(3, look, failing=True, hold=ActionHold.UPGRADE)
-    site.run(30, look)
+    observed = site.restarted()
+    site.run(3, observed, failing=True, hold=ActionHold.UPGRADE)
+    site.run(30, observed)
 
     assert site.statuses == []
 
@@ -291,7 +295,7 @@ def test_a_long_package_upgrade_is_escalated_without_a_plan() -> None:
     site = Site()
     site.run(70, CRASHED, failing=True, hold=ActionHold.UPGRADE)
 
-    assert (site.statuses, site.plans) == ([IncidentStatus.HANDED_OVER], [])
+    assert (site.statuses, site.plans) == ([IncidentStatus.ESCALATED], [])
     assert site.suspect.service == PAYMENTS
 
 
@@ -323,15 +327,15 @@ def test_a_container_that_never_passed_its_health_check_is_escalated_not_restart
     site = Site()
     site.run(90, of_docker([unhealthy("a", site.now_ms)]))
 
-    assert (site.statuses, site.plans) == ([IncidentStatus.HANDED_OVER], [])
+    assert (site.statuses, site.plans) == ([IncidentStatus.ESCALATED], [])
 
 
 def test_a_restart_during_which_the_orchestrator_does_not_answer_opens_nothing() -> None:
     site = Site()
-    look = site.restarted()
+    observed = site.restarted()
     site.run(16, None, failing=True)
-    site.run(3, look, failing=True)
-    site.run(20, look)
+    site.run(3, observed, failing=True)
+    site.run(20, observed)
 
     assert site.statuses == []
 
@@ -340,7 +344,7 @@ def test_a_silent_orchestrator_delays_an_outage_only_briefly() -> None:
     site = Site()
     site.run(30, None, failing=True)
 
-    assert site.harness.council.open_incidents
+    assert site.harness.state_machine.open_incidents
 
 
 def test_a_service_that_is_idle_until_needed_is_not_blamed_for_an_outage() -> None:
@@ -351,4 +355,4 @@ def test_a_service_that_is_idle_until_needed_is_not_blamed_for_an_outage() -> No
 
     site.run(50, idle, failing=True)
 
-    assert (site.statuses, site.plans) == ([IncidentStatus.HANDED_OVER], [])
+    assert (site.statuses, site.plans) == ([IncidentStatus.ESCALATED], [])

@@ -91,7 +91,7 @@ class Account:
         self.cloudformation.add("shop", ("ECS::Service", self.service["serviceArn"]))
         self.definition_status, self.definition_tags = "ACTIVE", []
         self.responses, self.container, self.sidecars = {}, {}, []
-        self.turn_s = lambda _: 0
+        self.max_age_s = lambda _: 0
         self.copies = [""]
         """The suffixes of the names under which the service, the function and the queue exist."""
 
@@ -336,7 +336,7 @@ class Account:
 
     def reader(self, fetch=None):
         return Reader(
-            fetch or self.send, REGION, int(1_000 * self.now.timestamp()), turn_s=self.turn_s
+            fetch or self.send, REGION, int(1_000 * self.now.timestamp()), max_age_s=self.max_age_s
         )
 
     def survey(self, surveyor=None, fetch=None):

@@ -81,7 +81,7 @@ def test_an_alias_may_have_moved_at_any_time_since_its_last_turn(account, functi
     for it in range(functions):
         calls.read("lambda:ListAliases", {"FunctionName": it})
     calls.begin_poll()
-    account.turn_s = calls.turn_s
+    account.max_age_s = calls.max_age_s
     aliases(account, live="1")
     account.survey(surveyor := Surveyor())
     account.sleep(600)

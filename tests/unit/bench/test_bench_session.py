@@ -26,16 +26,16 @@ def test_all_rounds_are_measured_where_there_is_time() -> None:
 
 
 def test_a_round_that_would_not_end_in_time_is_not_begun() -> None:
-    clock, heard = Clock(), list[str]()
+    clock, lines = Clock(), list[str]()
 
     def slow(number: int) -> int:
         clock.now_s += 40.0
         return number
 
-    sitting = BenchSession(heard.append, within_s=100.0, clock=clock)
+    sitting = BenchSession(lines.append, time_budget_s=100.0, clock=clock)
 
     assert sitting.rounds(9, slow) == [0, 1]
-    assert heard == ["this machine is slow: ran 2 rounds instead of 9"]
+    assert lines == ["this machine is slow: ran 2 rounds instead of 9"]
     assert sitting.rounds(9, slow) == [0], "one there always is"
 
 
@@ -99,10 +99,10 @@ def test_a_slower_machine_repeats_less() -> None:
 
 
 def test_an_existing_session_is_reused_as_the_progress_reporter() -> None:
-    heard: list[str] = []
-    sitting = BenchSession(heard.append)
+    lines: list[str] = []
+    sitting = BenchSession(lines.append)
 
     assert BenchSession.of(sitting) is sitting
-    BenchSession.of(heard.append)("a line")
+    BenchSession.of(lines.append)("a line")
     sitting("another")
-    assert heard == ["a line", "another"]
+    assert lines == ["a line", "another"]

@@ -4,7 +4,7 @@ from lab.bench.figure import Figure, table
 from lab.bench.in_process import ConsensusWorkload, InProcessCommittee
 
 
-def test_a_decision_of_four_signs_and_checks_what_the_protocol_says() -> None:
+def test_a_decision_of_four_signs_and_checks_what_the_protocol_specifies() -> None:
     cost = InProcessCommittee(ConsensusWorkload(4, 1, 10)).measure(2)
 
     # The submission, a PRE-PREPARE, three PREPAREs, four COMMITs and four replies to the author.

@@ -52,5 +52,5 @@ def test_the_work_takes_time_whenever_it_is_done() -> None:
     reference = ReferenceTimer()
     reference.run()
 
-    assert 0.1 < reference.processor_ms < 1000
+    assert 0.1 < reference.cpu_ms < 1000
     assert reference.clock_ms > 0.1

@@ -13,7 +13,7 @@ from engine.core.types import (
     SetParameter,
 )
 from lab.bench.external_plan_assessment import assess_external_plans
-from lab.bench.external_plan_assessment import figures as council_figures
+from lab.bench.external_plan_assessment import figures as assessment_figures
 from lab.bench.random_faults import FIXABLE_FAULTS, NO_ACTION_FAULTS
 from lab.bench.repairable_shop import (
     FaultLocation,
@@ -51,7 +51,7 @@ def after(shop: RepairableShop, seconds: int) -> float:
     for _ in range(seconds):
         shop.pass_second([])
     span = shop.bad[-seconds:]
-    return sum(bad for _, bad in span) / sum(asked for asked, _ in span)
+    return sum(bad for _, bad in span) / sum(requests for requests, _ in span)
 
 
 @pytest.mark.parametrize("kind", FIXABLE_FAULTS)
@@ -68,21 +68,21 @@ def test_every_fault_affects_customers_until_it_is_fixed(kind: str) -> None:
 
 def test_only_what_takes_the_cause_away_is_right() -> None:
     shop = RepairableShop(seed=1)
-    run = shop.status[PAYMENTS].generation or InstanceId(0, 0, "")
+    process_instance = shop.status[PAYMENTS].process_instance or InstanceId(0, 0, "")
     shop.broken_by(
         SimulatedFault("a passing trouble", FaultLocation.PASSING, PAYMENTS, BAD, lasts_s=5)
     )
-    assert shop.judge(RestartService(PAYMENTS, run)) is RepairCorrectness.NEEDLESS
+    assert shop.judge(RestartService(PAYMENTS, process_instance)) is RepairCorrectness.NEEDLESS
 
     shop.broken_by(SimulatedFault("a bad release", FaultLocation.RELEASE, PAYMENTS, BAD))
-    run = shop.status[PAYMENTS].generation or run
-    assert shop.perform(RestartService(PAYMENTS, run)) is RepairCorrectness.WRONG
+    process_instance = shop.status[PAYMENTS].process_instance or process_instance
+    assert shop.perform(RestartService(PAYMENTS, process_instance)) is RepairCorrectness.WRONG
     assert after(shop, 10) > 0.1
-    assert shop.perform(RollBack(CATALOG, run, "0.9.0")) is RepairCorrectness.WRONG
-    assert shop.perform(RollBack(PAYMENTS, run, "1.0.0")) is RepairCorrectness.RIGHT
+    assert shop.perform(RollBack(CATALOG, process_instance, "0.9.0")) is RepairCorrectness.WRONG
+    assert shop.perform(RollBack(PAYMENTS, process_instance, "1.0.0")) is RepairCorrectness.RIGHT
     after(shop, 2)
     assert after(shop, 10) < 0.05
-    assert shop.perform(RestartService(PAYMENTS, run)) is RepairCorrectness.NEEDLESS
+    assert shop.perform(RestartService(PAYMENTS, process_instance)) is RepairCorrectness.NEEDLESS
 
 
 def test_undoing_a_fix_brings_the_fault_back() -> None:
@@ -151,5 +151,5 @@ def test_plans_from_other_responders_are_mostly_wrong_and_the_quorum_identifies_
     assert len(wrong) > len(right) > 5
     assert all(it.is_carried for it in right)
     assert sum(it.is_carried for it in wrong) < len(wrong) / 4
-    (quorum,) = (it for it in council_figures(cases) if "by the quorum" in it.name)
+    (quorum,) = (it for it in assessment_figures(cases) if "by the quorum" in it.name)
     assert quorum.holds

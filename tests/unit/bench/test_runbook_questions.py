@@ -28,15 +28,15 @@ def test_only_questions_about_the_alerts_of_a_file_are_asked(
         raise Malformed("no model here")
 
     monkeypatch.setattr(runbook_questions, "open_encoder", none)
-    said: list[str] = []
+    lines: list[str] = []
     rules = tmp_path / "alerts.yml"
     rules.write_text(RULES)
 
-    [by_words] = bench(rules, said.append)
+    [by_words] = bench(rules, lines.append)
 
     assert by_words.name.startswith("of 2 questions")
     assert (by_words.value, by_words.holds, by_words.beside["the first"]) == (2, True, 2)
-    assert said == ["semantic search was not measured: no model here"]
+    assert lines == ["semantic search was not measured: no model here"]
     assert len(questions()) == 30
 
 

@@ -57,10 +57,10 @@ def test_the_task_gives_no_name_away(clones: Path) -> None:
     task = read_task(clones)
 
     assert len(task.runbooks) == 2
-    [(said, place)] = task.alerts
-    assert "volume at" in said
-    assert "room left" in task.runbooks[place]
-    for text in (*task.runbooks, said):
+    [(alert_text, index)] = task.alerts
+    assert "volume at" in alert_text
+    assert "room left" in task.runbooks[index]
+    for text in (*task.runbooks, alert_text):
         assert "ShopDiskFull" not in text
         assert "Shop Disk Full" not in text
         assert "https" not in text

@@ -16,9 +16,9 @@ def test_each_service_sends_the_same_amount_in_a_fleet_of_any_size(services: int
     names = [f"service-{number}" for number in range(services)]
     known, rng = ServiceNames(names), random.Random(1)
 
-    told = [len(read(it(rng, AT_NS, names), known).records) for it in (spans, lines)]
+    counts = [len(read(it(rng, AT_NS, names), known).records) for it in (spans, lines)]
     usual = [len(read(it(rng, AT_NS), ServiceNames(NAMES)).records) for it in (spans, lines)]
     spoke = sum(len(read(series(second, AT_NS, names), known).records) for second in range(15))
 
-    assert told == [count * services // len(NAMES) for count in usual]
+    assert counts == [count * services // len(NAMES) for count in usual]
     assert spoke == 100 * services

@@ -21,8 +21,8 @@ def test_honest_agents_decide_everything_and_quarantine_agents_that_left_proof(k
     for _ in range(3):
         ring.decide()
 
-    expected = frozenset({ring.traitor} if kind in PROVABLE_KINDS else ())
-    assert all(member.convicted == expected for member in ring.honest)
+    expected = frozenset({ring.byzantine_agent} if kind in PROVABLE_KINDS else ())
+    assert all(member.quarantined == expected for member in ring.honest)
     assert len({member.replica.chain for member in ring.honest}) == 1
     assert min(member.executed for member in ring.honest) >= 3
 
@@ -44,7 +44,7 @@ def test_only_the_work_of_the_honest_counts() -> None:
 
     assert ring.spent_s == sum(member.spent_s for member in ring.honest)
     assert len(ring.honest) == 4
-    assert ring.members[ring.traitor].spent_s > 0
+    assert ring.members[ring.byzantine_agent].spent_s > 0
 
 
 def test_a_primary_that_delays_everything_stays_above_the_stated_floor() -> None:
@@ -56,12 +56,12 @@ def test_a_primary_that_delays_everything_stays_above_the_stated_floor() -> None
 
 
 def test_every_attack_has_a_figure_and_a_target() -> None:
-    heard: list[str] = []
+    lines: list[str] = []
 
-    figures = measure(heard.append, decisions=1)
+    figures = measure(lines.append, decisions=1)
 
     assert len(figures) == len(KINDS)
-    assert len(heard) == 3
+    assert len(lines) == 3
     for figure, kind in zip(figures, KINDS, strict=True):
         assert kind in figure.name
         assert figure.aim == 0.5

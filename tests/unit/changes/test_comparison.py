@@ -81,7 +81,7 @@ def test_an_invalid_answer_fails_the_query():
 
 
 ROWS = {
-    name: ServiceRow(name, health, "", 0, 0, 0, 0, place=node, service="shop")
+    name: ServiceRow(name, health, "", 0, 0, 0, 0, node_name=node, service="shop")
     for name, node, health in (
         ("shop", "a", Health.BROKEN),
         ("shop-b", "b", Health.OK),

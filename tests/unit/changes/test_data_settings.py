@@ -13,8 +13,8 @@ from engine.observe.changes.read.host.trees import compare_releases
 from engine.observe.changes.undo_risks import (
     DATA_LOCATION,
     MOUNTS,
+    PERMISSIONS,
     POSSIBLE_MIGRATION,
-    RIGHTS,
     undo_risks,
 )
 
@@ -121,7 +121,7 @@ def test_an_edit_of_a_quantity_a_switch_or_a_route_has_no_risk(name, saved, curr
     ],
 )
 def test_a_units_user_and_the_options_of_its_container_are_rights(saved, current):
-    assert RIGHTS in risks("crm.service", f"[Service]\n{saved}", f"[Service]\n{current}")
+    assert PERMISSIONS in risks("crm.service", f"[Service]\n{saved}", f"[Service]\n{current}")
 
 
 def container(config=None, host=None, networks=("bridge",), image=None):
@@ -156,7 +156,7 @@ def published(address, port, inner="80/tcp"):
     ],
 )
 def test_a_containers_setting_is_a_right_unless_it_is_known_to_grant_nothing(saved, current):
-    assert RIGHTS in risks_between(saved, current)
+    assert PERMISSIONS in risks_between(saved, current)
 
 
 @pytest.mark.parametrize(
@@ -192,10 +192,10 @@ def with_claim(claim, image="crm:1"):
 
 
 def test_a_pods_rights_volumes_and_stored_data_are_risks():
-    assert RIGHTS in risks_between(pod(), pod(securityContext={"runAsUser": 1000}))
-    assert RIGHTS in risks_between(pod({"hostNetwork": True}), pod())
-    assert RIGHTS in risks_between(pod(), pod({"automountServiceAccountToken": False}))
-    assert RIGHTS in risks_between(pod(args=["--anonymous"]), pod())
+    assert PERMISSIONS in risks_between(pod(), pod(securityContext={"runAsUser": 1000}))
+    assert PERMISSIONS in risks_between(pod({"hostNetwork": True}), pod())
+    assert PERMISSIONS in risks_between(pod(), pod({"automountServiceAccountToken": False}))
+    assert PERMISSIONS in risks_between(pod(args=["--anonymous"]), pod())
     assert MOUNTS in risks_between(with_claim("old"), with_claim("new"))
     assert risks_between(with_claim("a"), with_claim("a", "crm:2")) == {POSSIBLE_MIGRATION}
     assert not risks_between(pod(), pod(image="crm:2", resources={"limits": {"memory": "8Mi"}}))
@@ -206,7 +206,7 @@ def test_a_service_that_was_taken_off_the_internet_stays_there():
         object_part("crm", {"kind": "Service", "metadata": {"name": "crm"}, "spec": {"type": kind}})
         for kind in ("LoadBalancer", "ClusterIP")
     )
-    assert RIGHTS in undo_risks(internal, public)
+    assert PERMISSIONS in undo_risks(internal, public)
 
 
 @pytest.mark.parametrize(
@@ -246,7 +246,7 @@ def test_a_declared_schema_counts_as_a_migration(path):
 
 
 def test_the_user_that_an_image_takes_from_a_variable_is_a_right():
-    assert RIGHTS in risks(".env", "PUID=0", "PUID=911")
+    assert PERMISSIONS in risks(".env", "PUID=0", "PUID=911")
 
 
 @pytest.mark.parametrize(

@@ -326,13 +326,13 @@ def test_a_file_that_the_naming_user_cannot_read_is_withheld(tmp_path: Path) -> 
     assert b"hunter2" not in part.content
 
 
-def test_connect_finds_the_release_link_and_says_what_can_be_undone(
+def test_connect_finds_the_release_link_and_reports_what_can_be_undone(
     released: Machine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("HOME", str(released.root))
     shutil.copytree(released.root / "units", released.root / ".config/systemd/user")
     resource = {"type": "systemd", "unit": "shop.service", "user": True}
-    (found,) = with_undo([DiscoveredService(name="shop", place="systemd", resource=resource)])
+    (found,) = with_undo([DiscoveredService(name="shop", location="systemd", resource=resource)])
     link = f"{released.root}/app/current"
     assert found.resource["release_link"] == link
     *_, row = table_lines([found], Metrics(""))

@@ -190,7 +190,7 @@ def test_the_arguments_of_a_scheduled_job_are_not_shown(machine, name, head):
     assert added.diff.splitlines()[3:] == [f"+{head}{it}" for it in commands.values()]
 
 
-def test_a_link_in_the_place_of_a_crontab_reveals_nothing(machine):
+def test_a_link_instead_of_a_crontab_reveals_nothing(machine):
     machine.write("private", "unguessable\n")
     machine.write("var/spool/cron/crontabs/ana", "0 3 * * * true\n")
     observer = machine.start(FileObserver("jobs", subjects.JOB_FILES, str(machine.root)))

@@ -118,7 +118,7 @@ def secret(rng: random.Random) -> str:
 
 
 @pytest.mark.parametrize("template", [*NAMED, *NAMED_VARIABLES])
-def test_a_password_that_does_not_look_random_is_masked_by_its_place(template: str) -> None:
+def test_a_password_that_does_not_look_random_is_masked_by_its_position(template: str) -> None:
     form = TEXT if template in NAMED else VARIABLES
     assert "correcthorse" not in diff("", template.replace("§", "correcthorse"), form)
 

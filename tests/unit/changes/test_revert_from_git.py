@@ -21,9 +21,9 @@ URL = "https://github.com/acme/deploy.git"
 class Repository:
     """A repository in which one sync deployed a bad commit and another application's commit."""
 
-    def __init__(self, folder):
-        self.folder = folder
-        folder.mkdir()
+    def __init__(self, directory):
+        self.directory = directory
+        directory.mkdir()
         self.git("init", "--initial-branch=main")
         previous = self.commit("web/image", "1")
         self.commit("web/image", "bad")
@@ -42,12 +42,12 @@ class Repository:
     def git(self, *argv):
         identity = ("-c", "user.name=Ana", "-c", "user.email=ana@example.test")
         return subprocess.check_output(
-            ("git", *identity, *argv), cwd=self.folder, text=True
+            ("git", *identity, *argv), cwd=self.directory, text=True
         ).strip()
 
     def commit(self, name, text):
-        (self.folder / name).parent.mkdir(exist_ok=True)
-        (self.folder / name).write_text(f"{text}\n")
+        (self.directory / name).parent.mkdir(exist_ok=True)
+        (self.directory / name).write_text(f"{text}\n")
         self.git("add", name)
         self.git("commit", "-m", f"Set {name} to {text}")
         return self.git("rev-parse", "HEAD")

@@ -42,7 +42,7 @@ IN_MESSAGES = (
     "command=sshpass -p § ssh backup",
     "command=smbclient //nas/share -U shop%§",
 )
-BY_PLACE = (
+BY_POSITION = (
     *IN_MESSAGES,
     "<param-name>db.password</param-name>\n<param-value>§</param-value>",
     "<env-entry-name>mailPassword</env-entry-name>\n<env-entry-type>String</env-entry-type>\n<env-entry-value>§</env-entry-value>",
@@ -119,9 +119,11 @@ def version(template, password=""):
     return part(template.replace("§", password), form_of(template))
 
 
-@pytest.mark.parametrize("template", dict.fromkeys([*NAMED, *NAMED_VARIABLES, *BY_PLACE, *UNNAMED]))
+@pytest.mark.parametrize(
+    "template", dict.fromkeys([*NAMED, *NAMED_VARIABLES, *BY_POSITION, *UNNAMED])
+)
 def test_a_password_is_masked_and_restoring_it_needs_approval(template):
-    for password in (*PASSWORDS, *["swordfish"] * (template in BY_PLACE)):
+    for password in (*PASSWORDS, *["swordfish"] * (template in BY_POSITION)):
         shown = diff("", template.replace("§", password), form_of(template))
         assert not [it for it in re.findall(r"[^\W_]{4,}", password) if it in shown]
         if not template.startswith("#"):
@@ -137,7 +139,7 @@ def test_a_message_hides_what_a_diff_hides(template):
         assert password[-5:] not in redact(text) + redact_example(text)
 
 
-@pytest.mark.parametrize("template", BY_PLACE)
+@pytest.mark.parametrize("template", BY_POSITION)
 def test_removing_a_new_password_needs_approval(template):
     added = version(template, "swordfish")
     assert removes_credential(added, part("", form_of(template)))
@@ -181,11 +183,11 @@ async def test_the_last_line_of_a_log_is_not_the_reason_for_its_end(line):
     log = CommandLog(lambda _: [sys.executable, "-c", f"print({line!r})"], SystemClock())
     running = asyncio.create_task(log.run())
     async with asyncio.timeout(60):
-        while not log.trouble:  # noqa: ASYNC110 - The log has no event.
+        while not log.problem:  # noqa: ASYNC110 - The log has no event.
             await asyncio.sleep(0.01)
     running.cancel()
     await asyncio.wait([running])
-    assert log.trouble.endswith("exited: its output has ended")
+    assert log.problem.endswith("exited: its output has ended")
 
 
 @pytest.mark.parametrize(

@@ -280,7 +280,7 @@ def test_the_newest_states_and_the_healthy_one_stay_restorable(machine: Machine)
     assert kept == [3, *range(9, MAX_CHANGES + 10)]
 
 
-def test_the_size_limit_drops_the_oldest_states_and_says_so(machine: Machine) -> None:
+def test_the_size_limit_drops_the_oldest_states_and_reports_it(machine: Machine) -> None:
     machine.restart(max_size_mb=MIN_SIZE_MB)
     rng, states = random.Random(1), []
     for _ in range(12):

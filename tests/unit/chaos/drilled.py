@@ -26,7 +26,7 @@ def drilled(
     policy: str = "swarm", seed: int = 1, experiment: str = "kill-payments", **changes: object
 ) -> RunRecord:
     """Return the record of a successful drill, with ``changes`` applied."""
-    well: dict[str, object] = {
+    defaults: dict[str, object] = {
         "took_effect": True,
         "undone": True,
         "carried_out": True,
@@ -37,10 +37,10 @@ def drilled(
         "orders_acknowledged": 100,
     }
     if policy == "swarm":
-        well |= {"detect_s": 2.0, "diagnose_s": 2.5, "decide_s": 3.0, "act_s": 3.5}
-        well |= {"diagnosis_right": True, "certificate_verified": True}
+        defaults |= {"detect_s": 2.0, "diagnose_s": 2.5, "decide_s": 3.0, "act_s": 3.5}
+        defaults |= {"diagnosis_right": True, "certificate_verified": True}
     nothing = aborted_run_record(experiment, policy, seed, "payments", "")
-    return msgspec.structs.replace(nothing, **{**well, **changes})
+    return msgspec.structs.replace(nothing, **{**defaults, **changes})
 
 
 def never_recovered(policy: str = "off", seed: int = 1, **changes: object) -> RunRecord:

@@ -15,10 +15,10 @@ from chaos.drill.agent_disruption import (
 from engine.consensus.bus.server import bus_permissions, render_nats_config
 from engine.consensus.bus.subjects import matches
 
-AGENTS = [f"agent-{place}" for place in range(5)]
+AGENTS = [f"agent-{index}" for index in range(5)]
 
 
-def heard(configuration: str, listener: str, subject: str) -> bool:
+def is_delivered(configuration: str, listener: str, subject: str) -> bool:
     """Check whether the bus delivers ``subject`` to ``listener``."""
     users = {user["user"]: user for user in json.loads(configuration)["authorization"]["users"]}
     allowed = users[listener]["permissions"]["subscribe"]
@@ -37,8 +37,8 @@ def test_the_primary_is_isolated_or_in_a_partition_without_quorum() -> None:
 
 
 def test_only_messages_between_agents_in_different_partitions_are_blocked() -> None:
-    rights = bus_permissions(AGENTS, ["operator"])
-    whole = render_nats_config({}, rights, {user: {"user": user} for user in rights})
+    permissions = bus_permissions(AGENTS, ["operator"])
+    whole = render_nats_config({}, permissions, {user: {"user": user} for user in permissions})
     groups = (AGENTS[:2], AGENTS[2:])
 
     apart = partitioned_bus_config(whole, groups)
@@ -47,10 +47,10 @@ def test_only_messages_between_agents_in_different_partitions_are_blocked() -> N
         for listener in AGENTS:
             same = any(speaker in group and listener in group for group in groups)
             for subject in (f"pbft.{speaker}", f"pbft.{speaker}.{listener}", f"head.{speaker}"):
-                assert heard(whole, listener, subject)
-                assert heard(apart, listener, subject) is same
-        assert heard(apart, "engine", f"status.{speaker}")
-        assert heard(apart, speaker, "submit.probe")
+                assert is_delivered(whole, listener, subject)
+                assert is_delivered(apart, listener, subject) is same
+        assert is_delivered(apart, "engine", f"status.{speaker}")
+        assert is_delivered(apart, speaker, "submit.probe")
 
 
 ASKS_FOR_MEMORY = """

@@ -11,8 +11,8 @@ from chaos.drill.agent_kill import (
 from chaos.drill.run import READY_TIMEOUT_S, ready_timeout_s
 from engine.stream.state import AgentRow, Health
 
-AGENTS = [f"agent-{place}" for place in range(15)]
-WELL = AgentRow("agent-3", "detection", Health.OK, False, 4, 7, "idle", "", 2, 0.0)
+AGENTS = [f"agent-{index}" for index in range(15)]
+HEALTHY_AGENT = AgentRow("agent-3", "detection", Health.OK, False, 4, 7, "idle", "", 2, 0.0)
 
 
 def test_the_primary_is_among_the_dead_and_the_others_are_drawn_by_the_seed() -> None:
@@ -25,11 +25,11 @@ def test_the_primary_is_among_the_dead_and_the_others_are_drawn_by_the_seed() ->
 
 
 def test_an_agent_has_recovered_when_healthy_restarted_and_in_the_current_view() -> None:
-    assert has_recovered(WELL, restarts=1, view=4)
-    assert has_recovered(WELL, restarts=1, view=3)
-    assert not has_recovered(WELL, restarts=2, view=4)
-    assert not has_recovered(WELL, restarts=1, view=5)
-    assert not has_recovered(replace(WELL, health=Health.UNKNOWN), restarts=1, view=4)
+    assert has_recovered(HEALTHY_AGENT, restarts=1, view=4)
+    assert has_recovered(HEALTHY_AGENT, restarts=1, view=3)
+    assert not has_recovered(HEALTHY_AGENT, restarts=2, view=4)
+    assert not has_recovered(HEALTHY_AGENT, restarts=1, view=5)
+    assert not has_recovered(replace(HEALTHY_AGENT, health=Health.UNKNOWN), restarts=1, view=4)
 
 
 def test_a_larger_swarm_may_take_longer_to_get_ready() -> None:

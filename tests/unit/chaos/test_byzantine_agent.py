@@ -52,10 +52,10 @@ A = bytes([1] * 32)
 class Turned:
     """One Byzantine agent of a test cluster, and the messages that it sends."""
 
-    def __init__(self, kind: str, place: int = 4) -> None:
+    def __init__(self, kind: str, index: int = 4) -> None:
         self.harness = ClusterHarness()
-        self.me = AGENTS[place]
-        self.place = place
+        self.me = AGENTS[index]
+        self.replica_index = index
         self.signer = signer_of(self.me, self.harness.name)
         self.committee = Committee(self.harness.genesis, VERIFIER)
         self.head = (self.committee.cluster, self.committee.epoch)
@@ -64,10 +64,10 @@ class Turned:
         )
 
     def vote(self) -> bytes:
-        vote = Commit(*self.head, self.place, 0, 1, A)
+        vote = Commit(*self.head, self.replica_index, 0, 1, A)
         return STAMP + self.committee.sign(self.signer, vote)
 
-    def says(self, word: str, payload: bytes) -> Sequence[OutgoingBusMessage]:
+    def send(self, word: str, payload: bytes) -> Sequence[OutgoingBusMessage]:
         return self.treason.outgoing(f"{word}.{self.me}", payload)
 
     def assessment(self) -> bytes:
@@ -82,7 +82,7 @@ def submission_in(parcel: OutgoingBusMessage) -> Submission:
 def test_conflicting_votes_send_half_of_the_peers_a_different_vote_that_is_proof() -> None:
     turned = Turned("conflicting_votes")
 
-    parcels = turned.says("pbft", turned.vote())
+    parcels = turned.send("pbft", turned.vote())
 
     assert {parcel.subject.split(".")[2] for parcel in parcels} == set(AGENTS) - {turned.me}
     frames = {decode_packet(parcel.payload[8:]) for parcel in parcels}
@@ -92,16 +92,16 @@ def test_conflicting_votes_send_half_of_the_peers_a_different_vote_that_is_proof
     assert (evidence.culprit, evidence.kind) == (turned.me, "double-commit")
 
 
-def test_an_equivocating_primary_puts_two_batches_at_one_place() -> None:
-    turned = Turned("equivocating_primary", place=0)
+def test_an_equivocating_primary_puts_two_batches_in_one_slot() -> None:
+    turned = Turned("equivocating_primary", index=0)
     batch = (turned.harness.sign(DETECTION)[1],)
     header = PrePrepare(*turned.head, 0, 0, 1, A)
     proposal = ProposalPacket(turned.committee.sign(turned.signer, header), batch)
 
-    parcels = turned.says("pbft", STAMP + encode(proposal))
+    parcels = turned.send("pbft", STAMP + encode(proposal))
 
-    said = {decode_packet(parcel.payload[8:]) for parcel in parcels}
-    first, second = (packet for packet in said if isinstance(packet, ProposalPacket))
+    packets = {decode_packet(parcel.payload[8:]) for parcel in parcels}
+    first, second = (packet for packet in packets if isinstance(packet, ProposalPacket))
     evidence = conflict(first.frame, second.frame, turned.committee)
     assert evidence is not None
     assert evidence.kind == "double-pre-prepare"
@@ -113,7 +113,7 @@ def test_an_equivocating_primary_puts_two_batches_at_one_place() -> None:
 def test_a_lying_assessor_signs_the_opposite_too() -> None:
     turned = Turned("lying_assessor")
 
-    honest, lie = turned.says("submit", turned.assessment())
+    honest, lie = turned.send("submit", turned.assessment())
 
     kind = contradiction(submission_in(honest), submission_in(lie))
     assert kind == DOUBLE_ASSESSMENT
@@ -127,7 +127,7 @@ def test_framing_accuses_everyone_else_and_proves_nothing() -> None:
     for _ in range(6):
         charges += [
             operation
-            for parcel in turned.says("submit", turned.assessment())
+            for parcel in turned.send("submit", turned.assessment())
             for operation in submission_in(parcel).operations
             if isinstance(operation, EquivocationProven)
         ]
@@ -141,7 +141,7 @@ def test_framing_accuses_everyone_else_and_proves_nothing() -> None:
 def test_forged_votes_carry_no_signature_that_holds() -> None:
     turned = Turned("invalid_signatures")
 
-    honest, *forged = turned.says("pbft", turned.vote())
+    honest, *forged = turned.send("pbft", turned.vote())
 
     assert honest.payload == turned.vote()
     assert len(forged) == 5
@@ -155,7 +155,7 @@ def test_tampering_changes_one_bit_of_the_message_and_nothing_of_its_stamp() -> 
     turned = Turned("message_tampering")
     payload = turned.vote()
 
-    (parcel,) = turned.says("pbft", payload)
+    (parcel,) = turned.send("pbft", payload)
 
     assert parcel.payload[:8] == STAMP
     wrong = sum((a ^ b).bit_count() for a, b in zip(payload, parcel.payload, strict=True))
@@ -165,14 +165,14 @@ def test_tampering_changes_one_bit_of_the_message_and_nothing_of_its_stamp() -> 
 def test_delaying_silent_and_flooding_agents_behave_as_named() -> None:
     vote = Turned("silent").vote()
 
-    assert Turned("silent").says("pbft", vote) == ()
-    assert [parcel.delay_ms for parcel in Turned("strategic_delay").says("pbft", vote)] == [600]
-    assert len(Turned("flood").says("pbft", vote)) == FLOOD_FACTOR
+    assert Turned("silent").send("pbft", vote) == ()
+    assert [parcel.delay_ms for parcel in Turned("strategic_delay").send("pbft", vote)] == [600]
+    assert len(Turned("flood").send("pbft", vote)) == FLOOD_FACTOR
 
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_status_messages_of_a_byzantine_agent_are_unchanged(kind: str) -> None:
-    assert Turned(kind).says("status", b"vitals") == (
+    assert Turned(kind).send("status", b"vitals") == (
         OutgoingBusMessage(f"status.{COMMUNICATION}", b"vitals"),
     )
 
@@ -192,7 +192,7 @@ def test_the_first_primary_is_chosen_for_attacks_that_need_a_leader() -> None:
 
 
 @pytest.mark.parametrize(
-    ("kind", "convicted", "finding"),
+    ("kind", "quarantined", "finding"),
     [
         ("conflicting_votes", (COMMUNICATION,), ""),
         ("conflicting_votes", (), "was not quarantined"),
@@ -205,35 +205,35 @@ def test_the_first_primary_is_chosen_for_attacks_that_need_a_leader() -> None:
     ],
 )
 def test_a_drill_passes_only_if_the_right_agents_were_quarantined(
-    kind: str | None, convicted: tuple[str, ...], finding: str
+    kind: str | None, quarantined: tuple[str, ...], finding: str
 ) -> None:
-    traitor = None if kind is None else ByzantineAgentSpec(COMMUNICATION, kind)
+    byzantine_agent = None if kind is None else ByzantineAgentSpec(COMMUNICATION, kind)
 
-    record = msgspec.structs.replace(PASSED, convicted=convicted)
+    record = msgspec.structs.replace(PASSED, quarantined=quarantined)
 
-    said = quarantine_failure(record, traitor)
+    failure = quarantine_failure(record, byzantine_agent)
 
-    assert (finding in said) if finding else said == ""
+    assert (finding in failure) if finding else failure == ""
 
 
 async def test_a_byzantine_bus_is_honest_until_the_attack_starts() -> None:
     below = MemoryBus()
-    heard: list[bytes] = []
+    received: list[bytes] = []
 
-    def hear(_subject: str, payload: bytes) -> None:
-        heard.append(payload)
+    def on_message(_subject: str, payload: bytes) -> None:
+        received.append(payload)
 
     turned = Turned("silent")
     bus = ByzantineBus(below, turned.treason)
-    await bus.subscribe("pbft.*", hear)
+    await bus.subscribe("pbft.*", on_message)
     await bus.publish(f"pbft.{turned.me}", b"before")
     bus.begin()
     await bus.publish(f"pbft.{turned.me}", b"after")
     await bus.publish("pbft.x", b"after")
     await below.publish("pbft.end", b"end")
     async with asyncio.timeout(5):
-        while not heard or heard[-1] != b"end":  # noqa: ASYNC110
+        while not received or received[-1] != b"end":  # noqa: ASYNC110
             await asyncio.sleep(0)
 
-    assert heard == [b"before", b"end"]
+    assert received == [b"before", b"end"]
     await bus.close()

@@ -19,9 +19,9 @@ from tests.fleet.shop import MANIFEST
 from tests.until import until
 
 
-def run_at(folder: Path, *, drillable: bool = True) -> DataPaths:
+def run_at(directory: Path, *, drillable: bool = True) -> DataPaths:
     """Return a data directory that was prepared but never started."""
-    paths = DataPaths(folder).make()
+    paths = DataPaths(directory).make()
     words = MANIFEST.read_text()
     paths.manifest.write_text(words if drillable else words.replace("drillable = true", ""))
     paths.chaos_token.write_text("token\n")

@@ -47,7 +47,7 @@ def test_a_lone_placeholder_keeps_its_type_as_in_chaos_toolkit() -> None:
 
 
 @pytest.mark.parametrize(
-    ("change", "said"),
+    ("change", "expected"),
     [
         (("title:", "tilte:"), "title"),
         (("incident-commander", "somebody-else"), "needs one block 'incident-commander'"),
@@ -58,12 +58,12 @@ def test_a_lone_placeholder_keeps_its_type_as_in_chaos_toolkit() -> None:
     ],
 )
 def test_an_error_in_a_file_is_reported_with_its_location(
-    change: tuple[str, str], said: str
+    change: tuple[str, str], expected: str
 ) -> None:
     with pytest.raises(Malformed, match="experiment mine: ") as caught:
         parse(GOOD.replace(*change).encode(), "mine")
 
-    assert said in str(caught.value)
+    assert expected in str(caught.value)
     assert "\n" not in str(caught.value)
 
 

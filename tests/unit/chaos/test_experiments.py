@@ -34,8 +34,10 @@ def test_released_experiments_draw_what_they_always_drew(name: str) -> None:
     for seed in range(100):
         plan = plan_experiment(name, seed)
         truth = plan.expectation
-        told = (truth.service, truth.kind, truth.repair) if truth is not None else None
-        drawn.update(msgspec.json.encode((plan.fault, plan.onset_ms, told, plan.foreseeable)))
+        expected_truth = (truth.service, truth.kind, truth.repair) if truth is not None else None
+        drawn.update(
+            msgspec.json.encode((plan.fault, plan.onset_ms, expected_truth, plan.foreseeable))
+        )
 
     assert drawn.hexdigest()[:8] == RELEASED[name]
 

@@ -26,7 +26,7 @@ def test_a_sample_without_labels_has_no_braces() -> None:
     assert format_sample("up", {}, 1) == "up 1"
 
 
-def test_a_link_says_how_many_requests_failed_and_why() -> None:
+def test_a_link_reports_how_many_requests_failed_and_why() -> None:
     link = ProxiedLink("orders", "payments", 1, http=True)
     link.count(
         [
@@ -50,7 +50,7 @@ def test_a_link_says_how_many_requests_failed_and_why() -> None:
 
 def test_a_tcp_link_counts_connections_and_bytes_only() -> None:
     link = ProxiedLink("cart", "redis", 1, http=False)
-    link.connections, link.bytes_asked = 2, 30
+    link.connections, link.request_bytes = 2, 30
 
     text = format_link_metrics([link])
 

@@ -35,7 +35,7 @@ from chaos.faults.fault import (
 )
 from chaos.faults.injectors import INJECTORS, injector_for
 from chaos.faults.toxics import Toxic
-from tests.unit.chaos.virtual_ground import VirtualGround
+from tests.unit.chaos.virtual_ground import VirtualFaultTarget
 
 HARMFUL = [
     HangService("payments"),
@@ -61,38 +61,38 @@ HARMFUL = [
 HARMLESS = [ShipRelease("orders", "1.0.1"), ExtraTraffic("gateway", 10)]
 
 
-def shop() -> VirtualGround:
-    return VirtualGround("cart", "gateway", "orders", "payments")
+def shop() -> VirtualFaultTarget:
+    return VirtualFaultTarget("cart", "gateway", "orders", "payments")
 
 
-def state(ground: VirtualGround) -> object:
+def state(target: VirtualFaultTarget) -> object:
     """Return the state without what an undo may change: the process instance and the time."""
     services = {
         name: (it.run.release, it.alive, it.halted, it.percent, it.files, it.named, it.runs)
-        for name, it in ground.services.items()
+        for name, it in target.services.items()
     }
     return copy.deepcopy(
         (
             services,
-            {k: v for k, v in ground.links.items() if v},
+            {k: v for k, v in target.links.items() if v},
             (
-                ground.rate,
-                ground.memory_mb,
-                ground.full,
-                ground.settings,
-                ground.sessions,
-                ground.cache_full,
+                target.rate,
+                target.memory_mb,
+                target.full,
+                target.settings,
+                target.sessions,
+                target.cache_full,
             ),
-            ({k: v for k, v in ground.provider_ms.items() if v}, ground.flooded),
-            ({k: v for k, v in ground.retries.items() if v}, ground.halted_runs),
+            ({k: v for k, v in target.provider_ms.items() if v}, target.flooded),
+            ({k: v for k, v in target.retries.items() if v}, target.halted_runs),
         )
     )
 
 
-async def put_in(ground: VirtualGround, fault: Fault) -> tuple[InjectionState, FaultEffect]:
+async def put_in(target: VirtualFaultTarget, fault: Fault) -> tuple[InjectionState, FaultEffect]:
     code = injector_for(fault)
-    mark = await code.inject(ground, code.mark(ground))
-    return mark, await code.effect(ground, mark)
+    mark = await code.inject(target, code.mark(target))
+    return mark, await code.effect(target, mark)
 
 
 def test_every_kind_of_fault_has_an_injector() -> None:
@@ -101,52 +101,52 @@ def test_every_kind_of_fault_has_an_injector() -> None:
 
 @pytest.mark.parametrize("fault", [*HARMFUL, *HARMLESS], ids=lambda it: type(it).__name__)
 async def test_a_fault_confirms_its_effect_and_can_be_undone_twice_safely(fault: Fault) -> None:
-    ground = shop()
-    before = state(ground)
+    target = shop()
+    before = state(target)
 
-    mark, effect = await put_in(ground, fault)
+    mark, effect = await put_in(target, fault)
     assert effect.took_effect
     assert effect.present
     assert effect.harmless is (fault in HARMLESS)
     assert effect.measured
-    assert state(ground) != before
+    assert state(target) != before
 
     for _ in range(2):
-        await injector_for(fault).undo(ground, mark)
-        assert state(ground) == before
-    assert not (await injector_for(fault).effect(ground, mark)).present
+        await injector_for(fault).undo(target, mark)
+        assert state(target) == before
+    assert not (await injector_for(fault).effect(target, mark)).present
 
 
 @pytest.mark.parametrize("fault", HARMFUL, ids=lambda it: type(it).__name__)
 async def test_the_record_written_before_injection_is_enough_to_undo_a_fault(fault: Fault) -> None:
-    ground = shop()
-    before = state(ground)
+    target = shop()
+    before = state(target)
     # The injecting process has died, and its successor reads this from disk.
     kept = msgspec.json.decode(
-        msgspec.json.encode(injector_for(fault).mark(ground)), type=InjectionState
+        msgspec.json.encode(injector_for(fault).mark(target)), type=InjectionState
     )
 
-    await put_in(ground, fault)
-    await injector_for(fault).undo(ground, kept)
+    await put_in(target, fault)
+    await injector_for(fault).undo(target, kept)
 
-    assert state(ground) == before
+    assert state(target) == before
 
 
 @pytest.mark.parametrize("fault", [HangService("payments"), UseUpFiles("payments")])
 async def test_a_new_process_instance_counts_as_fixed_and_is_left_alone(fault: Fault) -> None:
-    ground = shop()
-    mark, _ = await put_in(ground, fault)
+    target = shop()
+    mark, _ = await put_in(target, fault)
 
-    await ground.deploy("payments", "1.0.0")
-    run = ground.generation("payments")
+    await target.deploy("payments", "1.0.0")
+    process_instance = target.process_instance("payments")
 
-    assert not (await injector_for(fault).effect(ground, mark)).present
-    await injector_for(fault).undo(ground, mark)
-    assert ground.generation("payments") == run
+    assert not (await injector_for(fault).effect(target, mark)).present
+    await injector_for(fault).undo(target, mark)
+    assert target.process_instance("payments") == process_instance
 
 
 async def test_a_postmaster_whose_children_go_on_serving_is_not_called_hung() -> None:
-    class Served(VirtualGround):
+    class Served(VirtualFaultTarget):
         async def healthy(self, service: str) -> bool:
             return True
 
@@ -159,11 +159,11 @@ async def test_a_postmaster_whose_children_go_on_serving_is_not_called_hung() ->
 async def test_a_service_that_answers_in_bursts_counts_as_starved_by_the_gaps(
     percent: int, is_starved: bool
 ) -> None:
-    class InTurns(VirtualGround):
+    class InTurns(VirtualFaultTarget):
         async def healthy(self, service: str) -> bool:
-            turn_s = self.now_s % 0.8
+            phase_s = self.now_s % 0.8
             works_s = 0.8 * self.services[service].percent / 100
-            self.now_s += 0.004 if turn_s < works_s else 0.804 - turn_s
+            self.now_s += 0.004 if phase_s < works_s else 0.804 - phase_s
             return True
 
     _, effect = await put_in(InTurns("catalog"), StarveService("catalog", percent))
@@ -172,28 +172,28 @@ async def test_a_service_that_answers_in_bursts_counts_as_starved_by_the_gaps(
 
 
 async def test_combined_faults_are_present_while_any_is_and_harmless_once_the_rest_are() -> None:
-    ground = shop()
+    target = shop()
     fault = FaultSequence(
         (FaultStep(ShipRelease("orders", "1.0.1")), FaultStep(KillService("cart"), after_s=5.0))
     )
-    mark, effect = await put_in(ground, fault)
+    mark, effect = await put_in(target, fault)
     assert (effect.present, effect.harmless) == (True, False)
-    assert ground.now_s >= 105
+    assert target.now_s >= 105
 
-    await ground.revive("cart")
+    await target.revive("cart")
 
-    effect = await injector_for(fault).effect(ground, mark)
+    effect = await injector_for(fault).effect(target, mark)
     assert (effect.present, effect.harmless) == (True, True)
 
 
 async def test_lines_are_written_evenly_and_hurt_nobody() -> None:
-    ground = shop()
-    began_s = ground.now_s
+    target = shop()
+    began_s = target.now_s
 
-    _, effect = await put_in(ground, WriteLog("cart", "odd", "run this", lines=20, seconds=2.0))
+    _, effect = await put_in(target, WriteLog("cart", "odd", "run this", lines=20, seconds=2.0))
 
-    assert ground.services["cart"].log == ["warning odd run this"] * 20
-    assert ground.now_s - began_s == pytest.approx(2.0)
+    assert target.services["cart"].log == ["warning odd run this"] * 20
+    assert target.now_s - began_s == pytest.approx(2.0)
     assert (effect.took_effect, effect.present, effect.harmless) == (True, False, True)
 
 

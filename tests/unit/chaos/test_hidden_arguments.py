@@ -33,24 +33,24 @@ print(json.dumps({{
 """
 
 
-def said_by(tmp_path: Path, *arguments: str) -> dict[str, object]:
+def command_output(tmp_path: Path, *arguments: str) -> dict[str, object]:
     program = tmp_path / "program.py"
     program.write_text(PROGRAM.format(root=str(ROOT)))
     done = subprocess.run(
         [sys.executable, str(program), *arguments],
         input=b"still there", stdout=subprocess.PIPE, check=True, timeout=20,
     )  # fmt: skip
-    told: dict[str, object] = json.loads(done.stdout)
-    return told
+    output: dict[str, object] = json.loads(done.stdout)
+    return output
 
 
 def test_hidden_arguments_arrive_and_are_not_visible(tmp_path: Path) -> None:
-    told = said_by(
+    output = command_output(
         tmp_path, "drill", "kill-payments", "bad-deploy", "--policy", "swarm", "--policy", "off",
         "--seed", "41", "--cap", "7.5",
     )  # fmt: skip
 
-    assert told["given"] == {
+    assert output["given"] == {
         "command": "drill",
         "experiments": ["kill-payments", "bad-deploy"],
         "policy": ["swarm", "off"],
@@ -58,11 +58,11 @@ def test_hidden_arguments_arrive_and_are_not_visible(tmp_path: Path) -> None:
         "cap": 7.5,
         "all": False,
     }
-    shown = f"{told['arguments']} {told['environment']} {told['files']}"
+    shown = f"{output['arguments']} {output['environment']} {output['files']}"
     assert "'drill', '--concealed'" in shown
     for secret in ("kill-payments", "bad-deploy", "--policy", "--seed", "--cap"):
         assert secret not in shown
 
 
 def test_standard_input_remains_available(tmp_path: Path) -> None:
-    assert said_by(tmp_path, "drill", "--all")["stdin"] == "still there"
+    assert command_output(tmp_path, "drill", "--all")["stdin"] == "still there"

@@ -45,11 +45,13 @@ def test_a_chunked_body_ends_after_its_trailers() -> None:
         (b"GET / HTTP/1.0\r\nconnection: Keep-Alive\r\n\r\n", False),
     ],
 )
-def test_a_message_says_whether_it_is_the_last_of_its_connection(head: bytes, last: bool) -> None:
+def test_a_message_indicates_whether_it_is_the_last_of_its_connection(
+    head: bytes, last: bool
+) -> None:
     reader, exchange = HttpFramingParser(), HttpExchangeTracker()
 
     reader.feed(head)
-    exchange.asked(head, 0)
+    exchange.on_request_data(head, 0)
 
     assert reader.last is last
     assert not exchange.reusable
@@ -59,7 +61,7 @@ def test_a_message_says_whether_it_is_the_last_of_its_connection(head: bytes, la
 
 def test_an_exchange_counts_each_message_of_a_kept_connection() -> None:
     exchange = HttpExchangeTracker()
-    exchange.asked(GET + GET, 0)
+    exchange.on_request_data(GET + GET, 0)
 
     first, second = exchange.answered(OK + OK, 250_000_000)
 
@@ -69,7 +71,7 @@ def test_an_exchange_counts_each_message_of_a_kept_connection() -> None:
 
 def test_an_answer_of_500_or_above_is_a_failure() -> None:
     exchange = HttpExchangeTracker()
-    exchange.asked(GET, 0)
+    exchange.on_request_data(GET, 0)
 
     (finding,) = exchange.answered(b"HTTP/1.1 503 No\r\nContent-Length: 0\r\n\r\n", 1)
 
@@ -78,14 +80,14 @@ def test_an_answer_of_500_or_above_is_a_failure() -> None:
 
 def test_an_answer_to_head_has_no_body_whatever_length_it_names() -> None:
     exchange = HttpExchangeTracker()
-    exchange.asked(b"HEAD /a HTTP/1.1\r\n\r\n", 0)
+    exchange.on_request_data(b"HEAD /a HTTP/1.1\r\n\r\n", 0)
 
     assert len(exchange.answered(b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n", 1)) == 1
 
 
 def test_an_interim_answer_is_not_the_answer() -> None:
     exchange = HttpExchangeTracker()
-    exchange.asked(GET, 0)
+    exchange.on_request_data(GET, 0)
 
     assert exchange.answered(b"HTTP/1.1 100 Continue\r\n\r\n", 1) == []
     assert len(exchange.answered(OK, 2)) == 1
@@ -93,7 +95,7 @@ def test_an_interim_answer_is_not_the_answer() -> None:
 
 def test_a_broken_connection_fails_all_that_is_unanswered() -> None:
     exchange = HttpExchangeTracker()
-    exchange.asked(GET + GET, 0)
+    exchange.on_request_data(GET + GET, 0)
     exchange.answered(OK + b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhal", 1)
 
     (finding,) = exchange.ended(5, LinkFailureReason.RESET)
@@ -103,7 +105,7 @@ def test_a_broken_connection_fails_all_that_is_unanswered() -> None:
 
 def test_an_answer_without_a_length_is_complete_when_the_callee_closes() -> None:
     exchange = HttpExchangeTracker()
-    exchange.asked(GET, 0)
+    exchange.on_request_data(GET, 0)
     exchange.answered(b"HTTP/1.1 200 OK\r\n\r\nall of it", 1)
 
     (finding,) = exchange.ended(2, LinkFailureReason.RESET)
@@ -141,7 +143,7 @@ def test_an_answer_that_nobody_asked_for_is_garbled() -> None:
 
 def test_a_switch_of_protocol_is_garbled() -> None:
     exchange = HttpExchangeTracker()
-    exchange.asked(GET, 0)
+    exchange.on_request_data(GET, 0)
 
     with pytest.raises(InvalidHttp, match="switch"):
         exchange.answered(b"HTTP/1.1 101 Switching\r\n\r\n", 1)
@@ -149,7 +151,7 @@ def test_a_switch_of_protocol_is_garbled() -> None:
 
 def test_pipelined_requests_are_bounded() -> None:
     exchange = HttpExchangeTracker()
-    exchange.asked(GET * MAX_OUTSTANDING, 0)
+    exchange.on_request_data(GET * MAX_OUTSTANDING, 0)
 
     with pytest.raises(InvalidHttp, match="pipelined"):
-        exchange.asked(GET, 0)
+        exchange.on_request_data(GET, 0)

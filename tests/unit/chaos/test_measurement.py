@@ -22,7 +22,7 @@ def second(at_s: float, *, bad_at_s: float | None = None) -> SloProbeSecond:
 
 
 def greens(first_s: float, count: int) -> list[SloProbeSecond]:
-    return [second(first_s + place) for place in range(count)]
+    return [second(first_s + index) for index in range(count)]
 
 
 def test_impact_is_the_first_request_that_failed_after_the_injection() -> None:

@@ -17,8 +17,8 @@ def test_both_cgroup_versions_and_their_absence_are_detected(
     tmp_path: Path,
 ) -> None:
     first, second = tmp_path / "memory", tmp_path / "unified"
-    for folder in (first, second):
-        folder.mkdir()
+    for directory in (first, second):
+        directory.mkdir()
     assert find_memory_controller(first, second) is None
 
     (second / "cgroup.subtree_control").write_text("cpu memory pids\n")

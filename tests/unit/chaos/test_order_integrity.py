@@ -6,7 +6,7 @@ from chaos.fleet.order_integrity import OrderIntegrity, OrderLogEntry, parse_ord
 
 
 def lines(*notes: tuple[str, str]) -> list[bytes]:
-    return [msgspec.json.encode(OrderLogEntry(order, said)) for order, said in notes]
+    return [msgspec.json.encode(OrderLogEntry(order, text)) for order, text in notes]
 
 
 def counts(**changed: int) -> OrderIntegrity:
@@ -49,8 +49,8 @@ def test_stock_without_reservation_is_not_sound() -> None:
 
 
 def test_an_order_under_way_is_sound_and_not_yet_equal() -> None:
-    under_way = counts(reserved=6, stock_taken=6, orders_pending=1)
+    in_progress = counts(reserved=6, stock_taken=6, orders_pending=1)
 
-    assert under_way.sound
-    assert not under_way.equal
-    assert not under_way.quiet
+    assert in_progress.sound
+    assert not in_progress.equal
+    assert not in_progress.quiet

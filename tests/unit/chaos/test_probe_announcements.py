@@ -19,14 +19,14 @@ class FakeSwarm:
 
     def __init__(self) -> None:
         self.here = False
-        self.told: list[Operation] = []
+        self.operations: list[Operation] = []
 
     async def open(self, _: DataPaths) -> ProbeSubmitter | None:
         return self if self.here else None
 
     async def submit(self, operations: Sequence[Operation]) -> int:
-        self.told += operations
-        return len(self.told)
+        self.operations += operations
+        return len(self.operations)
 
     async def close(self) -> None:
         self.here = False
@@ -40,19 +40,19 @@ async def test_results_from_before_the_swarm_was_available_are_sent_in_order(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(announce, "RETRY_EVERY_S", 0.01)
-    council = FakeSwarm()
-    announcer = ProbeAnnouncer(DataPaths(tmp_path), council.open)
+    swarm = FakeSwarm()
+    announcer = ProbeAnnouncer(DataPaths(tmp_path), swarm.open)
     running = asyncio.ensure_future(announcer.run())
     for counter in range(3):
         announcer.announce(probed(counter))
     await asyncio.sleep(0)
 
-    council.here = True
-    await until(lambda: len(council.told) == 3)
+    swarm.here = True
+    await until(lambda: len(swarm.operations) == 3)
     announcer.announce(probed(3))
-    await until(lambda: len(council.told) == 4)
+    await until(lambda: len(swarm.operations) == 4)
 
-    assert council.told == [probed(counter) for counter in range(4)]
+    assert swarm.operations == [probed(counter) for counter in range(4)]
     running.cancel()
     with suppress(asyncio.CancelledError):
         await running

@@ -88,6 +88,12 @@ def test_the_counter_rises_strictly_and_the_subject_stays() -> None:
     machine = SloAnnouncementSchedule("checkout", 100)
     probed = [machine.step(second(n, green=n % 2 == 0)) for n in range(5)]
 
-    assert [said.counter for said in probed if said] == [101, 102, 103, 104, 105]
+    assert [announcement.counter for announcement in probed if announcement] == [
+        101,
+        102,
+        103,
+        104,
+        105,
+    ]
     assert isinstance(probed[0], SloProbeReported)
     assert probed[0].subject == "checkout"

@@ -70,7 +70,9 @@ async def proxied(
         ports.close()
 
 
-async def say(port: int, data: bytes) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+async def connect_and_send(
+    port: int, data: bytes
+) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
     reader, writer = await asyncio.open_connection(LOOPBACK, port)
     writer.write(data)
     return reader, writer
@@ -78,11 +80,11 @@ async def say(port: int, data: bytes) -> tuple[asyncio.StreamReader, asyncio.Str
 
 async def test_requests_on_a_kept_connection_are_passed_on_and_counted() -> None:
     async with proxied(polite) as (link, port, _):
-        reader, writer = await say(port, GET + GET)
+        reader, writer = await connect_and_send(port, GET + GET)
 
         assert await reader.readexactly(2 * len(OK)) == OK + OK
         assert (link.requests, sum(link.failures.values()), link.connections) == (2, 0, 1)
-        assert (link.bytes_asked, link.bytes_answered) == (2 * len(GET), 2 * len(OK))
+        assert (link.request_bytes, link.bytes_answered) == (2 * len(GET), 2 * len(OK))
         writer.close()
 
 
@@ -92,7 +94,7 @@ async def test_a_callee_that_closes_between_two_requests_is_reconnected() -> Non
         writer.write(OK)
 
     async with proxied(brief) as (link, port, _):
-        reader, writer = await say(port, GET)
+        reader, writer = await connect_and_send(port, GET)
         for answered in (1, 2, 3):
             assert await reader.readexactly(len(OK)) == OK
             assert (link.connections, link.requests) == (answered, answered)
@@ -110,7 +112,7 @@ async def test_the_caller_is_disconnected_after_a_response_with_connection_close
         writer.write(last)
 
     async with proxied(leaving) as (link, port, connections):
-        reader, writer = await say(port, GET)
+        reader, writer = await connect_and_send(port, GET)
 
         assert await reader.read() == last
         assert (link.requests, sum(link.failures.values())) == (1, 0)
@@ -120,7 +122,7 @@ async def test_the_caller_is_disconnected_after_a_response_with_connection_close
 
 async def test_a_refused_connection_fails_the_request_and_closes_on_the_caller() -> None:
     async with proxied(None) as (link, port, connections):
-        reader, writer = await say(port, GET)
+        reader, writer = await connect_and_send(port, GET)
 
         assert await reader.read() == b""
         assert (link.requests, link.failures[LinkFailureReason.REFUSED], link.connect_failures) == (
@@ -134,7 +136,7 @@ async def test_a_refused_connection_fails_the_request_and_closes_on_the_caller()
 
 async def test_an_answer_that_breaks_off_is_a_failure() -> None:
     async with proxied(abrupt) as (link, port, _):
-        reader, writer = await say(port, GET)
+        reader, writer = await connect_and_send(port, GET)
 
         assert await reader.read() == OK[:-1]
         assert link.failures[LinkFailureReason.RESET] == 1
@@ -143,7 +145,7 @@ async def test_an_answer_that_breaks_off_is_a_failure() -> None:
 
 async def test_a_caller_who_gives_up_waiting_has_timed_out() -> None:
     async with proxied(mute) as (link, port, connections):
-        _, writer = await say(port, GET)
+        _, writer = await connect_and_send(port, GET)
         await until(lambda: link.connections == 1)
 
         writer.close()
@@ -155,7 +157,7 @@ async def test_a_caller_who_gives_up_waiting_has_timed_out() -> None:
 async def test_a_request_that_waits_too_long_is_ended(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(proxy, "RESPONSE_TIMEOUT_S", 0.0)
     async with proxied(mute) as (link, port, connections):
-        reader, writer = await say(port, GET)
+        reader, writer = await connect_and_send(port, GET)
         await until(lambda: link.connections == 1)
 
         proxy.close_timed_out(connections, 1 << 62)
@@ -167,7 +169,7 @@ async def test_a_request_that_waits_too_long_is_ended(monkeypatch: pytest.Monkey
 
 async def test_garbage_is_counted_and_not_passed_on() -> None:
     async with proxied(polite) as (link, port, _):
-        reader, writer = await say(port, b"\x16\x03\x01 this is no HTTP at all")
+        reader, writer = await connect_and_send(port, b"\x16\x03\x01 this is no HTTP at all")
 
         assert await reader.read() == b""
         assert (link.failures[LinkFailureReason.GARBLED], link.connections) == (1, 0)
@@ -180,8 +182,8 @@ async def test_a_tcp_link_carries_whatever_it_is_given() -> None:
             writer.write(data)
 
     async with proxied(echo, http=False) as (link, port, _):
-        reader, writer = await say(port, b"\x00\xff no HTTP")
+        reader, writer = await connect_and_send(port, b"\x00\xff no HTTP")
 
         assert await reader.readexactly(10) == b"\x00\xff no HTTP"
-        assert (link.connections, link.bytes_asked, link.requests) == (1, 10, 0)
+        assert (link.connections, link.request_bytes, link.requests) == (1, 10, 0)
         writer.close()

@@ -100,7 +100,7 @@ def test_every_service_has_a_harmless_release_beside_the_bad_one() -> None:
         assert len(set(releases) - {"1.0.0", BAD_RELEASES[service]}) >= 1
 
 
-def test_version_numbers_do_not_tell_bad_from_harmless() -> None:
+def test_version_numbers_do_not_distinguish_bad_from_harmless() -> None:
     harmless = {
         release
         for service, releases in RELEASES.items()

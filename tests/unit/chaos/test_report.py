@@ -30,7 +30,7 @@ PASSED = RunRecord(
     orders_acknowledged=100,
     orders_lost=0,
     needless_actions=0,
-    handed_over=False,
+    escalated=False,
     ledger="ledger.sqlite",
 )
 QUIET = OrderIntegrity(10, 0, 0, 10, 0, 10, 10, 10, 0)
@@ -119,7 +119,7 @@ def test_an_alternative_that_never_recovers_is_not_reported_as_passed():
     assert line.startswith("• measured  kill-payments (off, seed 1)")
 
 
-def test_a_line_says_what_was_measured_and_why_it_failed() -> None:
+def test_a_line_reports_what_was_measured_and_why_it_failed() -> None:
     line = run_line(but(recover_s=None, recovered=False, failure="not recovered"))
 
     assert line.startswith("✖ FAILED  kill-payments (swarm, seed 1)")

@@ -35,19 +35,17 @@ class StampedCluster(ClusterHarness):
         super().__post_init__()
         self.stamped: list[ReceivedStateEvent] = []
 
-    def say(self, author: AuthorId, *operations: Operation) -> list[StateEvent]:
-        happenings = super().say(author, *operations)
-        self.stamped += [
-            ReceivedStateEvent(len(self.log) * 10**9, happening) for happening in happenings
-        ]
-        return happenings
+    def submit(self, author: AuthorId, *operations: Operation) -> list[StateEvent]:
+        events = super().submit(author, *operations)
+        self.stamped += [ReceivedStateEvent(len(self.log) * 10**9, event) for event in events]
+        return events
 
     def diagnose(self, hypotheses: tuple[Hypothesis, ...]) -> None:
-        self.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, self.attempt.number, hypotheses))
+        self.submit(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, self.attempt.number, hypotheses))
 
 
 def at(harness: StampedCluster, kind: str) -> int:
-    return next(one.received_ns for one in harness.stamped if one.happening.kind == kind)
+    return next(one.received_ns for one in harness.stamped if one.event.kind == kind)
 
 
 def test_each_timestamp_is_when_the_engine_received_the_entry() -> None:
@@ -58,19 +56,19 @@ def test_each_timestamp_is_when_the_engine_received_the_entry() -> None:
     harness.certify()
     harness.act()
 
-    story = swarm_timeline(harness.stamped, harness.council, TRUTH, 0)
+    timeline = swarm_timeline(harness.stamped, harness.state_machine, TRUTH, 0)
 
-    assert story.detected_ns == at(harness, "open") == 2 * 10**9
-    assert story.diagnosed_ns == at(harness, "diagnosed")
-    assert story.decided_ns == at(harness, "decided")
-    assert story.acted_ns == at(harness, "acted on")
+    assert timeline.detected_ns == at(harness, "open") == 2 * 10**9
+    assert timeline.diagnosed_ns == at(harness, "diagnosed")
+    assert timeline.decided_ns == at(harness, "decided")
+    assert timeline.acted_ns == at(harness, "acted on")
     order = [at(harness, kind) for kind in ("open", "diagnosed", "decided", "acted on")]
     assert order == sorted(set(order))
-    assert story.diagnosis_right is True
-    (action,) = story.actions
+    assert timeline.diagnosis_right is True
+    (action,) = timeline.actions
     assert (action.action, action.service, action.outcome) == ("restart-service", PAYMENTS, "done")
-    assert story.needless_actions == 0
-    assert not story.handed_over
+    assert timeline.needless_actions == 0
+    assert not timeline.escalated
 
 
 def test_a_wrong_diagnosis_has_no_time_and_is_not_right() -> None:
@@ -78,37 +76,37 @@ def test_a_wrong_diagnosis_has_no_time_and_is_not_right() -> None:
     harness.open()
     harness.diagnose(WRONG)
 
-    story = swarm_timeline(harness.stamped, harness.council, TRUTH, 0)
+    timeline = swarm_timeline(harness.stamped, harness.state_machine, TRUTH, 0)
 
-    assert story.diagnosed_ns is None
-    assert story.diagnosis_right is False
+    assert timeline.diagnosed_ns is None
+    assert timeline.diagnosis_right is False
 
 
 def test_without_any_diagnosis_nobody_was_right_or_wrong() -> None:
     harness = StampedCluster()
     harness.open()
 
-    assert swarm_timeline(harness.stamped, harness.council, TRUTH, 0).diagnosis_right is None
+    assert swarm_timeline(harness.stamped, harness.state_machine, TRUTH, 0).diagnosis_right is None
 
 
 def test_events_before_the_injection_are_not_credited_to_the_responder() -> None:
     harness = StampedCluster()
     harness.open()
 
-    story = swarm_timeline(harness.stamped, harness.council, TRUTH, 60 * 10**9)
+    timeline = swarm_timeline(harness.stamped, harness.state_machine, TRUTH, 60 * 10**9)
 
-    assert story.detected_ns is None
+    assert timeline.detected_ns is None
 
 
 def test_an_incident_without_a_fix_is_reported_as_escalated() -> None:
     harness = StampedCluster()
     harness.open()
     for _ in range(12):
-        if harness.council.incidents[CHECKOUT].status == "handed over":
+        if harness.state_machine.incidents[CHECKOUT].status == "handed over":
             break
         harness.elapse(IncidentStep.PLAN)
 
-    assert swarm_timeline(harness.stamped, harness.council, TRUTH, 0).handed_over
+    assert swarm_timeline(harness.stamped, harness.state_machine, TRUTH, 0).escalated
 
 
 def action(service: str, name: str, outcome: OutcomeKind = OutcomeKind.DONE) -> ActionTaken:
@@ -146,15 +144,15 @@ def test_of_two_causes_each_has_its_own_repair_and_both_have_to_be_found() -> No
     harness.open()
     harness.diagnose(RIGHT)
     assert (
-        swarm_timeline(harness.stamped, harness.council, TRUTH, 0, (other,)).diagnosis_right
+        swarm_timeline(harness.stamped, harness.state_machine, TRUTH, 0, (other,)).diagnosis_right
         is False
     )
     # The second cause is found in a separate attempt.
-    first = next(it for it in harness.stamped if it.happening.kind == "diagnosed")
-    told = IncidentDiagnosed(CHECKOUT, 2, (Hypothesis(other.service, other.kind, 900),))
-    later = ReceivedStateEvent(9 * 10**9, replace(first.happening, operation=told))
+    first = next(it for it in harness.stamped if it.event.kind == "diagnosed")
+    diagnosis = IncidentDiagnosed(CHECKOUT, 2, (Hypothesis(other.service, other.kind, 900),))
+    later = ReceivedStateEvent(9 * 10**9, replace(first.event, operation=diagnosis))
     log = [*harness.stamped, later]
-    assert swarm_timeline(log, harness.council, TRUTH, 0, (other,)).diagnosis_right is True
+    assert swarm_timeline(log, harness.state_machine, TRUTH, 0, (other,)).diagnosis_right is True
 
 
 def test_a_remedy_may_be_another_services_and_there_may_be_several_or_none() -> None:

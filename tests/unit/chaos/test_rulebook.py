@@ -41,24 +41,24 @@ FAULTS = {
 
 
 def watched(shop: RepairableShop, seconds: int) -> SimulatedObserver:
-    watcher = SimulatedObserver(SlidingWindow(SHOP), shop.random)
+    observer = SimulatedObserver(SlidingWindow(SHOP), shop.random)
     for _ in range(seconds):
-        shop.pass_second([watcher])
-    return watcher
+        shop.pass_second([observer])
+    return observer
 
 
 @pytest.mark.parametrize("tag", FAULTS)
 def test_each_symptom_gets_its_repair_first(tag: str) -> None:
     shop = RepairableShop(seed=5)
-    watcher = watched(shop, 45)
+    observer = watched(shop, 45)
     book = Rulebook(SHOP)
-    assert book.step(watcher.window, shop.now_ms) is None
+    assert book.step(observer.window, shop.now_ms) is None
     shop.broken_by(FAULTS[tag])
 
     action = None
     for _ in range(20):
-        shop.pass_second([watcher])
-        action = action or book.step(watcher.window, shop.now_ms)
+        shop.pass_second([observer])
+        action = action or book.step(observer.window, shop.now_ms)
 
     assert action is not None
     assert (tag_of(action), action.service) == (tag, FAULTS[tag].service)
@@ -66,18 +66,18 @@ def test_each_symptom_gets_its_repair_first(tag: str) -> None:
 
 def test_a_step_has_time_to_help_and_is_not_taken_twice() -> None:
     shop = RepairableShop(seed=5)
-    watcher = watched(shop, 45)
+    observer = watched(shop, 45)
     shop.kill(PAYMENTS)
     shop.broken_by(
         SimulatedFault(
-            "beyond repair", FaultLocation.OUTSIDE, PAYMENTS, ServiceImpairment(dead=True)
+            "beyond repair", FaultLocation.EXTERNAL, PAYMENTS, ServiceImpairment(dead=True)
         )
     )
     book, steps = Rulebook(SHOP), list[tuple[int, str, str]]()
 
     for _ in range(60):
-        shop.pass_second([watcher])
-        action = book.step(watcher.window, shop.now_ms)
+        shop.pass_second([observer])
+        action = book.step(observer.window, shop.now_ms)
         if action is not None:
             steps.append((shop.now_ms, tag_of(action), action.service))
 

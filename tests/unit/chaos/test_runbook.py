@@ -39,7 +39,7 @@ def status(*deployed: tuple[str, int]) -> FleetStatus:
             ServiceStatus(
                 name,
                 alive=True,
-                generation=InstanceId(number, 0, "1.0.0"),
+                process_instance=InstanceId(number, 0, "1.0.0"),
                 changes=(
                     ReleaseChange("1.0.0", 0),
                     *([ReleaseChange("1.1.0", NOW_MS - live[name])] if name in live else []),

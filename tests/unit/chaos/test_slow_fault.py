@@ -23,7 +23,7 @@ class Faults:
     def __init__(self, *steps: Intervention) -> None:
         self.steps = steps
 
-    async def say(self, _: object) -> DrillReply:
+    async def send(self, _: object) -> DrillReply:
         return DrillReply(interventions=self.steps)
 
 
@@ -37,8 +37,8 @@ class Runner:
         return FaultEffect(took_effect=True, took_effect_ns=1, present=self.is_in)
 
 
-async def felt(
-    folder: Path,
+async def measure_user_impact(
+    directory: Path,
     *red_s: int,
     experiment: str = "leak",
     acted: bool = False,
@@ -50,7 +50,7 @@ async def felt(
     The probe covers 30 seconds, with failures at ``red_s`` seconds after the injection.
     """
     began_ns = time.monotonic_ns()
-    paths = DataPaths(folder).make()
+    paths = DataPaths(directory).make()
     paths.probe_log.parent.mkdir(exist_ok=True)
     with paths.probe_log.open("wb") as log:
         for at_s in range(30):
@@ -67,41 +67,48 @@ async def felt(
     drill._rehearsal, drill._faults = Runner(is_in=is_in), Faults(*steps)  # type: ignore[assignment]
     drill._found.injected_ns, drill._found.took_effect = began_ns, True
     if swarm_acted:
-        story = msgspec.structs.replace(drill._story(began_ns), acted_ns=began_ns + 1)
-        drill._story = lambda _: story  # type: ignore[method-assign]
+        timeline = msgspec.structs.replace(
+            drill._response_timeline(began_ns), acted_ns=began_ns + 1
+        )
+        drill._response_timeline = lambda _: timeline  # type: ignore[method-assign]
     await drill._until_over(drill._found)
     return drill._found.recovered, drill._record(drill._found).impact_s
 
 
 async def test_a_failure_that_passes_by_itself_is_not_the_slow_fault(tmp_path: Path) -> None:
-    assert await felt(tmp_path, 2) == (False, None)
+    assert await measure_user_impact(tmp_path, 2) == (False, None)
 
 
 async def test_a_later_lasting_failure_is_the_slow_fault(tmp_path: Path) -> None:
-    assert await felt(tmp_path, 2, *range(20, 30)) == (False, 20.0)
+    assert await measure_user_impact(tmp_path, 2, *range(20, 30)) == (False, 20.0)
 
 
 async def test_a_slow_fault_gets_as_much_time_to_be_fixed_as_any_other(tmp_path: Path) -> None:
     began_s = time.monotonic()
 
     # The log has all its seconds from the start. The first failure is at 1 s, and the cap is 0.4 s.
-    await felt(tmp_path, *range(1, 30))
+    await measure_user_impact(tmp_path, *range(1, 30))
 
     assert time.monotonic() - began_s > 1.4
 
 
 async def test_a_recovery_counts_once_a_responder_has_acted(tmp_path: Path) -> None:
-    assert await felt(tmp_path, 2, acted=True) == (True, 2.0)
+    assert await measure_user_impact(tmp_path, 2, acted=True) == (True, 2.0)
 
 
 async def test_a_fault_with_immediate_impact_is_evaluated_as_usual(tmp_path: Path) -> None:
-    assert await felt(tmp_path, 2, experiment="bad-deploy") == (True, 2.0)
+    assert await measure_user_impact(tmp_path, 2, experiment="bad-deploy") == (True, 2.0)
 
 
 async def test_a_fault_fixed_before_any_impact_is_over(tmp_path: Path) -> None:
-    mended = await felt(tmp_path, experiment="bad-deploy", swarm_acted=True, is_in=False)
-    assert mended == (True, None)
+    impact = await measure_user_impact(
+        tmp_path, experiment="bad-deploy", swarm_acted=True, is_in=False
+    )
+    assert impact == (True, None)
 
 
 async def test_an_active_fault_may_still_cause_impact_after_any_action(tmp_path: Path) -> None:
-    assert await felt(tmp_path, experiment="bad-deploy", swarm_acted=True) == (False, None)
+    assert await measure_user_impact(tmp_path, experiment="bad-deploy", swarm_acted=True) == (
+        False,
+        None,
+    )

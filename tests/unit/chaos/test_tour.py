@@ -96,7 +96,7 @@ def test_a_leak_that_failed_requests_is_not_reported_as_prevented():
 def test_every_view_shows_that_the_tour_is_over(tmp_path, monkeypatch):
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     paths = prepare_data_dir(manifest_path("shop"), DRILL_RULES)
-    record = record_with(recover_s=3.0, convicted=("diagnosis-1",))
+    record = record_with(recover_s=3.0, quarantined=("diagnosis-1",))
     write_narration(paths, Narration("", True, banner=tour.banner(4, record, tour.FULL_TOUR)))
 
     rows = notice_rows(ScreenState(drill=DrillLauncher(paths).row), 200)

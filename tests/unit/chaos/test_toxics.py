@@ -23,12 +23,12 @@ def toxics(type_: str, toxicity: float = 1.0, **attributes: int) -> dict[str, To
     return {toxic.name: toxic}
 
 
-def way() -> ToxicPipeline:
+def make_pipeline() -> ToxicPipeline:
     return ToxicPipeline(random.Random(1))
 
 
 def test_latency_delays_and_keeps_the_order() -> None:
-    slow, link = toxics("latency", latency=300, jitter=200), way()
+    slow, link = toxics("latency", latency=300, jitter=200), make_pipeline()
 
     arrivals = [
         due
@@ -43,7 +43,7 @@ def test_latency_delays_and_keeps_the_order() -> None:
 
 
 def test_a_bandwidth_limit_delivers_the_configured_bytes_per_second() -> None:
-    arrivals = way().take(DATA * 4, toxics("bandwidth", rate=2), NOW_S)
+    arrivals = make_pipeline().take(DATA * 4, toxics("bandwidth", rate=2), NOW_S)
 
     assert b"".join(due.data for due in arrivals) == DATA * 4
     assert arrivals[-1].at_s == pytest.approx(NOW_S + 2, abs=0.01)
@@ -53,7 +53,7 @@ def test_a_bandwidth_limit_delivers_the_configured_bytes_per_second() -> None:
 def test_a_slicer_cuts_and_loses_nothing() -> None:
     cut = toxics("slicer", average_size=100, size_variation=20, delay=1_000)
 
-    arrivals = way().take(DATA, cut, NOW_S)
+    arrivals = make_pipeline().take(DATA, cut, NOW_S)
 
     assert b"".join(due.data for due in arrivals) == DATA
     assert 8 <= len(arrivals) <= 13
@@ -61,7 +61,7 @@ def test_a_slicer_cuts_and_loses_nothing() -> None:
 
 
 def test_limited_data_ends_the_connection_after_the_last_byte_that_is_allowed() -> None:
-    link, limited = way(), toxics("limit_data", bytes=1_500)
+    link, limited = make_pipeline(), toxics("limit_data", bytes=1_500)
 
     arrivals = [*link.take(DATA, limited, NOW_S), *link.take(DATA, limited, NOW_S)]
 
@@ -74,7 +74,7 @@ def test_limited_data_ends_the_connection_after_the_last_byte_that_is_allowed() 
     ("type_", "end"), [("timeout", ConnectionEnd.CLOSE), ("reset_peer", ConnectionEnd.RESET)]
 )
 def test_a_blocking_toxic_ends_the_connection_on_time(type_: str, end: ConnectionEnd) -> None:
-    link, broken = way(), toxics(type_, timeout=700)
+    link, broken = make_pipeline(), toxics(type_, timeout=700)
 
     assert link.began(broken, NOW_S) == [ScheduledDelivery(NOW_S + 0.7, end=end)]
     assert link.take(DATA, broken, NOW_S) == []
@@ -82,14 +82,14 @@ def test_a_blocking_toxic_ends_the_connection_on_time(type_: str, end: Connectio
 
 
 def test_a_timeout_of_zero_never_ends() -> None:
-    assert way().began(toxics("timeout"), NOW_S) == []
+    assert make_pipeline().began(toxics("timeout"), NOW_S) == []
 
 
 def test_an_answer_gets_another_status_and_its_body_stays() -> None:
     answer = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi"
 
-    (due,) = way().take(answer, toxics("http_status", status=503), NOW_S)
-    (more,) = way().take(b"more of a body", toxics("http_status"), NOW_S)
+    (due,) = make_pipeline().take(answer, toxics("http_status", status=503), NOW_S)
+    (more,) = make_pipeline().take(b"more of a body", toxics("http_status"), NOW_S)
 
     assert due.data == b"HTTP/1.1 503 Failed\r\nContent-Length: 2\r\n\r\nhi"
     assert more.data == b"more of a body"
@@ -106,7 +106,7 @@ def test_toxicity_is_the_share_of_connections_and_is_fixed_per_connection() -> N
 
 
 def test_a_slow_close_holds_the_connection() -> None:
-    assert way().closing_s(toxics("slow_close", delay=250)) == 0.25
+    assert make_pipeline().closing_s(toxics("slow_close", delay=250)) == 0.25
 
 
 @pytest.mark.parametrize(

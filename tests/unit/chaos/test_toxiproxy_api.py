@@ -153,10 +153,10 @@ async def test_invalid_requests_get_the_same_errors_as_from_toxiproxy(
         ClientSession(f"http://{LOOPBACK}:{served.control}") as session,
         session.request(method, path, data=body) as answer,
     ):
-        said = await answer.json()
+        error_body = await answer.json()
 
-    assert (answer.status, said["status"]) == (status, status)
-    assert said["error"]
+    assert (answer.status, error_body["status"]) == (status, status)
+    assert error_body["error"]
 
 
 async def test_it_proxies_to_its_own_address_only(served: Served) -> None:

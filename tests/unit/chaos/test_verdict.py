@@ -11,7 +11,7 @@ HOPELESS = {"to_hand_over": True, "handed_over": True, "diagnosis_right": True}
 
 
 @pytest.mark.parametrize(
-    ("record", "said"),
+    ("record", "expected"),
     [
         (drilled(), ""),
         (quiet(), ""),
@@ -30,11 +30,11 @@ HOPELESS = {"to_hand_over": True, "handed_over": True, "diagnosis_right": True}
         (never_recovered("swarm", **HOPELESS, needless_actions=1), "needless actions: 1"),
     ],
 )
-def test_a_run_passes_or_says_why_not(record, said) -> None:
+def test_a_run_passes_or_reports_why_not(record, expected) -> None:
     failure = failure_of(record, ALL_THERE)
 
-    assert said in failure
-    assert bool(failure) == bool(said)
+    assert expected in failure
+    assert bool(failure) == bool(expected)
 
 
 def test_a_lost_order_fails_the_drill_for_every_responder() -> None:

@@ -23,7 +23,7 @@ class Service:
     log: list[str] = field(default_factory=list)
 
 
-class VirtualGround:
+class VirtualFaultTarget:
     def __init__(self, *names: str) -> None:
         self.now_s = 100.0
         self.services = {name: Service(InstanceId(10, 1, "1.0.0")) for name in names}
@@ -41,7 +41,7 @@ class VirtualGround:
 
     # --- processes --------------------------------------------------------------------------------
 
-    def generation(self, service: str) -> InstanceId | None:
+    def process_instance(self, service: str) -> InstanceId | None:
         return self.services[service].run
 
     def exists(self, service: str, release: str | None = None) -> bool:
@@ -71,16 +71,21 @@ class VirtualGround:
 
     def _start(self, service: str, release: str) -> None:
         it = self.services[service]
-        run = InstanceId(it.run.pid + 1, int(self.now_s), release)
-        self.services[service] = replace(it, run=run, alive=True, halted=False, files=256)
+        process_instance = InstanceId(it.run.pid + 1, int(self.now_s), release)
+        self.services[service] = replace(
+            it, run=process_instance, alive=True, halted=False, files=256
+        )
 
     async def failing(self, service: str) -> tuple[int, int]:
         bad = self.services[service].run.release in BAD or self.settings[service] in BAD_SETTINGS
         return (QUESTIONS // 3 if bad else 0), QUESTIONS
 
     def open_files(self, service: str) -> int | None:
-        run = self.services[service].run
-        return 20 + int(LEAK_A_SECOND.get(run.release, 0) * (self.now_s - run.started_ms))
+        process_instance = self.services[service].run
+        return 20 + int(
+            LEAK_A_SECOND.get(process_instance.release, 0)
+            * (self.now_s - process_instance.started_ms)
+        )
 
     async def wait(self, seconds: float) -> None:
         self.now_s += seconds
@@ -112,8 +117,8 @@ class VirtualGround:
     def starved(self, service: str) -> bool:
         return self.services[service].percent < 100
 
-    def limit_files(self, service: str, most: int) -> None:
-        self.services[service].files = most or 256
+    def limit_files(self, service: str, max_files: int) -> None:
+        self.services[service].files = max_files or 256
 
     def bound_memory(self, service: str, megabytes: int) -> None:
         self.memory_mb = megabytes

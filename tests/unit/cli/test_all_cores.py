@@ -16,17 +16,17 @@ ROOT = Path(__file__).resolve().parents[3]
 
 
 def test_every_result_is_returned_and_few_inputs_are_read_ahead() -> None:
-    asked = []
+    submitted = []
 
     def pieces() -> Iterator[int]:
         for piece in range(-50, 0):
-            asked.append(piece)
+            submitted.append(piece)
             yield piece
 
     results = parallel_map(abs, pieces(), workers=2)
     first = next(results)
 
-    assert len(asked) == 5
+    assert len(submitted) == 5
     assert {first, *results} == set(range(1, 51))
 
 

@@ -108,7 +108,7 @@ async def test_an_inconclusive_change_is_not_rolled_back(shop: Shop) -> None:
 
 async def test_undo_names_what_blocks_it(shop: Shop) -> None:
     bad = shop.deploy(UNHEALTHY)
-    shop.harness.say(OTHER_OPERATOR, AutomationFrozen(shop.harness.command()))
+    shop.harness.submit(OTHER_OPERATOR, AutomationFrozen(shop.harness.command()))
     code, text = await shop.change("undo", bad.change.short_id)
 
     assert code == 4

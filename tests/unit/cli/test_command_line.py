@@ -108,7 +108,7 @@ def test_every_command_has_help_with_examples(
     assert f"examples:\n  main.py {command.name}" in capsys.readouterr().out
 
 
-def test_finding_says_glyph_word_and_remedy() -> None:
+def test_finding_shows_glyph_word_and_remedy() -> None:
     finding = DoctorFinding("NATS", DoctorStatus.MISSING, "no binary found", "make venv")
 
     assert format_finding(finding, plain=False).splitlines() == [
@@ -122,7 +122,7 @@ def test_finding_says_glyph_word_and_remedy() -> None:
     "line",
     ["fleet ignore a --connect x", "admin backup --connect=x", "access token list --connect x"],
 )
-def test_what_works_on_the_engines_machine_only_says_so(
+def test_what_works_on_the_engines_machine_only_reports_that_limit(
     line: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with pytest.raises(SystemExit) as left:
@@ -140,11 +140,11 @@ def test_a_console_question_is_answered_from_the_local_data_directory(
         return "judge"
 
     monkeypatch.setattr(flow, "generate_answers", answers)
-    told = main.answer_question(Path("run"), "how are things?", 80)
+    output = main.answer_question(Path("run"), "how are things?", 80)
 
-    assert next(told) == "all is well"
+    assert next(output) == "all is well"
     with pytest.raises(StopIteration) as ended:
-        next(told)
+        next(output)
     assert ended.value.value == "judge"
 
 

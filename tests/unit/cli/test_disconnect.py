@@ -29,13 +29,13 @@ def test_the_printed_permissions_can_be_revoked(
 
     assert main.main(["admin", "uninstall", str(file)]) == 0
 
-    said = capsys.readouterr().out
-    for place in ("billing", "books"):
+    output = capsys.readouterr().out
+    for namespace in ("billing", "books"):
         assert (
-            f"kubectl --context prod --namespace {place} delete serviceaccount,role,rolebinding "
+            f"kubectl --context prod --namespace {namespace} delete serviceaccount,role,rolebinding "
             "incident-commander incident-commander-helm --ignore-not-found"
-        ) in said
-    assert "clusterrolebinding/incident-commander-of-billing" in said
+        ) in output
+    assert "clusterrolebinding/incident-commander-of-billing" in output
     file.write_text("name = ")
     assert main.main(["admin", "uninstall", str(file)]) == 0
     assert "kubectl" not in capsys.readouterr().out

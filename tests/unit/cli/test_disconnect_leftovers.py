@@ -34,8 +34,8 @@ def test_one_line_removes_all_of_a_fleet_and_nothing_of_others(
 
     assert main.main(["admin", "uninstall", str(config)]) == 0
 
-    said = capsys.readouterr().out
-    assert f"the other files in {tmp_path}/state" in said
-    line = next(it for it in said.splitlines() if "rm -r " in it).partition(": ")[2]
+    output = capsys.readouterr().out
+    assert f"the other files in {tmp_path}/state" in output
+    line = next(it for it in output.splitlines() if "rm -r " in it).partition(": ")[2]
     subprocess.run(shlex.split(line), check=True)
     assert {it for it in tmp_path.rglob("*") if it.is_file()} == {other, *kept}

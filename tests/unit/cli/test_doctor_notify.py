@@ -30,7 +30,7 @@ def test_a_missing_secret_is_reported_with_its_path(tmp_path: Path) -> None:
         "notify slack",
         "notify pagerduty",
     ]
-    assert str(tmp_path / "slack-bot-token") in found[0].mend
+    assert str(tmp_path / "slack-bot-token") in found[0].fix
 
 
 def test_optional_improvements_are_not_failures(secrets: Path) -> None:
@@ -52,14 +52,14 @@ def test_a_secret_in_the_environment_gets_the_advice_to_use_a_file(
     (advice,) = [it for it in found if "/proc" in it.detail]
     assert advice.status is DoctorStatus.OPTIONAL
     assert advice.detail.startswith("SLACK_BOT_TOKEN: ")
-    assert str(secrets / "slack-bot-token") in advice.mend
-    assert "xoxb-1" not in advice.detail + advice.mend
+    assert str(secrets / "slack-bot-token") in advice.fix
+    assert "xoxb-1" not in advice.detail + advice.fix
 
 
 def test_a_paging_step_without_a_recipient_is_reported(secrets: Path) -> None:
-    tell = NotifyConfig(slack="#incidents", page=("pagerduty", "mail"), secrets=str(secrets))
+    notify = NotifyConfig(slack="#incidents", page=("pagerduty", "mail"), secrets=str(secrets))
 
-    (wrong,) = [it for it in examine_notify(tell) if it.status is DoctorStatus.MISSING]
+    (wrong,) = [it for it in examine_notify(notify) if it.status is DoctorStatus.MISSING]
 
     assert "without a recipient are skipped (1 in page)" in wrong.detail
 
@@ -75,11 +75,13 @@ def test_a_configuration_that_pages_nobody_is_reported(secrets: Path) -> None:
 
 
 def test_an_escalation_command_makes_a_paging_channel_unnecessary(secrets: Path) -> None:
-    tell = NotifyConfig(webhook="http://127.0.0.1:9/tell", secrets=str(secrets))
+    notify = NotifyConfig(webhook="http://127.0.0.1:9/tell", secrets=str(secrets))
 
     def missing(handover: EscalationConfig) -> list[str]:
         return [
-            it.detail for it in examine_notify(tell, handover) if it.status is DoctorStatus.MISSING
+            it.detail
+            for it in examine_notify(notify, handover)
+            if it.status is DoctorStatus.MISSING
         ]
 
     assert missing(EscalationConfig()) == [
@@ -97,7 +99,7 @@ def test_the_secrets_of_a_running_notifier_are_found_as_it_finds_them(tmp_path: 
     with subprocess.Popen(["/bin/cat"], env=environment, bufsize=0, **pipes) as notifier:
         notifier.stdin.write(b"\n")
         notifier.stdout.readline()
-        assert str(key) in unusable_secret(settings, notifier.pid).mend
+        assert str(key) in unusable_secret(settings, notifier.pid).fix
         key.write_text("x")
         key.chmod(0o644)
         assert "other users can read" in unusable_secret(settings, notifier.pid).detail
@@ -109,16 +111,16 @@ def test_the_secrets_of_a_running_notifier_are_found_as_it_finds_them(tmp_path: 
 def test_a_notifier_with_its_own_user_must_reach_and_own_its_secrets() -> None:
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
     with (
-        tempfile.TemporaryDirectory(dir="/tmp") as folder,
+        tempfile.TemporaryDirectory(dir="/tmp") as directory,
         subprocess.Popen(["/bin/cat"], env={}, user=65534, group=65534, bufsize=0, **pipes) as it,
     ):
         it.stdin.write(b"\n")
         it.stdout.readline()
-        settings = NotifyConfig(slack="#incidents", secrets=folder)
-        token = Path(folder, "slack-bot-token")
+        settings = NotifyConfig(slack="#incidents", secrets=directory)
+        token = Path(directory, "slack-bot-token")
         token.touch(0o600)
         token.write_text("x")
-        assert f"cannot enter {folder}" in unusable_secret(settings, it.pid).detail
+        assert f"cannot enter {directory}" in unusable_secret(settings, it.pid).detail
         token.parent.chmod(0o755)
         assert "does not belong to" in unusable_secret(settings, it.pid).detail
         os.chown(token, 65534, -1)

@@ -56,4 +56,4 @@ def test_an_installed_engine_that_is_not_running_is_reported(tmp_path, monkeypat
 
     (finding,) = doctor_instance.examine_absence()
     assert finding.status is DoctorStatus.MISSING
-    assert "systemctl status" in finding.mend
+    assert "systemctl status" in finding.fix

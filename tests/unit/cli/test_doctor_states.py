@@ -11,7 +11,7 @@ from engine.observe.platforms.observed_state import ObservedState
 
 
 @pytest.mark.parametrize(
-    ("look", "status"),
+    ("observed", "status"),
     [
         (
             ObservedState(
@@ -29,12 +29,12 @@ from engine.observe.platforms.observed_state import ObservedState
     ],
 )
 async def test_a_stopped_service_passes_only_if_it_is_not_needed(
-    look: ObservedState, status: DoctorStatus, monkeypatch: pytest.MonkeyPatch
+    observed: ObservedState, status: DoctorStatus, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def look_at(_: object) -> ObservedState:
-        return look
+    async def read_state(_: object) -> ObservedState:
+        return observed
 
-    monkeypatch.setattr(doctor_settings, "read_service_state", look_at)
+    monkeypatch.setattr(doctor_settings, "read_service_state", read_state)
     binding = Kubernetes("", "billing", "invoices")
     found = await doctor_settings._state("invoices", binding, is_job=True)
     assert found.status is status
@@ -43,11 +43,11 @@ async def test_a_stopped_service_passes_only_if_it_is_not_needed(
 async def test_a_server_that_exited_cleanly_is_reported_down_with_its_start_command(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    async def look_at(_: object) -> ObservedState:
+    async def read_state(_: object) -> ObservedState:
         return ObservedState(alive=False, exit=CLEAN_EXIT, phase=OrchestratorPhase.ENDED)
 
-    monkeypatch.setattr(doctor_settings, "read_service_state", look_at)
+    monkeypatch.setattr(doctor_settings, "read_service_state", read_state)
     found = await doctor_settings._state("db", Supervisord("/run/s.sock", "db"), is_job=False)
 
     assert found.status is DoctorStatus.WARN
-    assert found.mend == "supervisorctl -s unix:///run/s.sock start db"
+    assert found.fix == "supervisorctl -s unix:///run/s.sock start db"

@@ -115,13 +115,13 @@ def test_an_installed_copy_fetches_what_is_missing_once_and_leaves_its_environme
 
     assert "little_thing missing (extra shop): downloading them into" in capfd.readouterr().out
     # Child processes find the package too.
-    place = subprocess.run(
+    location = subprocess.run(
         [sys.executable, "-c", "import little_thing; print(little_thing.__file__)"],
         capture_output=True,
         text=True,
         check=True,
     )
-    assert str(pinned.parents[1] / "cache") in place.stdout
+    assert str(pinned.parents[1] / "cache") in location.stdout
 
     pinned.unlink()
     sys.path.pop()

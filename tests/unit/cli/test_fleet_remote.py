@@ -36,8 +36,8 @@ async def engine(
 
 @pytest.fixture
 def file(engine: Instance) -> Path:
-    path = engine.folder / "prod.toml"
-    path.write_text(SETTINGS.format(name=engine.council.manifest.name))
+    path = engine.directory / "prod.toml"
+    path.write_text(SETTINGS.format(name=engine.state_machine.manifest.name))
     return path
 
 
@@ -51,7 +51,7 @@ async def test_the_deployed_services_are_recorded_and_shown(
 ) -> None:
     engine.paths.settings.write_text(deployed := f"# deployed\n{file.read_text()}")
     await fleet("set", str(file))
-    assert [it.name for it in engine.council.manifest.service if it.bound] == ["jobs"]
+    assert [it.name for it in engine.state_machine.manifest.service if it.bound] == ["jobs"]
     assert engine.paths.settings.read_text() == deployed
     assert "warning" not in capsys.readouterr().err
     await fleet("show")
@@ -62,10 +62,10 @@ async def test_a_file_is_refused_until_it_is_deployed(engine: Instance, file: Pa
     engine.paths.settings.write_text(file.read_text().replace("us-east-1", "us-west-2"))
     with pytest.raises(CommandError, match="Deploy this file first"):
         await fleet("set", str(file))
-    assert engine.council.manifest.spec("jobs") is None
+    assert engine.state_machine.manifest.spec("jobs") is None
     engine.paths.settings.write_text(file.read_text())
     await fleet("set", str(file))
-    assert engine.council.manifest.spec("jobs") is not None
+    assert engine.state_machine.manifest.spec("jobs") is not None
 
 
 async def test_unknown_settings_cause_a_warning(

@@ -17,7 +17,7 @@ from engine.core.types import ManualResolution, OutcomeKind
 from engine.outputs.notify.engine_status import NotificationStage, OpenProblem
 from engine.reports.incidents.control_status import ControlStatus, control_status
 from engine.reports.incidents.postmortem.listing import row_of
-from engine.reports.incidents.views.situation import troubles
+from engine.reports.incidents.views.situation import open_problems
 from tests.cluster_harness import OPERATOR
 from tests.unit.agents.checked_site import DB, LOCK, WEB, Site
 
@@ -37,21 +37,23 @@ class SiteClient(IncidentClient):
                 site.fixed.add(WEB)
                 site.restart(WEB)
                 site.harness.act(self._outcome)
-        request = IncidentStatusRequest(site.council.cluster, OPERATOR, site.now_ms, service, plan)
-        return control_status(request, site.council, site.windows[0], {}, site.now_ms, "vps")
+        request = IncidentStatusRequest(
+            site.state_machine.cluster, OPERATOR, site.now_ms, service, plan
+        )
+        return control_status(request, site.state_machine, site.windows[0], {}, site.now_ms, "vps")
 
     async def entry_for(self, name: str) -> str:
-        return entry_for(self.site.council.manifest, name)
+        return entry_for(self.site.state_machine.manifest, name)
 
     async def submit(self, make: OperationFactory) -> None:
-        events = self.site.harness.say(OPERATOR, make(self.site.harness.command()))
+        events = self.site.harness.submit(OPERATOR, make(self.site.harness.command()))
         if events[0].kind == "ignored":
             raise CommandError(events[0].note)
 
     @property
     def problem(self) -> OpenProblem:
         site = self.site
-        (found,), _ = troubles(site.council, site.windows[0], {}, {}, site.now_ms)
+        (found,), _ = open_problems(site.state_machine, site.windows[0], {}, {}, site.now_ms)
         return found
 
 
@@ -85,7 +87,7 @@ async def test_a_false_alarm_names_what_it_mutes() -> None:
 
     printed = await send(client, "false_alarm", "1")
 
-    (target,) = client.site.council.mutes
+    (target,) = client.site.state_machine.mutes
     assert f"db.lock of db (id {target.rpartition('/')[2]})" in printed
 
 
@@ -106,7 +108,7 @@ async def test_an_incident_is_declared_rated_and_closed_as_a_false_alarm() -> No
     (incident,) = client.site.incidents
     assert incident.ended is not None
     assert incident.ended.how is ManualResolution.FALSE_ALARM
-    row = row_of(incident, 1, 2, council=client.site.council)
+    row = row_of(incident, 1, 2, state_machine=client.site.state_machine)
     assert (row.title, row.severity, row.declared_by) == ("odd totals", 1, OPERATOR)
 
 
@@ -146,7 +148,7 @@ async def test_an_action_leaves_an_earlier_declared_incident_open() -> None:
 
     assert await act(client, "web", "restart", "--yes") == 0
 
-    assert [it.status for it in client.site.incidents] == [IncidentStatus.HANDED_OVER]
+    assert [it.status for it in client.site.incidents] == [IncidentStatus.ESCALATED]
     assert "incident resolve 1" in client.problem.do
 
 
@@ -158,4 +160,4 @@ async def test_a_failed_action_is_reported_and_pages_nobody(
     assert await act(client, "web", "restart", "--yes") == 4
 
     assert "site/web#1: the action was not done." in capsys.readouterr().out
-    assert troubles(client.site.council, None, {}) == ((), ())
+    assert open_problems(client.site.state_machine, None, {}) == ((), ())

@@ -53,13 +53,13 @@ COMMANDS = (
 class Swarm:
     """An engine whose nodes each run ``shop``. ``names`` has each node's entry, in the order of joining."""
 
-    def __init__(self, names, folder, monkeypatch, capsys):
+    def __init__(self, names, directory, monkeypatch, capsys):
         self.names, self.capsys = names, capsys
         self.fleet = fleet(*(entry(name, node) for node, name in names.items()))
         genesis = partial(cluster_harness.make_genesis, manifest=self.fleet)
         monkeypatch.setattr(cluster_harness, "MANIFEST", self.fleet)
         monkeypatch.setattr(cluster_harness, "make_genesis", genesis)
-        self.engine = ChangeEngine(folder)
+        self.engine = ChangeEngine(directory)
         monkeypatch.setattr(component, "find_instance", lambda _: self.engine.paths)
         monkeypatch.setattr(change, "_read_fleet", lambda _: self.fleet)
         monkeypatch.setattr(mute, "read_state", self.read_state)
@@ -70,13 +70,13 @@ class Swarm:
         subjects = {f"service:{it}": ("service", it, "") for it in self.names.values()}
         state = ScreenState(
             services={
-                name: ServiceRow(name, Health.OK, "", 0, 0, 0, 0, place=node, service="shop")
+                name: ServiceRow(name, Health.OK, "", 0, 0, 0, 0, node_name=node, service="shop")
                 for node, name in self.names.items()
             },
             mute_targets={key: MuteTargetRow(key, *it) for key, it in subjects.items()},
             mutes={
                 key: MuteRow(key, *subjects[key], "operator", "alice")
-                for key in self.engine.harness.council.mutes
+                for key in self.engine.harness.state_machine.mutes
             },
         )
         return state, ""
@@ -93,7 +93,7 @@ class Swarm:
         return re.sub(r"\b[0-9a-f]{8}\b|\S+ \d\d:\d\d(:\d\d)?|\[ *\d+ s\]", "…", text)
 
     async def walk(self, target):
-        queries = FleetQueries(self.engine.harness.council, {}, ScreenState, None, None)
+        queries = FleetQueries(self.engine.harness.state_machine, {}, ScreenState, None, None)
 
         async def ask(_node, query):
             name = query.service
@@ -157,7 +157,7 @@ async def test_the_text_of_commands_does_not_depend_on_the_order_of_joining(swar
 async def test_a_plain_name_keeps_its_entry_and_names_the_others(swarm_of, names, command):
     swarm, (first, second) = swarm_of(names), names
     text = await swarm.run(command)
-    machine = swarm.engine.harness.council
+    machine = swarm.engine.harness.state_machine
 
     assert f"shop selects only shop on {first}. Not included: shop-{second}." in text
     assert {*machine.planned, *machine.mutes} <= {"shop", "service:shop"}

@@ -45,17 +45,17 @@ SEED = b"test/once".ljust(32, b".")
 class Inviting:
     """A fake engine that commits each submission at once and starts an epoch for it."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, directory: Path) -> None:
         self.harness = ClusterHarness()
         once = self.harness.key_of(ANA, "once")
-        self.harness.say(
+        self.harness.submit(
             OPERATOR, OperatorInvited(self.harness.command(), ANA, *once, OperatorRole.RESPOND, 9)
         )
         self.harness.begin_epoch()
-        self.paths = DataPaths(folder / "run").make()
-        self.heard: list[str] = []
+        self.paths = DataPaths(directory / "run").make()
+        self.received: list[str] = []
         self._number = 100
-        replay, clock, bus = Replay(self.harness.council), SystemClock(), MemoryBus()
+        replay, clock, bus = Replay(self.harness.state_machine), SystemClock(), MemoryBus()
         nobody = Supervisor(clock, lambda _: None)
         self._channel = OperatorCommandRouter(self.paths, replay, VERIFIER, bus, clock, None, None)
         self._channel.grant = AgentReplacementManager(
@@ -63,26 +63,31 @@ class Inviting:
         ).answer
 
     async def take(self, command: SignedCommand) -> CommandReply:
-        self.heard.append(command.about)
+        self.received.append(command.about)
         reply = await self._channel.take(command)
         if reply.accepted and not command.about:
             submission = decode(decode(command.payload, Signed).payload, Submission)
             self._number += 1
-            self.harness.council.apply(self._number, submission, command.payload)
+            self.harness.state_machine.apply(self._number, submission, command.payload)
             self.harness.begin_epoch()
         return reply
 
     @asynccontextmanager
     async def open(self) -> AsyncGenerator[OperatorInvitation]:
         """Accept remote connections, and yield the invitation."""
-        genesis = lambda: self.harness.council.genesis  # noqa: E731 -- as the engine hands it in
-        async with open_hub(self.paths, epoch=1, on_command=self.take, constitution=genesis):
+        genesis = lambda: self.harness.state_machine.genesis  # noqa: E731 -- as the engine hands it in
+        async with open_hub(self.paths, epoch=1, on_command=self.take, epoch_config=genesis):
             request_remote_listener(self.paths, "127.0.0.2:0")
             await until(lambda: read_remote_listener_status(self.paths).url)
-            outside, cluster = read_remote_listener_status(self.paths), self.harness.genesis.cluster
+            remote_listener, cluster = (
+                read_remote_listener_status(self.paths),
+                self.harness.genesis.cluster,
+            )
             until_ms = SystemClock().unix_ms() + 60_000
-            at = outside.url.removeprefix("wss://")
-            yield OperatorInvitation(ANA, at, cluster, "shop", SEED, until_ms, outside.fingerprint)
+            at = remote_listener.url.removeprefix("wss://")
+            yield OperatorInvitation(
+                ANA, at, cluster, "shop", SEED, until_ms, remote_listener.fingerprint
+            )
         self._channel.close()
 
 
@@ -107,7 +112,7 @@ async def test_accepting_an_invitation_creates_a_valid_personal_key(
         await accept(invitation.word, None)
 
         known = engines.read("shop")
-        operators = inviting.harness.council.genesis.operators
+        operators = inviting.harness.state_machine.genesis.operators
         assert (known.person, known.url) == (ANA, invitation.url)
         assert operators[ANA] == engines.signer("shop").public_key
         assert "you are registered as the operator ana" in capsys.readouterr().out
@@ -118,7 +123,7 @@ async def test_accepting_an_invitation_creates_a_valid_personal_key(
             assert "you are already registered as the operator ana" in capsys.readouterr().out
         assert operators[ANA] == engines.signer("shop").public_key == own
 
-        inviting.harness.say(OPERATOR, KeyRevoked(inviting.harness.command(), ANA))
+        inviting.harness.submit(OPERATOR, KeyRevoked(inviting.harness.command(), ANA))
         inviting.harness.begin_epoch()
         with pytest.raises(
             CommandError, match="already used, or is revoked, damaged or expired; ask"
@@ -141,7 +146,7 @@ async def test_a_tunnel_to_ones_own_machine_needs_no_certificate(
         await accept(by_tunnel.word, "prod")
 
         assert engines.read("prod").url == f"ws://{inner}"
-        operators = inviting.harness.council.genesis.operators
+        operators = inviting.harness.state_machine.genesis.operators
         assert operators[ANA] == engines.signer("prod").public_key
 
 
@@ -174,9 +179,9 @@ async def test_an_invalid_invitation_leaves_no_files_and_submits_nothing(
         with pytest.raises(Malformed, match="another engine is already saved as shop"):
             await accept(invitation.word, None)
 
-    assert inviting.heard == []
+    assert inviting.received == []
     assert engines.names() == ["shop"]
-    assert sorted(it.name for it in engines.folder.iterdir()) == ["shop.json", "shop.key"]
+    assert sorted(it.name for it in engines.directory.iterdir()) == ["shop.json", "shop.key"]
 
 
 @pytest.mark.parametrize("begun", [True, False])
@@ -184,15 +189,15 @@ async def test_an_accept_interrupted_after_the_key_was_committed_can_be_repeated
     inviting: Inviting, engines: SavedEngines, monkeypatch: pytest.MonkeyPatch, *, begun: bool
 ) -> None:
     """This works whether or not the key's epoch has started in the meantime."""
-    say, begin = RemoteEngine.say, inviting.harness.begin_epoch
+    submit, begin = RemoteEngine.send_command, inviting.harness.begin_epoch
 
-    async def interrupted(afar: RemoteEngine, make: Callable[[], SignedCommand]) -> CommandReply:
-        await say(afar, make)
+    async def interrupted(remote: RemoteEngine, make: Callable[[], SignedCommand]) -> CommandReply:
+        await submit(remote, make)
         raise asyncio.CancelledError
 
     async with inviting.open() as invitation:
         with monkeypatch.context() as patch:
-            patch.setattr(RemoteEngine, "say", interrupted)
+            patch.setattr(RemoteEngine, "send_command", interrupted)
             if not begun:
                 patch.setattr(inviting.harness, "begin_epoch", lambda: None)
             with pytest.raises(asyncio.CancelledError):
@@ -204,5 +209,5 @@ async def test_an_accept_interrupted_after_the_key_was_committed_can_be_repeated
         await accept(invitation.word, None)
 
         own = engines.signer("shop").public_key
-        assert inviting.harness.council.genesis.operators[ANA] == own
-    assert sorted(it.name for it in engines.folder.iterdir()) == ["shop.json", "shop.key"]
+        assert inviting.harness.state_machine.genesis.operators[ANA] == own
+    assert sorted(it.name for it in engines.directory.iterdir()) == ["shop.json", "shop.key"]

@@ -18,7 +18,7 @@ from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.stream import local_instances, remote
 from engine.stream.saved_engines import SavedEngines
 from main import make_parser
-from tests.unit.cli.test_policy_command import Run
+from tests.unit.cli.test_policy_command import FakeInstance
 
 
 def test_without_an_instance_or_a_key_the_error_explains_how_to_get_one(
@@ -35,11 +35,11 @@ def test_without_an_instance_or_a_key_the_error_explains_how_to_get_one(
 async def test_an_older_instance_must_be_upgraded_first_and_stays_closed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def standing_there(asking: OperatorClient) -> ClusterConfigStatus:
-        return replace(await fetch_config_status(asking), catalogue=encode(SECOND))
+    async def fetch_status(client: OperatorClient) -> ClusterConfigStatus:
+        return replace(await fetch_config_status(client), catalogue=encode(SECOND))
 
-    run = Run(tmp_path)
-    monkeypatch.setattr(operator, "fetch_config_status", standing_there)
+    run = FakeInstance(tmp_path)
+    monkeypatch.setattr(operator, "fetch_config_status", fetch_status)
     args = make_parser().parse_args(["access", "invite", "ana", "--listen", "127.0.0.2:0"])
     async with serve_freeze_socket(run.paths.swarm_socket, run.replacements.answer):
         with pytest.raises(
@@ -52,11 +52,11 @@ async def test_an_older_instance_must_be_upgraded_first_and_stays_closed(
 async def test_the_command_for_the_other_machine_uses_the_installed_program_name(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    run = Run(tmp_path, Run.begin)
+    run = FakeInstance(tmp_path, FakeInstance.begin)
     args = make_parser().parse_args(["access", "invite", "ana", "--address", "ws://127.0.0.1:8700"])
     async with serve_freeze_socket(run.paths.swarm_socket, run.replacements.answer):
         await operator._invite(run.paths, args)
 
-    said = capsys.readouterr().out
-    assert re.search(r"before \d\d:\d\d \S+:\n\n  incident-commander access accept ana@127", said)
-    assert "ADDRESS" not in said
+    output = capsys.readouterr().out
+    assert re.search(r"before \d\d:\d\d \S+:\n\n  incident-commander access accept ana@127", output)
+    assert "ADDRESS" not in output

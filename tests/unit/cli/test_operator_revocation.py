@@ -22,26 +22,26 @@ from tests.unit.consensus.cluster.test_join_tokens import TOKEN, joined, token
 from tests.unit.server.nodes.instance import Instance
 
 pytestmark = pytest.mark.timeout(120)
-THIRD = next(it for it in RELEASED if it.fold == 3)
+THIRD = next(it for it in RELEASED if it.format_version == 3)
 Output = pytest.CaptureFixture[str]
 
 
 def invite(instance: Instance, author: AuthorId, name: str) -> None:
     harness = instance.harness
-    instance.say(
+    instance.submit(
         author,
         OperatorInvited(harness.command(), name, *harness.key_of(name), OperatorRole.GOVERN, 9),
     )
 
 
-def with_guests(folder: Path, monkeypatch: pytest.MonkeyPatch, catalogue: Catalogue) -> Instance:
+def with_guests(directory: Path, monkeypatch: pytest.MonkeyPatch, catalogue: Catalogue) -> Instance:
     """Return an instance where the other admin invited Ben (accepted) and Cem, and the owner Dora."""
-    instance = Instance(folder, monkeypatch, catalogue)
+    instance = Instance(directory, monkeypatch, catalogue)
     invite(instance, OTHER_OPERATOR, "ben")
     invite(instance, OTHER_OPERATOR, "cem")
     invite(instance, OPERATOR, "dora")
     instance.harness.begin_epoch()
-    instance.say("ben", InvitationAccepted("ben", *instance.harness.key_of("ben", "own")))
+    instance.submit("ben", InvitationAccepted("ben", *instance.harness.key_of("ben", "own")))
     instance.harness.begin_epoch()
     return instance
 
@@ -56,10 +56,10 @@ async def test_the_invitations_of_a_revoked_admin_are_voided_and_their_guests_re
 
         await instance.command(f"access revoke {OTHER_OPERATOR}")
 
-    assert list(amendments_of(instance.council.genesis).invitations) == ["dora"]
-    said = capsys.readouterr().out
-    assert "voided invitations: cem\n" in said
-    assert "ben" not in instance.council.genesis.operators
+    assert list(amendments_of(instance.state_machine.genesis).invitations) == ["dora"]
+    output = capsys.readouterr().out
+    assert "voided invitations: cem\n" in output
+    assert "ben" not in instance.state_machine.genesis.operators
 
 
 @pytest.mark.parametrize(
@@ -79,28 +79,28 @@ async def test_the_guests_of_guests_lose_their_access_unless_they_are_kept(
         )
         invite(instance, AuthorId("ben"), "eva")
     instance.harness.begin_epoch()
-    instance.say("eva", InvitationAccepted("eva", *instance.harness.key_of("eva", "hers")))
+    instance.submit("eva", InvitationAccepted("eva", *instance.harness.key_of("eva", "hers")))
     instance.harness.begin_epoch()
     async with instance.running():
         for words in commands:
             await instance.command(f"access revoke {words.format(OTHER_OPERATOR)}")
 
-    assert set(instance.council.genesis.operators) == {OPERATOR, *left}
+    assert set(instance.state_machine.genesis.operators) == {OPERATOR, *left}
 
 
 async def test_every_open_invitation_from_format_3_is_voided(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Output
 ) -> None:
     instance = with_guests(tmp_path, monkeypatch, THIRD)
-    instance.say(OPERATOR, CatalogueUpgraded(instance.harness.command(), encode(NEWEST)))
+    instance.submit(OPERATOR, CatalogueUpgraded(instance.harness.command(), encode(NEWEST)))
     instance.harness.begin_epoch()
     async with instance.running():
         await instance.command(f"access revoke {OTHER_OPERATOR}")
 
-    assert not amendments_of(instance.council.genesis).invitations
-    said = capsys.readouterr().out
-    assert "not recorded: cem, dora." in said
-    assert "check that you know them: ben (admin)" in said
+    assert not amendments_of(instance.state_machine.genesis).invitations
+    output = capsys.readouterr().out
+    assert "not recorded: cem, dora." in output
+    assert "check that you know them: ben (admin)" in output
 
 
 async def test_an_invitation_is_for_a_responder_by_default(
@@ -110,7 +110,10 @@ async def test_an_invitation_is_for_a_responder_by_default(
     async with instance.running():
         await instance.command("access invite ana")
 
-    assert amendments_of(instance.council.genesis).invitations["ana"].duty is OperatorRole.RESPOND
+    assert (
+        amendments_of(instance.state_machine.genesis).invitations["ana"].role
+        is OperatorRole.RESPOND
+    )
 
 
 async def test_a_node_is_listed_also_if_its_token_has_ended(
@@ -118,10 +121,10 @@ async def test_a_node_is_listed_also_if_its_token_has_ended(
 ) -> None:
     instance = Instance(tmp_path, monkeypatch)
     harness = instance.harness
-    instance.say(OTHER_OPERATOR, token(harness))
+    instance.submit(OTHER_OPERATOR, token(harness))
     harness.begin_epoch()
-    instance.say(TOKEN, joined(harness, "web1"))
-    instance.say(OTHER_OPERATOR, KeyRevoked(harness.command(), TOKEN))
+    instance.submit(TOKEN, joined(harness, "web1"))
+    instance.submit(OTHER_OPERATOR, KeyRevoked(harness.command(), TOKEN))
     harness.begin_epoch()
     async with instance.running():
         await instance.command(f"access revoke {OTHER_OPERATOR}")

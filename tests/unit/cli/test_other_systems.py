@@ -36,7 +36,7 @@ def test_client_commands_work_and_the_rest_report_that_they_need_linux(
         "demo",
         *(f"{it.name} --help" for it in COMMANDS if is_portable(it.name)),
     )
-    said = subprocess.run(
+    output = subprocess.run(
         _on(system, *commands),
         cwd=ROOT,
         env={
@@ -52,18 +52,21 @@ def test_client_commands_work_and_the_rest_report_that_they_need_linux(
         text=True,
         check=False,
     ).stdout
-    told = {it.partition("\n")[0]: it for it in said.split("$ ")}
+    output_by_command = {it.partition("\n")[0]: it for it in output.split("$ ")}
 
-    assert "payments crashed" in told[commands[0]]
-    assert "restarted payments" in told[commands[1]].lower()
-    assert "= 0" in told[commands[2]]
-    assert "closed        shop/payments#1" in told[commands[3]]
-    assert f"{tmp_path}/secrets/operator.key: cannot read the key" in told[commands[4]]
-    assert "missing" not in told[commands[5]]
-    assert "= 0" in told[commands[5]]
-    assert "main.py demo: this command needs Linux, but this machine runs" in told[commands[6]]
-    assert all("usage: " in told[it] for it in commands[7:])
-    assert "internal error" not in said
+    assert "payments crashed" in output_by_command[commands[0]]
+    assert "restarted payments" in output_by_command[commands[1]].lower()
+    assert "= 0" in output_by_command[commands[2]]
+    assert "closed        shop/payments#1" in output_by_command[commands[3]]
+    assert f"{tmp_path}/secrets/operator.key: cannot read the key" in output_by_command[commands[4]]
+    assert "missing" not in output_by_command[commands[5]]
+    assert "= 0" in output_by_command[commands[5]]
+    assert (
+        "main.py demo: this command needs Linux, but this machine runs"
+        in output_by_command[commands[6]]
+    )
+    assert all("usage: " in output_by_command[it] for it in commands[7:])
+    assert "internal error" not in output
 
 
 async def _takes_all(command: SignedCommand) -> CommandReply:

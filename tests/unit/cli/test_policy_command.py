@@ -38,122 +38,130 @@ WANTED = Rules(automation=DRILL_RULES.automation, limits=Limits(attempts=2))
 CHANGES = "limits.attempts 2 (was 4)"
 
 
-class Run:
+class FakeInstance:
     """A fake engine endpoint and its log. Commands are applied at entry ``number``."""
 
-    def __init__(self, folder: Path, after: Callable[[Run], None] = lambda _: None) -> None:
+    def __init__(
+        self, directory: Path, after: Callable[[FakeInstance], None] = lambda _: None
+    ) -> None:
         self.harness = ClusterHarness()
-        self.paths = DataPaths(folder / "run").make()
+        self.paths = DataPaths(directory / "run").make()
         self.number = 1
-        self.told: list[str] = []
+        self.progress_lines: list[str] = []
         self._after = after
         key = Ed25519Signer.load_or_create(self.paths.operator_key)
         genesis = self.harness.genesis
         genesis.operators[OPERATOR] = key.public_key
-        self.harness.council = self.harness.new_council()
+        self.harness.state_machine = self.harness.new_state_machine()
         genesis_file.write(genesis, self.paths.genesis)
         self.replacements = AgentReplacementManager(
-            self.paths, Replay(self.harness.council), VERIFIER,
+            self.paths, Replay(self.harness.state_machine), VERIFIER,
             Supervisor(SystemClock(), lambda _: None), SystemClock(), self._relay,
         )  # fmt: skip
 
     def _relay(self, submission: Submission, payload: bytes) -> str:
-        happenings = self.harness.council.apply(self.number, submission, payload)
-        self.replacements.followed(happenings)
+        events = self.harness.state_machine.apply(self.number, submission, payload)
+        self.replacements.followed(events)
         self._after(self)
         return ""
 
-    def another_says(self, operation: Operation) -> None:
+    def submit_as_other(self, operation: Operation) -> None:
         """Apply a command from the other operator."""
         submission, signed = self.harness.sign(OTHER_OPERATOR, operation)
-        self.replacements.followed(self.harness.council.apply(self.number, submission, signed))
+        self.replacements.followed(
+            self.harness.state_machine.apply(self.number, submission, signed)
+        )
 
     def begin(self) -> None:
         """End the current epoch."""
-        self.harness.council.begin(self.harness.council.changes.charter(bytes(32)))
+        self.harness.state_machine.begin(
+            self.harness.state_machine.changes.build_next_config(bytes(32))
+        )
 
-    async def order(self, wanted: Rules = WANTED, within_s: float = 5) -> PolicyStatus:
+    async def submit(self, wanted: Rules = WANTED, timeout_s: float = 5) -> PolicyStatus:
         """Run the command against the endpoint."""
         async with serve_freeze_socket(self.paths.swarm_socket, self.replacements.answer):
-            return await PolicyChangeRequest(self.paths, wanted, self.told.append).carry_out(
-                within_s
-            )
+            return await PolicyChangeRequest(
+                self.paths, wanted, self.progress_lines.append
+            ).carry_out(timeout_s)
 
 
 async def test_progress_is_printed_until_the_new_epoch_has_started(tmp_path: Path) -> None:
-    run = Run(tmp_path, Run.begin)
+    run = FakeInstance(tmp_path, FakeInstance.begin)
 
-    standing = await run.order()
+    status = await run.submit()
 
-    assert run.harness.council.rules == standing.rules == WANTED
-    assert (standing.epoch, standing.since_epoch, standing.since_entry) == (1, 1, 49)
-    assert [line.rpartition(" (")[0] for line in (run.told[0], run.told[-1])] == [
+    assert run.harness.state_machine.rules == status.rules == WANTED
+    assert (status.epoch, status.since_epoch, status.since_entry) == (1, 1, 49)
+    assert [
+        line.rpartition(" (")[0] for line in (run.progress_lines[0], run.progress_lines[-1])
+    ] == [
         "requesting: limits.attempts 2",
         f"active from epoch 1, ledger entry 49: {CHANGES}",
     ]
 
 
 async def test_the_active_policy_is_not_submitted_again(tmp_path: Path) -> None:
-    run = Run(tmp_path)
+    run = FakeInstance(tmp_path)
 
-    await run.order(DRILL_RULES)
+    await run.submit(DRILL_RULES)
 
-    assert run.told == ["this policy has been active since epoch 0"]
-    assert run.harness.council.changes.boundary is None
+    assert run.progress_lines == ["this policy has been active since epoch 0"]
+    assert run.harness.state_machine.changes.boundary is None
 
 
 async def test_a_change_that_the_state_machine_ignores_reports_the_reason(tmp_path: Path) -> None:
-    run = Run(tmp_path)
-    run.another_says(run.harness.replaced(COMMUNICATION))
+    run = FakeInstance(tmp_path)
+    run.submit_as_other(run.harness.replaced(COMMUNICATION))
     run.number = 100
 
     with pytest.raises(CommandError, match="rejected the change: a new epoch is about to begin"):
-        await run.order()
+        await run.submit()
 
 
 async def test_a_change_superseded_by_another_is_reported(tmp_path: Path) -> None:
-    run = Run(tmp_path)
+    run = FakeInstance(tmp_path)
     counted = run.replacements.answer
 
     def answer(raw: bytes) -> str:
-        said = counted(raw)
-        if "recorded by" in "".join(run.told):
-            run.another_says(run.harness.configured(Rules(limits=Limits(attempts=9))))
-        return said
+        result = counted(raw)
+        if "recorded by" in "".join(run.progress_lines):
+            run.submit_as_other(run.harness.configured(Rules(limits=Limits(attempts=9))))
+        return result
 
     run.replacements.answer = answer  # type: ignore[method-assign]
 
     with pytest.raises(CommandError, match="a later policy change replaced this one"):
-        await run.order()
+        await run.submit()
 
 
 async def test_a_pending_change_reports_what_it_waits_for(tmp_path: Path) -> None:
-    run = Run(tmp_path)
+    run = FakeInstance(tmp_path)
 
     with pytest.raises(CommandError, match=r"timed out .*: the change is not in the ledger yet"):
-        await run.order(within_s=0)
+        await run.submit(timeout_s=0)
     # The change is now committed, and the same command resumes from there.
     with pytest.raises(CommandError, match=r"timed out .*: the change is recorded and will still"):
-        await run.order(within_s=0)
+        await run.submit(timeout_s=0)
     assert (
-        run.told[-1]
+        run.progress_lines[-1]
         == "recorded by ledger entry 0; the change takes effect when epoch 0 ends at entry 0"
     )
 
 
-async def test_without_an_engine_one_line_says_so(tmp_path: Path) -> None:
-    run = Run(tmp_path)
+async def test_without_an_engine_one_line_reports_it(tmp_path: Path) -> None:
+    run = FakeInstance(tmp_path)
 
     with pytest.raises(
         CommandError, match=r"the engine of .*run does not respond\. Check that it is running"
     ):
-        await PolicyChangeRequest(run.paths, WANTED, run.told.append).carry_out(1)
+        await PolicyChangeRequest(run.paths, WANTED, run.progress_lines.append).carry_out(1)
 
 
 def test_show_prints_the_policy_its_epoch_and_pending_changes() -> None:
-    standing = PolicyStatus(2, 400, WANTED.digest, WANTED, 1, 49, pending=DRILL_RULES, boundary=576)
+    status = PolicyStatus(2, 400, WANTED.digest, WANTED, 1, 49, pending=DRILL_RULES, boundary=576)
 
-    lines = list(format_policy_status(standing))
+    lines = list(format_policy_status(status))
 
     assert lines[0] == (f"active      {WANTED.digest.hex()[:12]}: low auto, medium auto, high auto")
     assert lines[1] == "since       epoch 1, ledger entry 49"
@@ -178,18 +186,18 @@ def test_show_prints_the_policy_its_epoch_and_pending_changes() -> None:
 def test_an_invalid_file_gives_one_line_with_its_name_location_and_fix(
     text: str | None, why: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    run, file = Run(tmp_path), tmp_path / "wanted.toml"
+    run, file = FakeInstance(tmp_path), tmp_path / "wanted.toml"
     write_rules(DRILL_RULES, run.paths.policy)
     if text is not None:
         file.write_text(text)
 
     code = main.main(["policy", "set", str(file), "--data-dir", str(run.paths.root)])
 
-    said = capsys.readouterr().err
+    stderr = capsys.readouterr().err
     assert code == 1
-    assert said.count("\n") == 1
-    assert str(file) in said
-    assert why in said
+    assert stderr.count("\n") == 1
+    assert str(file) in stderr
+    assert why in stderr
 
 
 def test_omitted_settings_that_loosen_the_policy_are_reported_and_confirmed_at_a_terminal(
@@ -201,9 +209,9 @@ def test_omitted_settings_that_loosen_the_policy_are_reported_and_confirmed_at_a
     _confirm_looser_defaults(DRILL_RULES, read_rules(file), _omitted_risks(file))
     assert capsys.readouterr().out == ""
     _confirm_looser_defaults(DRY_RUN_RULES, read_rules(file), _omitted_risks(file))
-    said = capsys.readouterr().out
-    assert 'automation.low, so "observe" becomes the default "auto"' in said
-    assert "medium" not in said
+    output = capsys.readouterr().out
+    assert 'automation.low, so "observe" becomes the default "auto"' in output
+    assert "medium" not in output
 
     for stream in ("stdin", "stdout"):
         monkeypatch.setattr(f"sys.{stream}.isatty", lambda: True)
@@ -221,7 +229,7 @@ def test_a_settings_file_without_automation_gets_the_same_warning(tmp_path, caps
     assert "does not set automation.low" in capsys.readouterr().out
 
 
-def test_set_without_a_file_says_how(capsys: pytest.CaptureFixture[str]) -> None:
+def test_set_without_a_file_explains_how(capsys: pytest.CaptureFixture[str]) -> None:
     assert main.main(["policy", "set"]) == 2
     assert "Example: policy set policy.toml" in capsys.readouterr().err
 
@@ -229,7 +237,7 @@ def test_set_without_a_file_says_how(capsys: pytest.CaptureFixture[str]) -> None
 def test_the_file_may_contain_the_escalation_settings_of_the_instance(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    run, file = Run(tmp_path), tmp_path / "wanted.toml"
+    run, file = FakeInstance(tmp_path), tmp_path / "wanted.toml"
     write_rules(Rules(handover=EscalationConfig(command=("page",))), run.paths.policy)
     write_rules(
         Rules(limits=Limits(attempts=2), handover=EscalationConfig(command=("page",))), file

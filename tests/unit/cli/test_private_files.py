@@ -40,14 +40,14 @@ def test_an_uninstall_names_the_copies_of_secrets(tmp_path, monkeypatch, capsys)
         f'[[service]]\nname = "shop"\n[notify]\nntfy = true\nsecrets = "{tmp_path}"\n'
     )
 
-    paths.teller.mkdir()
+    paths.notifier_dir.mkdir()
     monkeypatch.setattr(leftovers, "SYSTEM", units := tmp_path / "units")
     drop_ins = [
         units / f"incident-commander-shop{part}.service.d" / "token.conf"
         for part in ("", "-notifier")
     ]
     other = units / "incident-commander-shop-eu.service.d" / "token.conf"
-    for file in (paths.teller_orders, paths.policy, *drop_ins, other):
+    for file in (paths.notifier_config, paths.policy, *drop_ins, other):
         file.parent.mkdir(parents=True, exist_ok=True)
         file.touch()
 
@@ -56,7 +56,7 @@ def test_an_uninstall_names_the_copies_of_secrets(tmp_path, monkeypatch, capsys)
     listed = capsys.readouterr().out.partition("unencrypted secrets:")[2]
     assert f"{paths.actuator / 'replaced'}: " in listed
     assert f"{tmp_path / 'ntfy-url'}: " in listed
-    for file in (config, paths.teller_orders, paths.policy, *drop_ins):
+    for file in (config, paths.notifier_config, paths.policy, *drop_ins):
         assert f"{file}: " in listed
     assert str(other) not in listed
     assert str(paths.saved_states) not in listed

@@ -11,7 +11,7 @@ import pytest
 from engine.cli.program import platform_error, use_utf8_output
 
 
-def test_a_pipe_on_windows_gets_every_letter(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_pipe_on_windows_gets_every_character(monkeypatch: pytest.MonkeyPatch) -> None:
     written = io.BytesIO()
     monkeypatch.setattr(sys, "platform", "win32")
     for name in ("stdout", "stderr"):

@@ -31,7 +31,7 @@ def file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Return the path of the settings, on a machine that has one service and a password file."""
 
     async def services(*_: object) -> tuple[DiscoveredService, ...]:
-        return (DiscoveredService(name="cart", place="processes", resource={}),)
+        return (DiscoveredService(name="cart", location="processes", resource={}),)
 
     monkeypatch.setattr(scan, "list_services", services)
     monkeypatch.setattr(scan, "metrics_addresses", tuple)
@@ -80,7 +80,7 @@ def test_connect_rejects_invalid_access_before_it_asks_the_server(
         run_connect(server, *flags)
 
     assert "open-sesame" not in str(raised.value)
-    assert not server.asked
+    assert not server.requests
     assert not file.exists()
 
 

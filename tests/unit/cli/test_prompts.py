@@ -12,10 +12,10 @@ class Terminal:
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, *lines: str) -> None:
         typed = iter(lines)
-        self.asked: list[str] = []
+        self.questions: list[str] = []
 
         def read(question: str) -> str:
-            self.asked.append(question)
+            self.questions.append(question)
             line = next(typed, None)
             if line is None:
                 raise EOFError
@@ -36,7 +36,7 @@ def test_answers_may_be_short_and_enter_takes_the_default(monkeypatch: pytest.Mo
     assert questions.choice("What?", MODES, "observe") == "ask"
     assert questions.choice("What?", MODES, "observe") == "observe"
     assert questions.choice("What?", MODES, "observe") == "auto"
-    assert terminal.asked == ["What? [OBSERVE/ask/auto] "] * 5
+    assert terminal.questions == ["What? [OBSERVE/ask/auto] "] * 5
     assert questions.agreed("Sure?", default=False) is False
 
 
@@ -46,5 +46,5 @@ def test_the_default_is_used_and_printed_when_prompting_is_off(
     terminal = Terminal(monkeypatch, "no")
 
     assert TerminalPrompter(take_defaults=True).agreed("Write it?", default=True)
-    assert terminal.asked == []
+    assert terminal.questions == []
     assert capsys.readouterr().out == "Write it? yes (default, not prompted)\n"

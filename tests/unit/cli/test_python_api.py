@@ -191,7 +191,7 @@ async def test_the_follow_example_ends_when_an_incident_closes(program: Path) ->
         paths.stream_address.write_text(hub.address)
         example = asyncio.create_task(asyncio.to_thread(python, program, "follow.py", paths.root))
         while not example.done():
-            hub.tell([LaneEvent(Lane.TIMELINE, "shop/checkout#1", timeline=CLOSED)])
+            hub.publish_events([LaneEvent(Lane.TIMELINE, "shop/checkout#1", timeline=CLOSED)])
             await asyncio.wait([example], timeout=0.1)
 
     assert example.result().stdout == "shop/checkout#1 closed all is well\n"
@@ -199,7 +199,7 @@ async def test_the_follow_example_ends_when_an_incident_closes(program: Path) ->
 
 async def test_a_service_in_the_state_has_its_orchestrator_under_both_keys(tmp_path: Path) -> None:
     paths = DataPaths(tmp_path / "data")
-    service = ServiceRow("db", Health.OK, "v1", 7, 1.0, 0.0, 2.0, mended_by="systemd")
+    service = ServiceRow("db", Health.OK, "v1", 7, 1.0, 0.0, 2.0, managed_by="systemd")
     async with hub_for(paths).serving() as hub:
         hub.publish(ScreenState(at_ms=2_000, services={"db": service}))
         paths.stream_address.write_text(hub.address)
@@ -221,7 +221,7 @@ async def test_the_stream_reconnects_and_closing_it_ends_the_connection(tmp_path
             assert (await receive(api.Disconnected)).reason
             paths.stream_address.write_text(hub.address)
             assert (await receive(api.StateUpdate)).state["at_ms"] == 1_000
-            hub.tell([LaneEvent(Lane.TIMELINE, timeline=CLOSED)])
+            hub.publish_events([LaneEvent(Lane.TIMELINE, timeline=CLOSED)])
             event = await receive(api.TimelineEvent)
 
         assert (event.incident, event.outcome) == (None, "recovered")
@@ -259,7 +259,7 @@ async def test_the_actuator_controls_a_service_through_the_executor_example(
     commands = {name: script + table[name][2:] for name in ("status", "restart", "roll_back")}
     limits = {"within_s": {"status": 60}}
     binding = msgspec.convert(table | commands | limits, CommandBinding)
-    assert not (await command_read.look(binding)).alive
+    assert not (await command_read.read_state(binding)).alive
 
     assert await user_commands.change(binding.restart, 60, lambda _: None) == 0
     assert (program / "restart-requested").exists()
@@ -267,12 +267,12 @@ async def test_the_actuator_controls_a_service_through_the_executor_example(
     roll_back = [word.format(release="1.4.1") for word in binding.roll_back]
     assert await user_commands.change(roll_back, 60, lambda _: None) == 0
     (program / "pid").write_text(str(os.getpid()))
-    state = await command_read.look(binding)
+    state = await command_read.read_state(binding)
     assert (state.alive, state.pid, state.release) == (True, os.getpid(), "1.4.1")
 
     (program / "pid").write_text("not a number")
     with pytest.raises(StateUnavailableError):
-        await command_read.look(binding)
+        await command_read.read_state(binding)
 
 
 class ExitingExecutor:

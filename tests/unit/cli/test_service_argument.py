@@ -8,7 +8,7 @@ import pytest
 from engine.cli import mute
 from engine.cli.change import record as change_record
 from engine.cli.common.service_argument import service_argument
-from engine.cli.maintenance import start as pause
+from engine.cli.maintenance import start as maintenance_start
 from engine.config.services import take_fleet
 
 
@@ -18,7 +18,7 @@ def test_the_spelling_of_the_settings_names_the_service(written):
     name = manifest.service[0].name
     for add, more, expected in (
         (change_record.add_arguments, ["v2"], name),
-        (pause.add_start_arguments, [], [name]),
+        (maintenance_start.add_start_arguments, [], [name]),
     ):
         parser = argparse.ArgumentParser()
         add(parser)

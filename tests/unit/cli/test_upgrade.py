@@ -28,25 +28,25 @@ from tests.cluster_harness import MANIFEST, OPERATOR
 from tests.unit.server.nodes.instance import Instance
 
 pytestmark = pytest.mark.timeout(120)
-THIRD = next(it for it in RELEASED if it.fold == 3)
+THIRD = next(it for it in RELEASED if it.format_version == 3)
 DB1, WEB1 = AuthorId("db1"), AuthorId("web1")
 
 
-def with_nodes(folder: Path, monkeypatch: pytest.MonkeyPatch, *current: AuthorId) -> Instance:
+def with_nodes(directory: Path, monkeypatch: pytest.MonkeyPatch, *current: AuthorId) -> Instance:
     """Return an instance of format 3 with two nodes, of which only ``current`` report a version."""
-    instance = Instance(folder, monkeypatch, THIRD)
+    instance = Instance(directory, monkeypatch, THIRD)
     harness, registry = instance.harness, NodeRegistry(MANIFEST, version_running())
-    for name, place in ((DB1, DB1), (WEB1, WEB1), (AuthorId("engine"), "")):
-        instance.say(
+    for name, node in ((DB1, DB1), (WEB1, WEB1), (AuthorId("engine"), "")):
+        instance.submit(
             OPERATOR,
             MemberEnrolled(
-                harness.command(), name, EnrolledRole.HANDS, *harness.key_of(name), place
+                harness.command(), name, EnrolledRole.EXECUTOR, *harness.key_of(name), node
             ),
         )
     harness.begin_epoch()
-    registry.follow(instance.council.constitutions)
+    registry.follow(instance.state_machine.epoch_configs)
     for name in current:
-        registry.take_info(NodeInfo(instance.council.cluster, name, version_running()), 1)
+        registry.take_info(NodeInfo(instance.state_machine.cluster, name, version_running()), 1)
 
     async def read_state(*_: object) -> tuple[ScreenState, str]:
         return ScreenState(nodes=registry.rows(1, frozen=False, bus_servers=())), ""
@@ -67,12 +67,12 @@ async def test_a_node_of_an_older_release_stops_the_upgrade(
     async with instance.running():
         with pytest.raises(CommandError, match=r"another release: db1\. "):
             await run_upgrade(instance)
-        assert instance.council.changes.boundary is None
-        assert instance.council.law.catalogue == THIRD
+        assert instance.state_machine.changes.boundary is None
+        assert instance.state_machine.effective_policy.catalogue == THIRD
 
         await run_upgrade(instance, "--force")
 
-    assert instance.council.law.fold == NEWEST.fold
+    assert instance.state_machine.effective_policy.format_version == NEWEST.format_version
 
 
 async def test_nodes_of_this_release_do_not_stop_the_upgrade(
@@ -82,7 +82,7 @@ async def test_nodes_of_this_release_do_not_stop_the_upgrade(
     async with instance.running():
         await run_upgrade(instance)
 
-    assert instance.council.law.fold == NEWEST.fold
+    assert instance.state_machine.effective_policy.format_version == NEWEST.format_version
 
 
 async def test_an_actuator_of_an_older_release_is_reported(
@@ -100,7 +100,7 @@ async def test_an_interrupted_upgrade_is_completed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, pending: Catalogue
 ) -> None:
     instance = Instance(tmp_path, monkeypatch, THIRD)
-    instance.say(OPERATOR, CatalogueUpgraded(instance.harness.command(), encode(pending)))
+    instance.submit(OPERATOR, CatalogueUpgraded(instance.harness.command(), encode(pending)))
     backup = backup_path(instance.paths, THIRD)
     backup.parent.mkdir(parents=True)
     backup.with_name(f"{backup.name}.0123abcd").write_text("half of a backup")
@@ -108,7 +108,7 @@ async def test_an_interrupted_upgrade_is_completed(
     async with instance.running():
         await run_upgrade(instance, "--no-restart")
 
-    assert instance.council.law.catalogue == NEWEST
+    assert instance.state_machine.effective_policy.catalogue == NEWEST
     assert {path.name for path in backup.parent.iterdir()} == {backup.name, "lock"}
 
 
@@ -120,7 +120,7 @@ async def test_an_admin_on_another_machine_signs_the_upgrade_after_the_engines_b
     async with instance.running():
         url = read_remote_listener_status(instance.paths).url
         certificate = first_certificate(read_pem(own_certificate(instance.paths.secrets)[0]))
-        saved = SavedEngine(url, OPERATOR, instance.council.cluster, certificate)
+        saved = SavedEngine(url, OPERATOR, instance.state_machine.cluster, certificate)
         remote = RemoteEngine(saved, Ed25519Signer.load(admin_key))
         monkeypatch.setattr(upgrade, "select_engine", lambda _: remote)
         args = make_parser().parse_args(["admin", "upgrade", "--connect", "prod"])
@@ -131,7 +131,7 @@ async def test_an_admin_on_another_machine_signs_the_upgrade_after_the_engines_b
             await run_upgrade(instance, "--no-restart")  # As the engine does when it starts.
         await asyncio.to_thread(args.run, args)
 
-    assert instance.council.law.catalogue == NEWEST
+    assert instance.state_machine.effective_policy.catalogue == NEWEST
 
 
 async def test_an_actuator_that_is_down_or_in_an_old_epoch_is_noticed(tmp_path: Path) -> None:

@@ -55,7 +55,7 @@ def test_a_row_counts_faults_repairs_and_what_was_needless() -> None:
 
     assert found is not None
     assert (found.runs, found.faults, found.recovered) == (3, 2, 1)
-    assert (found.median_s, found.most_s) == (3.0, None)
+    assert (found.median_s, found.p90_s) == (3.0, None)
     assert found.mean_s == pytest.approx((3 + 60) / 2)
     assert (found.needless, found.lost) == (2, 1)
 

@@ -20,12 +20,12 @@ MACHINE = {"system": "Linux", "python": "3.11", "cores": 2}
 
 
 def pages(
-    folder: Path, *runs: StoredRun, asked: tuple[ComparisonRunKey, ...] = ()
+    directory: Path, *runs: StoredRun, requested: tuple[ComparisonRunKey, ...] = ()
 ) -> tuple[str, str]:
-    there = ComparisonRunStore(folder, SETTING)
+    there = ComparisonRunStore(directory, SETTING)
     for run in runs:
         there.keep(run)
-    page = write_pages(there, asked, SETTING, MACHINE)
+    page = write_pages(there, requested, SETTING, MACHINE)
     return page.read_text(), page.with_suffix(".md").read_text()
 
 
@@ -35,11 +35,11 @@ def row(markdown: str, first: str) -> list[str]:
 
 
 def all_policies() -> list[RunRecord]:
-    well = [drilled(policy, seed) for policy in ("swarm", "runbook") for seed in (1, 2)]
-    return [*well, never_recovered("restart"), never_recovered("off"), quiet()]
+    recovered = [drilled(policy, seed) for policy in ("swarm", "runbook") for seed in (1, 2)]
+    return [*recovered, never_recovered("restart"), never_recovered("off"), quiet()]
 
 
-def test_the_first_sentence_says_who_repairs_best(tmp_path: Path) -> None:
+def test_the_first_sentence_states_who_repairs_best(tmp_path: Path) -> None:
     html, markdown = pages(tmp_path, *map(kept, all_policies()))
 
     for page in (html, markdown):
@@ -56,11 +56,11 @@ def test_each_responder_has_its_row_and_failing_counts_at_the_cap(tmp_path: Path
 
 
 def test_what_is_missing_is_shown_as_missing(tmp_path: Path) -> None:
-    asked = tuple(
+    requested = tuple(
         ComparisonRunKey("kill-payments", seed, policy) for seed in (1, 2) for policy in POLICIES
     )
 
-    html, markdown = pages(tmp_path, kept(drilled()), asked=asked)
+    html, markdown = pages(tmp_path, kept(drilled()), requested=requested)
 
     assert row(markdown, "off:") == ["off: no responder", *["missing"] * 6, "0 of 2"]
     assert "1 missing" in row(markdown, "kill-payments")[1]
@@ -97,11 +97,13 @@ def test_each_drill_has_its_timeline_and_certificate(tmp_path: Path) -> None:
 
     html, markdown = pages(tmp_path / "report", run)
 
-    place = "runs/kill-payments-1-swarm"
+    run_directory = "runs/kill-payments-1-swarm"
     for page in (html, markdown):
-        assert f"main.py admin verify {place}/ledger.sqlite" in page
-        assert f"main.py admin verify {place}/certificate-1f.json" in page
-    assert (tmp_path / "report" / place / "certificate-1f.json").read_text() == '{"plan": 1}'
+        assert f"main.py admin verify {run_directory}/ledger.sqlite" in page
+        assert f"main.py admin verify {run_directory}/certificate-1f.json" in page
+    assert (
+        tmp_path / "report" / run_directory / "certificate-1f.json"
+    ).read_text() == '{"plan": 1}'
     assert 'download="certificate-1f.json"' in html
     assert "saw &lt;b&gt;it&lt;/b&gt;" in html
     assert "<b>it" not in markdown

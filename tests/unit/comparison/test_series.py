@@ -28,11 +28,11 @@ async def fine(task: PlannedRun) -> RunRecord:
 
 
 async def sitting(
-    folder: Path, perform: Callable[[PlannedRun], Awaitable[RunRecord]]
+    directory: Path, perform: Callable[[PlannedRun], Awaitable[RunRecord]]
 ) -> tuple[ComparisonRunStore, list[str]]:
-    runs, said = ComparisonRunStore(folder, SETTING), list[str]()
-    await ComparisonRunner(runs, TASKS, 60.0, perform, said.append).run(lambda: None)
-    return runs, said
+    runs, lines = ComparisonRunStore(directory, SETTING), list[str]()
+    await ComparisonRunner(runs, TASKS, 60.0, perform, lines.append).run(lambda: None)
+    return runs, lines
 
 
 def test_policies_take_turns_and_nothing_is_asked_for_twice() -> None:
@@ -61,11 +61,11 @@ async def test_each_run_is_on_disk_when_the_next_begins(tmp_path: Path) -> None:
         there.append(len(list(ComparisonRunStore(tmp_path, SETTING))))
         return await fine(task)
 
-    _, said = await sitting(tmp_path, counting)
+    _, lines = await sitting(tmp_path, counting)
 
     assert there == [0, 1, 2, 3]
-    assert said[0].startswith("4 runs to do, about ")
-    assert "[4/4, all done]" in said[-1]
+    assert lines[0].startswith("4 runs to do, about ")
+    assert "[4/4, all done]" in lines[-1]
 
 
 async def test_an_interrupted_series_resumes(tmp_path: Path) -> None:
@@ -76,30 +76,30 @@ async def test_an_interrupted_series_resumes(tmp_path: Path) -> None:
 
     with pytest.raises(asyncio.CancelledError):
         await sitting(tmp_path, until_second)
-    runs, said = await sitting(tmp_path, fine)
+    runs, lines = await sitting(tmp_path, fine)
 
-    assert said[0] == "1 of 4 runs are already done"
+    assert lines[0] == "1 of 4 runs are already done"
     assert missing([task.cell for task in TASKS], {run.cell for run in runs}) == []
 
 
 async def test_runs_side_by_side_are_all_done_once(tmp_path: Path) -> None:
-    under_way, most, done = set[PlannedRun](), 0, list[PlannedRun]()
+    in_progress, peak, done = set[PlannedRun](), 0, list[PlannedRun]()
 
     async def meeting(task: PlannedRun) -> RunRecord:
-        nonlocal most
-        under_way.add(task)
-        most = max(most, len(under_way))
+        nonlocal peak
+        in_progress.add(task)
+        peak = max(peak, len(in_progress))
         await asyncio.sleep(0.01)
-        under_way.remove(task)
+        in_progress.remove(task)
         done.append(task)
         return await fine(task)
 
-    runs, said = ComparisonRunStore(tmp_path, SETTING), list[str]()
-    await ComparisonRunner(runs, TASKS, 60.0, meeting, said.append, at_once=3).run(lambda: None)
+    runs, lines = ComparisonRunStore(tmp_path, SETTING), list[str]()
+    await ComparisonRunner(runs, TASKS, 60.0, meeting, lines.append, at_once=3).run(lambda: None)
 
-    assert most == 3
+    assert peak == 3
     assert sorted(task.cell for task in done) == sorted(task.cell for task in TASKS)
-    assert "[4/4, all done]" in said[-1]
+    assert "[4/4, all done]" in lines[-1]
 
 
 async def test_running_drills_are_stopped_when_a_parallel_one_is_interrupted(
@@ -133,15 +133,15 @@ async def test_a_run_that_cannot_be_carried_out_is_a_row_and_is_tried_again(tmp_
 
     runs, _ = await sitting(tmp_path, broken)
     failed = runs.get(ComparisonRunKey("quiet", 1, "off"))
-    again, said = await sitting(tmp_path, fine)
-    mended = again.get(ComparisonRunKey("quiet", 1, "off"))
+    again, lines = await sitting(tmp_path, fine)
+    retried = again.get(ComparisonRunKey("quiet", 1, "off"))
 
     assert failed is not None
     assert (failed.record.carried_out, failed.record.failure) == (False, "needs root")
-    assert said[0] == "2 of 4 runs are already done"
-    assert mended is not None
-    assert mended.record.carried_out
-    assert mended.tried_before == ("needs root",)
+    assert lines[0] == "2 of 4 runs are already done"
+    assert retried is not None
+    assert retried.record.carried_out
+    assert retried.tried_before == ("needs root",)
 
 
 async def test_a_run_that_hangs_does_not_stop_the_series(
@@ -165,9 +165,9 @@ async def test_a_responder_that_failed_is_not_tried_again(tmp_path: Path) -> Non
         return drilled(task.policy, 1, task.plan.name, failure="not recovered")
 
     await sitting(tmp_path, failing)
-    _, said = await sitting(tmp_path, fine)
+    _, lines = await sitting(tmp_path, fine)
 
-    assert said == ["4 of 4 runs are already done"]
+    assert lines == ["4 of 4 runs are already done"]
 
 
 async def test_a_fault_that_did_not_take_effect_is_injected_again(tmp_path: Path) -> None:
@@ -175,9 +175,9 @@ async def test_a_fault_that_did_not_take_effect_is_injected_again(tmp_path: Path
         return msgspec.structs.replace(await fine(task), took_effect=task != TASKS[1])
 
     await sitting(tmp_path, spared)
-    runs, said = await sitting(tmp_path, fine)
+    runs, lines = await sitting(tmp_path, fine)
 
-    assert said[0] == "3 of 4 runs are already done"
+    assert lines[0] == "3 of 4 runs are already done"
     assert all(run.record.took_effect for run in runs)
 
 

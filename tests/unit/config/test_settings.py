@@ -52,7 +52,7 @@ type = "ecs"
 cluster = "shop"
 service = "orders"
 """
-ROTA = """
+ONCALL_SCHEDULE = """
 [tell]
 mail = "ana@example.com"
 page = [{ by = "mail", when = "mon-fir 08:00-20:00" }]
@@ -65,31 +65,31 @@ def _local(fields: str) -> str:
 
 
 @pytest.fixture
-def folder(tmp_path: Path) -> Path:
+def directory(tmp_path: Path) -> Path:
     (tmp_path / "fleet.toml").write_text(FLEET)
     return tmp_path
 
 
-def _write(folder: Path, text: str) -> Path:
-    path = folder / "prod.toml"
+def _write(directory: Path, text: str) -> Path:
+    path = directory / "prod.toml"
     path.write_text(text)
     return path
 
 
-def test_a_complete_file_is_read_as_written(folder: Path) -> None:
-    settings, manifest, _ = read_settings(_write(folder, GOOD))
+def test_a_complete_file_is_read_as_written(directory: Path) -> None:
+    settings, manifest, _ = read_settings(_write(directory, GOOD))
     assert settings.resources == {"orders": EcsService("shop", "orders")}
     assert (manifest.name, settings.agents) == ("tiny", 5)
 
 
-def test_services_can_be_on_aws_local_or_monitored_only(folder: Path) -> None:
+def test_services_can_be_on_aws_local_or_monitored_only(directory: Path) -> None:
     more = "".join(
         f'[[service]]\nname = "{it}"\nkind = "http"\nrelease = "1"\n' for it in ("a", "b")
     )
-    (folder / "fleet.toml").write_text(FLEET + more)
+    (directory / "fleet.toml").write_text(FLEET + more)
     here = '[resources.a]\ntype = "Supervisord"\nsocket = "/run/supervisor.sock"\nprogram = "a"'
 
-    settings, _, _ = read_settings(_write(folder, GOOD + here))
+    settings, _, _ = read_settings(_write(directory, GOOD + here))
 
     assert settings.resources == {
         "orders": EcsService("shop", "orders"),
@@ -97,10 +97,10 @@ def test_services_can_be_on_aws_local_or_monitored_only(folder: Path) -> None:
     }
 
 
-def test_a_byte_order_mark_is_ignored(folder: Path) -> None:
-    (folder / "policy.toml").write_text("[limits]\nattempts = 2\n", encoding="utf-8-sig")
-    (folder / "fleet.toml").write_text(FLEET, encoding="utf-8-sig")
-    path = folder / "prod.toml"
+def test_a_byte_order_mark_is_ignored(directory: Path) -> None:
+    (directory / "policy.toml").write_text("[limits]\nattempts = 2\n", encoding="utf-8-sig")
+    (directory / "fleet.toml").write_text(FLEET, encoding="utf-8-sig")
+    path = directory / "prod.toml"
     path.write_text('policy = "policy.toml"\n' + GOOD.lstrip(), encoding="utf-8-sig")
 
     settings, manifest, rules = read_settings(path)
@@ -108,26 +108,28 @@ def test_a_byte_order_mark_is_ignored(folder: Path) -> None:
     assert (settings.fleet, manifest.name, rules.limits.attempts) == ("fleet.toml", "tiny", 2)
 
 
-def test_a_command_writable_by_other_users_is_rejected_with_the_fix(folder: Path) -> None:
-    ctl = folder / "ctl"
+def test_a_command_writable_by_other_users_is_rejected_with_the_fix(directory: Path) -> None:
+    ctl = directory / "ctl"
     ctl.write_text("#!/bin/sh\n")
     ctl.chmod(0o777)
 
     with pytest.raises(Malformed, match=f"other users can write to {ctl}; run: chmod go-w {ctl}"):
-        read_settings(_write(folder, _local(f'restart = ["{ctl}"]')))
+        read_settings(_write(directory, _local(f'restart = ["{ctl}"]')))
 
 
-def test_an_instance_stores_its_settings_and_the_files_pinned_by_its_genesis(folder: Path) -> None:
-    path, paths = _write(folder, GOOD), DataPaths(folder / "run").make()
+def test_an_instance_stores_its_settings_and_the_files_pinned_by_its_genesis(
+    directory: Path,
+) -> None:
+    path, paths = _write(directory, GOOD), DataPaths(directory / "run").make()
     assert settings_of(paths) is None
     assert prepare(path, paths) == settings_of(paths)
     settings = settings_of(paths)
-    pinned = with_bindings(read_manifest(folder / "fleet.toml"), settings)
+    pinned = with_bindings(read_manifest(directory / "fleet.toml"), settings)
     assert read_manifest(paths.manifest) == pinned
     assert services_with_unapplied_bindings(pinned, settings) == []
     assert services_with_unapplied_bindings(pinned, None) == ["orders"]
     paths.genesis.write_text("founded")
-    (folder / "fleet.toml").write_text(FLEET.replace("tiny", "other"))
+    (directory / "fleet.toml").write_text(FLEET.replace("tiny", "other"))
     prepare(path, paths)
     assert read_manifest(paths.manifest) == pinned
 
@@ -170,15 +172,15 @@ def test_an_instance_stores_its_settings_and_the_files_pinned_by_its_genesis(fol
             "resources.orders: restart: /bin/no-such: no such file",
         ),
         ("fleet = 'fleet.toml'\nresources = 3", "resources must be a table"),
-        (f"{GOOD}{ROTA}", "mon-fir.*see docs/how-to/notifications.md for the form"),
+        (f"{GOOD}{ONCALL_SCHEDULE}", "mon-fir.*see docs/how-to/notifications.md for the form"),
         ("fleet = 'nowhere.toml'", "nowhere.toml: cannot read the manifest"),
     ],
 )
 def test_an_invalid_setting_gives_one_error_that_names_its_location(
-    folder: Path, text: str, why: str
+    directory: Path, text: str, why: str
 ) -> None:
     with pytest.raises(Malformed, match=why):
-        read_settings(_write(folder, text))
+        read_settings(_write(directory, text))
 
 
 # --- the fleet in the same file -------------------------------------------------------------------
@@ -218,7 +220,7 @@ def test_the_settings_file_can_define_the_fleet_with_unnormalised_names(tmp_path
         ("order-service", "shop-payments", "sockets"),
     ]
     assert manifest.service[0].aliases == ("OrderService", "Bestellungen")
-    assert (manifest.name, manifest.objective.availability_permille) == ("prod", 990)
+    assert (manifest.name, manifest.slo.availability_permille) == ("prod", 990)
     assert settings.health == {"order-service": "http://127.0.0.1:5000/healthz"}
     assert settings.resources == {"order-service": Supervisord("/run/supervisor.sock", "orders")}
     assert {(it.service, it.format) for it in settings.log} == {
@@ -230,16 +232,16 @@ def test_the_settings_file_can_define_the_fleet_with_unnormalised_names(tmp_path
     assert read_manifest(paths.manifest) == with_bindings(manifest, settings)
 
 
-def test_a_separate_manifest_can_use_unnormalised_names(folder: Path) -> None:
-    (folder / "fleet.toml").write_text(FLEET.replace('"orders"', '"OrderService"'))
-    path, paths = _write(folder, "fleet = 'fleet.toml'"), DataPaths(folder / "run").make()
+def test_a_separate_manifest_can_use_unnormalised_names(directory: Path) -> None:
+    (directory / "fleet.toml").write_text(FLEET.replace('"orders"', '"OrderService"'))
+    path, paths = _write(directory, "fleet = 'fleet.toml'"), DataPaths(directory / "run").make()
 
     _, manifest, _ = read_settings(path)
     prepare(path, paths)
 
-    assert (manifest.service[0].name, manifest.objective.subject) == ("order-service",) * 2
+    assert (manifest.service[0].name, manifest.slo.subject) == ("order-service",) * 2
     assert read_manifest(paths.manifest) == manifest
-    (folder / "fleet.toml").write_text(f"agents = 5\n{FLEET.replace('orders', 'Orders')}")
+    (directory / "fleet.toml").write_text(f"agents = 5\n{FLEET.replace('orders', 'Orders')}")
     with pytest.raises(
         Malformed, match=r"fleet.toml: a fleet file may contain only .* remove 'agents'"
     ):
@@ -255,8 +257,8 @@ def test_a_policy_is_read_from_its_own_file_and_from_settings(tmp_path: Path) ->
         read_policy(tmp_path / "nowhere.toml")
 
 
-def test_settings_beside_a_separate_manifest_can_use_unnormalised_names(folder: Path) -> None:
-    settings, _, _ = read_settings(_write(folder, GOOD.replace('"orders"', '"Orders"')))
+def test_settings_beside_a_separate_manifest_can_use_unnormalised_names(directory: Path) -> None:
+    settings, _, _ = read_settings(_write(directory, GOOD.replace('"orders"', '"Orders"')))
 
     assert {*settings.resources, settings.log[0].service, settings.limit[0].service} == {"orders"}
 

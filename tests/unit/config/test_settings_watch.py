@@ -42,13 +42,13 @@ async def test_a_changed_health_url_is_reloaded_but_unchanged_settings_are_not(
     assert not changed.is_set()
 
     page = 'health = "http://127.0.0.1:8080/up"\n'
-    promise = '[promise]\nurl = "http://127.0.0.1:8080/"\n'
-    file.write_text(f"{promise}{FLEET}{page}")
+    probe = '[promise]\nurl = "http://127.0.0.1:8080/"\n'
+    file.write_text(f"{probe}{FLEET}{page}")
     assert has_live_changes(paths, read_settings(file)[0])
-    said = edited(file, paths, f"{promise}{FLEET}{page}")
+    messages = edited(file, paths, f"{probe}{FLEET}{page}")
     assert not has_live_changes(paths, read_settings(file)[0])
 
-    assert said == ["reloaded within seconds: health, promise"]
+    assert messages == ["reloaded within seconds: health, promise"]
     await asyncio.wait_for(changed.wait(), 5)
     heeding.cancel()
 
@@ -70,9 +70,9 @@ def test_a_change_that_must_be_applied_or_needs_a_restart_is_reported_with_its_c
     paths = DataPaths(tmp_path / "run").make()
     prepare(file, paths)
 
-    said = edited(file, paths, f'agents = 7\n[automation]\nlow = "ask"\n{FLEET}')
+    messages = edited(file, paths, f'agents = 7\n[automation]\nlow = "ask"\n{FLEET}')
 
-    assert said == [
+    assert messages == [
         f"not applied yet: automation. To apply: main.py policy set {file}",
         (
             "takes effect after an engine restart: agents. "

@@ -157,7 +157,7 @@ def test_doctor_lists_old_names_as_a_hint(spelling: str, hints: list[str], tmp_p
 
     found = [it for it in examine_settings(file) if it.name == "setting names"]
 
-    assert [(it.status, it.mend) for it in found] == [(DoctorStatus.OPTIONAL, it) for it in hints]
+    assert [(it.status, it.fix) for it in found] == [(DoctorStatus.OPTIONAL, it) for it in hints]
 
 
 def test_old_names_are_rewritten_with_the_same_comments_and_order(tmp_path: Path) -> None:
@@ -172,19 +172,19 @@ def test_old_names_are_rewritten_with_the_same_comments_and_order(tmp_path: Path
 def test_a_service_can_be_appended_to_a_rewritten_file(tmp_path: Path) -> None:
     file = written(tmp_path, SETTINGS, OLD)
     resource = {"type": "compose", "project": "shop", "service": "b", "most_replicas": 5}
-    more = services_text([DiscoveredService(name="b", place="Compose", resource=resource)], [])
+    more = services_text([DiscoveredService(name="b", location="Compose", resource=resource)], [])
 
     file.write_text(with_current_names(file.read_text(), "settings") + more)
 
     assert "max_replicas = 5" in more
-    assert read_settings(file)[0].resources["b"] == Compose("shop", "b", most_replicas=5)
+    assert read_settings(file)[0].resources["b"] == Compose("shop", "b", max_replicas=5)
 
 
 def test_an_upgrade_rewrites_the_settings_and_the_units_of_this_program(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     paths, file = DataPaths(tmp_path / "data").make(), written(tmp_path, SETTINGS, OLD)
-    paths.settings_place.write_text(f"{file}\n")
+    paths.settings_origin.write_text(f"{file}\n")
     before = read_settings(file)
     ours, other = (tmp_path / f"incident-commander-{it}.service" for it in ("ours", "other"))
     line = 'ExecStart=/bin/python {} engine --run-dir "/a  b" --elsewhere actuator\n'

@@ -116,7 +116,7 @@ def test_a_workload_is_dropped_only_after_it_is_seen_to_be_gone(tmp_path: Path) 
     site.objects.append(mailer)
     site.after(ADD_AFTER_S)
     assert site.fleet == site.listed
-    assert site.resources["mail"].most_replicas == 3
+    assert site.resources["mail"].max_replicas == 3
 
 
 @pytest.mark.parametrize(
@@ -164,7 +164,7 @@ def test_a_workload_whose_table_is_deleted_is_only_observed(tmp_path: Path) -> N
     site.after(0)
 
     assert site.after(ADD_AFTER_S) == {"orders", "mail"}
-    assert site.fleet.spec("orders").may == {"*": Policy.OBSERVE}
+    assert site.fleet.spec("orders").modes == {"*": Policy.OBSERVE}
 
 
 def test_a_discovered_service_is_not_bound_to_another_cluster(tmp_path: Path) -> None:

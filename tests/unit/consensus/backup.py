@@ -17,10 +17,10 @@ class Backup:
         self,
         settings: ConsensusSettings | None = None,
         resume: ReplicaStartState | None = None,
-        place: int = 1,
+        index: int = 1,
     ) -> None:
         self.speaker = it = Speaker()
-        self.me = it.members.ids[place]
+        self.me = it.members.ids[index]
         self.replica = Replica(
             it.committee,
             self.me,
@@ -32,11 +32,11 @@ class Backup:
         self.first = self.replica.step(Tick(0))
         """The effects of the replica's first step."""
 
-    def hear(self, by: int, packet: Packet) -> Sequence[Effect]:
+    def receive(self, by: int, packet: Packet) -> Sequence[Effect]:
         return self.replica.step(Receive(self.speaker.members.ids[by], encode_packet(packet)))
 
     def refusal(self, by: int, packet: Packet) -> str:
-        *_, last = self.hear(by, packet)
+        *_, last = self.receive(by, packet)
         assert isinstance(last, PacketTrace)
         return last.refused
 

@@ -15,13 +15,13 @@ from tests.unit.consensus.speaking import Speaker
 class One:
     """Replica 1 of five on the in-memory bus. The test plays the other replicas."""
 
-    def __init__(self, folder: Path, convicted: Collection[AgentId] = ()) -> None:
+    def __init__(self, directory: Path, quarantined: Collection[AgentId] = ()) -> None:
         self.speaker = Speaker()
         self.bus = MemoryBus()
-        self.votes = folder / "votes"
-        self.store = SqliteLedger(folder / "ledger.sqlite", self.speaker.genesis)
-        self.convicted = set(convicted)
-        self.folded: list[tuple[int, int]] = []
+        self.votes = directory / "votes"
+        self.store = SqliteLedger(directory / "ledger.sqlite", self.speaker.genesis)
+        self.quarantined = set(quarantined)
+        self.applied: list[tuple[int, int]] = []
         self.accused: list[tuple[str, str]] = []
         members = self.speaker.members
         self.runtime = ReplicaRuntime.open(
@@ -34,27 +34,27 @@ class One:
             votes=self.votes,
             clock=SystemClock(),
             on_evidence=lambda it: self.accused.append((it.culprit, it.kind)),
-            fold=ApplicationState(self.fold, convicted),
+            application_state=ApplicationState(self.apply, quarantined),
         )
         self.task = asyncio.create_task(self.runtime.run())
 
-    def fold(self, entry: LedgerEntry) -> Collection[AgentId]:
-        self.folded.append((entry.sequence_number, self.store.head[0]))
-        return self.convicted
+    def apply(self, entry: LedgerEntry) -> Collection[AgentId]:
+        self.applied.append((entry.sequence_number, self.store.head[0]))
+        return self.quarantined
 
-    async def hear(self, by: int, frame: bytes) -> None:
+    async def receive(self, by: int, frame: bytes) -> None:
         await self.bus.publish(f"pbft.{self.speaker.members.ids[by]}", bytes(8) + frame)
 
     async def listening(self) -> None:
         """Wait until the replica has published its status, by which time it has also subscribed."""
-        said = asyncio.Event()
+        head_received = asyncio.Event()
 
-        def heard(_subject: str, _payload: bytes) -> None:
-            said.set()
+        def on_head(_subject: str, _payload: bytes) -> None:
+            head_received.set()
 
-        await self.bus.subscribe("head.*", heard)
+        await self.bus.subscribe("head.*", on_head)
         async with asyncio.timeout(10):
-            await said.wait()
+            await head_received.wait()
 
     async def close(self) -> None:
         self.task.cancel()

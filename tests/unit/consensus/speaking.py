@@ -51,7 +51,7 @@ class Speaker:
         self, view: int, number: int, digest: bytes, backups: int | None = None
     ) -> PreparedCertificate:
         primary = self.committee.primary_of(view)
-        others = [place for place in range(self.committee.n) if place != primary]
+        others = [index for index in range(self.committee.n) if index != primary]
         voters = others[: self.committee.quorum - 1 if backups is None else backups]
         votes = tuple(self.prepare(by, view, number, digest) for by in voters)
         return PreparedCertificate(self.pre_prepare(view, number, digest), votes)

@@ -33,7 +33,7 @@ A = bytes([1] * 32)
 
 
 def test_an_inbox_limits_messages_and_bytes_per_source_and_counts_drops() -> None:
-    inbox: Inbox[str] = Inbox(most_messages=2, most_bytes=10)
+    inbox: Inbox[str] = Inbox(max_messages=2, max_bytes=10)
 
     taken = [inbox.put("loud", b"xxx", at) for at in range(3)]
     taken.append(inbox.put("large", bytes(11), 3))
@@ -74,9 +74,11 @@ def test_a_submission_is_rejected_with_a_reason_when_too_many_are_pending(
 ) -> None:
     backup = Backup(settings)
 
-    said = [_refusals(list(backup.replica.step(Submit(backup.submission(it))))) for it in (1, 2, 3)]
+    refusals = [
+        _refusals(list(backup.replica.step(Submit(backup.submission(it))))) for it in (1, 2, 3)
+    ]
 
-    assert said == [[], [], ["too many submissions are waiting"]]
+    assert refusals == [[], [], ["too many submissions are waiting"]]
     assert backup.replica.pending == 2
 
 
@@ -92,14 +94,14 @@ def test_a_batch_of_too_many_bytes_gets_no_vote() -> None:
 def test_a_batch_request_returns_known_batches_up_to_the_size_of_one_batch() -> None:
     backup = Backup(ConsensusSettings(batch_bytes=300))
     first, second = (backup.submission(counter) for counter in (1, 2))
-    backup.hear(0, backup.proposal(1, first))
-    backup.hear(0, backup.proposal(2, second))
+    backup.receive(0, backup.proposal(1, first))
+    backup.receive(0, backup.proposal(2, second))
     digests = [backup.speaker.digest((it,)) for it in (second, first)]
 
     answers = [
         decode_packet(effect.frame)
-        for asked in (digests, [A])
-        for effect in backup.hear(3, FetchBatches(tuple(asked)))
+        for requested in (digests, [A])
+        for effect in backup.receive(3, FetchBatches(tuple(requested)))
         if isinstance(effect, Send)
     ]
 
@@ -150,18 +152,18 @@ def test_a_padded_checkpoint_makes_no_view_change_longer() -> None:
     """A Byzantine replica could pad a message that honest replicas repeat, pushing theirs over the size limit."""
     backup = Backup(ConsensusSettings(checkpoint_period=1))
     committed = backup.speaker.entry(1, backup.submission(1))
-    backup.hear(3, Entries((committed,)))
+    backup.receive(3, Entries((committed,)))
     proof = backup.speaker.stable(1, backup.replica.chain)
     padded = StableCheckpoint(1, proof.chain, (*proof.proof, bytes(NEW_VIEW_BYTES)))
 
     refused = backup.refusal(2, StableCheckpointPacket(padded))
     taken = backup.refusal(3, StableCheckpointPacket(proof))
     backup.replica.step(Submit(backup.submission(2)))
-    backup.hear(3, PreVote(0, 1))
-    said = [decode_packet(it.frame) for it in backup.wait(2_000) if isinstance(it, Broadcast)]
+    backup.receive(3, PreVote(0, 1))
+    packets = [decode_packet(it.frame) for it in backup.wait(2_000) if isinstance(it, Broadcast)]
 
     assert (refused, taken) == ("checkpoint proof has more votes than a quorum", "")
-    votes = [it for it in said if isinstance(it, Vote)]
+    votes = [it for it in packets if isinstance(it, Vote)]
     changes = [backup.speaker.committee.open(it.frame) for it in votes]
     assert [it.stable for it in changes if isinstance(it, ViewChange)][:1] == [proof]
 
@@ -172,16 +174,16 @@ def test_an_oversized_view_change_message_is_rejected_unverified_and_is_not_evid
     stuffed = it.view_change(2, 1, PreparedCertificate(bytes(max_view_change_bytes(5, 1)), ()))
     beginning = it.new_view(2, [], bytes(NEW_VIEW_BYTES))
 
-    said = [
-        list(backup.hear(by, Vote(it.sign(message))))
+    effects_per_vote = [
+        list(backup.receive(by, Vote(it.sign(message))))
         for by, message in ((2, stuffed), (2, beginning))
     ]
 
-    assert [_refusals(effects) for effects in said] == [
+    assert [_refusals(effects) for effects in effects_per_vote] == [
         ["view-change exceeds the size limit"],
         ["new-view exceeds the size limit"],
     ]
-    assert not any(isinstance(it, ReportEvidence) for effects in said for it in effects)
+    assert not any(isinstance(it, ReportEvidence) for effects in effects_per_vote for it in effects)
 
 
 class Shelf:

@@ -27,12 +27,12 @@ def test_a_chain_digest_commits_to_batches_and_their_positions_but_not_to_votes(
         return reduce(lambda so_far, it: chain_after(so_far, it, *speaker.head), entries, CHAIN)
 
     one, two = speaker.entry(1, b"x"), speaker.entry(2, b"y")
-    told = chain(one, two)
+    digest = chain(one, two)
 
-    assert chain(msgspec.structs.replace(one, view=3, commits=()), two) == told
-    assert chain(speaker.entry(1, b"y"), two) != told
-    assert chain(speaker.entry(1, b"x"), speaker.entry(3, b"y")) != told
-    assert chain(two) != told
+    assert chain(msgspec.structs.replace(one, view=3, commits=()), two) == digest
+    assert chain(speaker.entry(1, b"y"), two) != digest
+    assert chain(speaker.entry(1, b"x"), speaker.entry(3, b"y")) != digest
+    assert chain(two) != digest
 
 
 def test_entries_begin_at_one(speaker: Speaker) -> None:

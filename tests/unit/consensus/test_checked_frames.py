@@ -18,19 +18,17 @@ ZERO = bytes(32)
 
 
 def test_the_oldest_frames_are_evicted_when_the_cache_is_full() -> None:
-    readings: VerifiedFrameCache[int] = VerifiedFrameCache(
-        most_bytes=2 * (ENTRY_OVERHEAD_BYTES + 4)
-    )
+    readings: VerifiedFrameCache[int] = VerifiedFrameCache(max_bytes=2 * (ENTRY_OVERHEAD_BYTES + 4))
 
-    for place in range(3):
-        readings.keep(bytes([place]) * 4, place)
+    for index in range(3):
+        readings.keep(bytes([index]) * 4, index)
 
-    assert [readings.get(bytes([place]) * 4) for place in range(3)] == [None, 1, 2]
+    assert [readings.get(bytes([index]) * 4) for index in range(3)] == [None, 1, 2]
     assert len(readings) == 2
 
 
 def test_a_frame_larger_than_the_cache_is_not_cached() -> None:
-    readings: VerifiedFrameCache[int] = VerifiedFrameCache(most_bytes=ENTRY_OVERHEAD_BYTES + 10)
+    readings: VerifiedFrameCache[int] = VerifiedFrameCache(max_bytes=ENTRY_OVERHEAD_BYTES + 10)
 
     readings.keep(bytes(11), 1)
 
@@ -69,11 +67,11 @@ def test_the_cache_of_one_epoch_is_not_used_in_the_next() -> None:
     vote = Prepare(committee.cluster, 0, 1, 0, 1, ZERO)
     good = committee.sign(members.signers[members.ids[1]], vote)
     committee.open(good)
-    charter = _after(members.genesis)
+    epoch_config = _after(members.genesis)
 
-    following = committee.amended(charter)
+    following = committee.amended(epoch_config)
 
-    assert following is committee.amended(charter)
+    assert following is committee.amended(epoch_config)
     with pytest.raises(FrameRejected, match="from another epoch"):
         following.open(good)
 
@@ -81,4 +79,4 @@ def test_the_cache_of_one_epoch_is_not_used_in_the_next() -> None:
 def _after(genesis: Genesis) -> EpochConfig:
     """Return the next epoch's configuration, with all keys unchanged."""
     fields: dict[str, Any] = {**msgspec.structs.asdict(genesis), "epoch": 1}
-    return EpochConfig(**fields, founded=genesis.cluster, after=8, begins=genesis.cluster)
+    return EpochConfig(**fields, genesis_digest=genesis.cluster, after=8, begins=genesis.cluster)

@@ -46,7 +46,7 @@ def test_what_is_too_old_to_be_remembered_counts_as_ordered() -> None:
 
 
 def test_one_author_cannot_use_up_the_pending_slots_of_others() -> None:
-    pending = SubmissionQueue(most=5, most_per_author=3, most_bytes_per_author=100)
+    pending = SubmissionQueue(max_submissions=5, max_per_author=3, max_bytes_per_author=100)
 
     taken = [pending.add((ANN, counter), b"x", 0) for counter in range(4)]
 
@@ -55,7 +55,7 @@ def test_one_author_cannot_use_up_the_pending_slots_of_others() -> None:
 
 
 def test_one_author_cannot_fill_the_memory_of_others() -> None:
-    pending = SubmissionQueue(most=5, most_per_author=3, most_bytes_per_author=100)
+    pending = SubmissionQueue(max_submissions=5, max_per_author=3, max_bytes_per_author=100)
 
     assert pending.add((ANN, 1), bytes(60), 0)
     assert not pending.add((ANN, 2), bytes(41), 0)
@@ -67,7 +67,7 @@ def test_one_author_cannot_fill_the_memory_of_others() -> None:
 
 
 def test_a_batch_keeps_the_order_and_both_limits() -> None:
-    pending = SubmissionQueue(most=10, most_per_author=10, most_bytes_per_author=100)
+    pending = SubmissionQueue(max_submissions=10, max_per_author=10, max_bytes_per_author=100)
     for counter in range(4):
         pending.add((ANN, counter), bytes(10), 0)
 
@@ -82,7 +82,7 @@ def test_a_batch_keeps_the_order_and_both_limits() -> None:
 
 @given(st.lists(st.tuples(st.sampled_from(["add", "mark", "discard", "view"]), st.integers(0, 5))))
 def test_the_count_of_unproposed_submissions_stays_accurate(steps: list[tuple[str, int]]) -> None:
-    pending = SubmissionQueue(most=4, most_per_author=9, most_bytes_per_author=100)
+    pending = SubmissionQueue(max_submissions=4, max_per_author=9, max_bytes_per_author=100)
     for step, counter in steps:
         if step == "add" and (ANN, counter) not in pending.waiting:
             pending.add((ANN, counter), b"a", 0)
@@ -97,7 +97,7 @@ def test_the_count_of_unproposed_submissions_stays_accurate(steps: list[tuple[st
 
 
 def test_submissions_superseded_by_their_own_author_are_dropped() -> None:
-    pending = SubmissionQueue(most=10, most_per_author=2, most_bytes_per_author=100)
+    pending = SubmissionQueue(max_submissions=10, max_per_author=2, max_bytes_per_author=100)
     pending.add((ANN, 1), b"x", 0)
     pending.add((ANN, 7), b"x", 0)
 

@@ -29,9 +29,9 @@ def test_a_signature_is_checked_against_its_own_frame_whatever_was_read_since(
 
 
 def test_a_submission_from_an_unknown_author_is_rejected(speaker: Speaker) -> None:
-    stranger = AuthorId("stranger")
+    unknown_author = AuthorId("stranger")
     frame = speaker.members.signed(
-        stranger, 1, speaker.members.note(1), signer=HashSigner(b"stranger")
+        unknown_author, 1, speaker.members.note(1), signer=HashSigner(b"stranger")
     )
 
     with pytest.raises(FrameRejected, match="unknown author"):
@@ -52,12 +52,12 @@ class Counting:
     """A verifier that counts its calls."""
 
     def __init__(self, speaker: Speaker) -> None:
-        self.asked = 0
+        self.call_count = 0
         self._verify = speaker.members.verifier.verify
         speaker.committee.verifier = self
 
     def verify(self, public_key: bytes, domain: Domain, payload: bytes, signature: bytes) -> bool:
-        self.asked += 1
+        self.call_count += 1
         return self._verify(public_key, domain, payload, signature)
 
 
@@ -68,4 +68,4 @@ def test_a_verified_signature_is_not_checked_again(speaker: Speaker) -> None:
     for frame in (frames[0], frames[0], *frames[1:], frames[3], frames[0]):
         speaker.committee.open(frame)
 
-    assert counting.asked == 4
+    assert counting.call_count == 4

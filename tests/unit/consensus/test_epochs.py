@@ -67,14 +67,18 @@ def test_a_policy_change_ends_the_epoch_and_appears_in_the_next_config() -> None
     while not log.write():
         pass
 
-    charter = log.epochs.constitution
-    assert isinstance(charter, EpochConfig)
-    assert (charter.rules, charter.policy, charter.after) == (rules, rules.digest, 3 * PERIOD)
-    assert charter.agents == log.speaker.genesis.agents
+    epoch_config = log.epochs.epoch_config
+    assert isinstance(epoch_config, EpochConfig)
+    assert (epoch_config.rules, epoch_config.policy, epoch_config.after) == (
+        rules,
+        rules.digest,
+        3 * PERIOD,
+    )
+    assert epoch_config.agents == log.speaker.genesis.agents
     assert log.epochs.revision == (2, 0)
-    while resumed.constitution.epoch == 0:
+    while resumed.epoch_config.epoch == 0:
         resumed.take(log.speaker.entry(resumed.head[0] + 1))
-    assert resumed.constitution == charter
+    assert resumed.epoch_config == epoch_config
 
 
 def test_an_invalid_key_change_has_no_effect() -> None:
@@ -98,7 +102,7 @@ def test_saved_epoch_state_continues_like_the_original_log() -> None:
     log.end_epoch()
     members = log.speaker.members
     late = HashSigner(b"late")
-    claimed = claim(log.agent, log.epochs.constitution, late)
+    claimed = claim(log.agent, log.epochs.epoch_config, late)
     order = AgentKeyReplaced(CommandId("again"), log.agent, late.public_key, claimed)
     log.write(members.signed(OPERATOR, 2, order, epoch=1))
     kept = Epochs(
@@ -110,11 +114,11 @@ def test_saved_epoch_state_continues_like_the_original_log() -> None:
 
     assert kept.boundary is not None
     assert kept.boundary == log.epochs.boundary
-    while kept.constitution.epoch == 1:
+    while kept.epoch_config.epoch == 1:
         entry = log.speaker.entry(kept.head[0] + 1)
         assert kept.take(entry) == log.epochs.take(entry)
     assert kept.head == log.epochs.head
-    assert kept.constitutions == log.epochs.constitutions
+    assert kept.epoch_configs == log.epochs.epoch_configs
 
 
 def test_every_sequence_number_belongs_to_exactly_one_epoch_starting_with_epoch_0() -> None:
@@ -147,7 +151,7 @@ def test_the_hash_chain_includes_the_epoch_configs() -> None:
 def test_votes_of_an_epoch_that_the_ledger_lost_are_kept_in_that_epoch() -> None:
     log = Log()
     log.end_epoch()
-    began = EpochStartProof(log.epochs.constitution, ())  # type: ignore[arg-type]
+    began = EpochStartProof(log.epochs.epoch_config, ())  # type: ignore[arg-type]
 
     emptied = vote_log_committee(Log().epochs, [began])
     known = vote_log_committee(log.epochs, [began])
@@ -162,7 +166,7 @@ def test_votes_of_another_epoch_than_the_ledgers_stop_the_replica() -> None:
     log, other = Log(), Log("another successor")
     log.end_epoch()
     other.end_epoch()
-    began = EpochStartProof(other.epochs.constitution, ())  # type: ignore[arg-type]
+    began = EpochStartProof(other.epochs.epoch_config, ())  # type: ignore[arg-type]
 
     with pytest.raises(ReplicaDiverged, match="An operator must investigate"):
         vote_log_committee(log.epochs, [began])

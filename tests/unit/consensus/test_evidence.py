@@ -208,18 +208,18 @@ def _tale(speaker: Speaker, author: AuthorId, counter: int) -> bytes:
     return speaker.members.submission(counter, author)
 
 
-def _told_apart(speaker: Speaker, author: AuthorId) -> ByzantineEvidence:
+def _equivocation_evidence(speaker: Speaker, author: AuthorId) -> ByzantineEvidence:
     first, second = sorted(_tale(speaker, author, counter) for counter in (1, 2))
     return ByzantineEvidence(AgentId(author), "two-tales", first, second)
 
 
 def test_two_submissions_are_evidence_if_the_application_finds_them_contradictory() -> None:
     speaker = Speaker()
-    told = _told_apart(speaker, speaker.members.ids[2])
+    evidence = _equivocation_evidence(speaker, speaker.members.ids[2])
 
     def verified(contradiction: Contradiction) -> bool:
         verifier = speaker.members.verifier
-        return verify_evidence(told, speaker.genesis, verifier, WINDOW, contradiction)
+        return verify_evidence(evidence, speaker.genesis, verifier, WINDOW, contradiction)
 
     assert verified(_two_tales)
     assert not verified(no_contradiction)
@@ -227,15 +227,17 @@ def test_two_submissions_are_evidence_if_the_application_finds_them_contradictor
 
 def _no_contradictions(it: Speaker) -> dict[str, ByzantineEvidence]:
     two, three = it.members.ids[2:4]
-    told = _told_apart(it, two)
+    evidence = _equivocation_evidence(it, two)
     low, high = sorted((_tale(it, two, 1), _tale(it, three, 2)))
-    forged = told.second[:-1] + bytes([told.second[-1] ^ 1])
+    forged = evidence.second[:-1] + bytes([evidence.second[-1] ^ 1])
     return {
         "of two agents": ByzantineEvidence(two, "two-tales", low, high),
-        "of an operator": _told_apart(it, OPERATOR),
-        "with a forged signature": ByzantineEvidence(two, "two-tales", told.first, forged),
-        "the same twice": ByzantineEvidence(two, "two-tales", told.first, told.first),
-        "under another name": ByzantineEvidence(two, "double-prepare", told.first, told.second),
+        "of an operator": _equivocation_evidence(it, OPERATOR),
+        "with a forged signature": ByzantineEvidence(two, "two-tales", evidence.first, forged),
+        "the same twice": ByzantineEvidence(two, "two-tales", evidence.first, evidence.first),
+        "under another name": ByzantineEvidence(
+            two, "double-prepare", evidence.first, evidence.second
+        ),
     }
 
 
@@ -258,22 +260,22 @@ def test_evidence_from_an_older_epoch_is_valid_until_the_key_is_replaced() -> No
     speaker = Speaker()
     first, second = sorted((speaker.prepare(2, 0, 1, A), speaker.prepare(2, 0, 1, B)))
     lie = EquivocationProven(speaker.members.ids[2], "double-prepare", first, second)
-    founding = speaker.genesis
-    charters = {}
+    genesis = speaker.genesis
+    epoch_configs = {}
     for replaced in (2, 3):
         agent = speaker.members.ids[replaced]
         _, signer = speaker.members.successor(agent, 1)
         members = tuple(
             AgentMember(it.id, it.role, signer.public_key) if it.id == agent else it
-            for it in founding.agents
+            for it in genesis.agents
         )
-        fields = {name: getattr(founding, name) for name in founding.__struct_fields__}
+        fields = {name: getattr(genesis, name) for name in genesis.__struct_fields__}
         fields |= {"agents": members, "epoch": 1}
-        charters[replaced] = EpochConfig(
-            **fields, founded=founding.cluster, after=24, begins=founding.cluster
+        epoch_configs[replaced] = EpochConfig(
+            **fields, genesis_digest=genesis.cluster, after=24, begins=genesis.cluster
         )
     proves = make_evidence_checker(speaker.members.verifier)
 
-    assert proves(lie, [founding])
-    assert proves(lie, [founding, charters[3]])
-    assert not proves(lie, [founding, charters[2]])
+    assert proves(lie, [genesis])
+    assert proves(lie, [genesis, epoch_configs[3]])
+    assert not proves(lie, [genesis, epoch_configs[2]])

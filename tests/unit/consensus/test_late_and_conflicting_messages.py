@@ -30,7 +30,7 @@ def _executed(backup: Backup, count: int) -> bytes:
     entries = [
         backup.speaker.entry(number, backup.submission(number)) for number in range(1, count + 1)
     ]
-    effects = backup.hear(3, Entries(tuple(entries)))
+    effects = backup.receive(3, Entries(tuple(entries)))
     return [effect.chain for effect in effects if isinstance(effect, Execute)][-1]
 
 
@@ -41,9 +41,9 @@ def test_two_conflicting_statuses_for_one_head_are_evidence_against_their_signer
     statuses = [
         Vote(it.sign(ReplicaStatusMessage(*it.head, 3, 0, True, 7, chain, 0))) for chain in (A, B)
     ]
-    backup.hear(3, statuses[0])
+    backup.receive(3, statuses[0])
 
-    effects = backup.hear(3, statuses[1])
+    effects = backup.receive(3, statuses[1])
 
     reported = [effect.evidence for effect in effects if isinstance(effect, ReportEvidence)]
     assert [(it.culprit, it.kind) for it in reported] == [("agent-3", "double-status")]
@@ -57,7 +57,7 @@ def test_a_forwarded_header_for_a_slot_without_a_proposal_changes_nothing(
     assert backup.refusal(3, shown) == ""
     assert backup.replica.holdings["slots"] <= 1
     # The forwarded header was ignored, so the replica votes on the primary's own proposal.
-    effects = backup.hear(0, backup.proposal(1, backup.submission(1)))
+    effects = backup.receive(0, backup.proposal(1, backup.submission(1)))
     assert any(isinstance(effect, Broadcast) for effect in effects)
 
 
@@ -69,7 +69,7 @@ def test_a_vote_forwarded_before_its_batch_was_known_is_not_forwarded_again(
     assert "does not match its digest" in backup.refusal(0, unfitting)
     lie = Vote(backup.speaker.prepare(3, 0, 1, A))
 
-    first, second = backup.hear(3, lie), backup.hear(0, good)
+    first, second = backup.receive(3, lie), backup.receive(0, good)
 
     shown = [
         [decode_packet(effect.frame) for effect in effects if isinstance(effect, Broadcast)]
@@ -80,7 +80,7 @@ def test_a_vote_forwarded_before_its_batch_was_known_is_not_forwarded_again(
 
 
 def test_a_view_change_for_a_past_view_is_not_counted(backup: Backup) -> None:
-    backup.hear(2, backup.new_view(2))
+    backup.receive(2, backup.new_view(2))
 
     late = Vote(backup.speaker.sign(backup.speaker.view_change(3, 1)))
 
@@ -90,9 +90,9 @@ def test_a_view_change_for_a_past_view_is_not_counted(backup: Backup) -> None:
 
 def test_two_view_changes_to_one_view_are_evidence_against_their_signer(backup: Backup) -> None:
     it = backup.speaker
-    backup.hear(3, Vote(it.sign(it.view_change(3, 2))))
+    backup.receive(3, Vote(it.sign(it.view_change(3, 2))))
 
-    effects = backup.hear(3, Vote(it.sign(it.view_change(3, 2, it.prepared(0, 1, A)))))
+    effects = backup.receive(3, Vote(it.sign(it.view_change(3, 2, it.prepared(0, 1, A)))))
 
     reported = [effect.evidence for effect in effects if isinstance(effect, ReportEvidence)]
     assert [(it.culprit, it.kind) for it in reported] == [("agent-3", "double-view-change")]
@@ -101,9 +101,9 @@ def test_two_view_changes_to_one_view_are_evidence_against_their_signer(backup: 
 def test_a_second_header_forwarded_by_a_peer_is_evidence_against_the_primary(
     backup: Backup,
 ) -> None:
-    backup.hear(0, backup.proposal(1, backup.submission(1)))
+    backup.receive(0, backup.proposal(1, backup.submission(1)))
 
-    effects = backup.hear(3, Vote(backup.speaker.pre_prepare(0, 1, A)))
+    effects = backup.receive(3, Vote(backup.speaker.pre_prepare(0, 1, A)))
 
     reported = [effect.evidence for effect in effects if isinstance(effect, ReportEvidence)]
     assert [(it.culprit, it.kind) for it in reported] == [("agent-0", "double-pre-prepare")]
@@ -112,9 +112,9 @@ def test_a_second_header_forwarded_by_a_peer_is_evidence_against_the_primary(
 def test_a_primary_that_forwards_its_own_conflicting_header_incriminates_itself(
     backup: Backup,
 ) -> None:
-    backup.hear(0, backup.proposal(1, backup.submission(1)))
+    backup.receive(0, backup.proposal(1, backup.submission(1)))
 
-    effects = backup.hear(0, Vote(backup.speaker.pre_prepare(0, 1, A)))
+    effects = backup.receive(0, Vote(backup.speaker.pre_prepare(0, 1, A)))
 
     reported = [effect.evidence for effect in effects if isinstance(effect, ReportEvidence)]
     assert [(it.culprit, it.kind) for it in reported] == [("agent-0", "double-pre-prepare")]
@@ -122,24 +122,24 @@ def test_a_primary_that_forwards_its_own_conflicting_header_incriminates_itself(
 
 def test_a_trace_records_the_view_number_and_digest_of_a_message(backup: Backup) -> None:
     it = backup.speaker
-    *_, notice = backup.hear(2, Vote(it.sign(OrderedReply(*it.head, 2, 7, ()))))
-    *_, vote = backup.hear(2, Vote(it.prepare(2, 5, 1, A)))
-    *_, question = backup.hear(2, Fetch(1, 1))
+    *_, notice = backup.receive(2, Vote(it.sign(OrderedReply(*it.head, 2, 7, ()))))
+    *_, vote = backup.receive(2, Vote(it.prepare(2, 5, 1, A)))
+    *_, question = backup.receive(2, Fetch(1, 1))
 
     traces = [it for it in (notice, vote, question) if isinstance(it, PacketTrace)]
-    assert [it.place for it in traces] == [(0, 7, b""), (5, 1, A), (0, 0, b"")]
+    assert [it.position for it in traces] == [(0, 7, b""), (5, 1, A), (0, 0, b"")]
 
 
 def test_a_replica_that_votes_twice_for_another_batch_is_sent_the_header_once(
     backup: Backup,
 ) -> None:
-    backup.hear(0, backup.proposal(1, backup.submission(1)))
+    backup.receive(0, backup.proposal(1, backup.submission(1)))
     it = backup.speaker
 
     effects = [
         effect
         for vote in (it.prepare(3, 0, 1, A), it.commit(3, 0, 1, A))
-        for effect in backup.hear(3, Vote(vote))
+        for effect in backup.receive(3, Vote(vote))
     ]
 
     assert [effect.peer for effect in effects if isinstance(effect, Send)] == ["agent-3"]
@@ -147,12 +147,12 @@ def test_a_replica_that_votes_twice_for_another_batch_is_sent_the_header_once(
 
 def test_a_view_may_start_below_the_local_stable_checkpoint(backup: Backup) -> None:
     chain = _executed(backup, 2)
-    backup.hear(3, StableCheckpointPacket(backup.speaker.stable(2, chain)))
+    backup.receive(3, StableCheckpointPacket(backup.speaker.stable(2, chain)))
     it = backup.speaker
     digest = it.digest((backup.submission(1),))
     votes = [it.view_change(by, 2, it.prepared(0, 1, digest)) for by in (0, 2, 3, 4)]
 
-    backup.hear(2, Vote(it.sign(it.new_view(2, votes, it.pre_prepare(2, 1, digest)))))
+    backup.receive(2, Vote(it.sign(it.new_view(2, votes, it.pre_prepare(2, 1, digest)))))
 
     assert (backup.replica.view, backup.replica.entered) == (2, True)
     assert backup.replica.holdings["slots"] == 0
@@ -167,7 +167,7 @@ def test_a_view_that_begins_with_another_batch_than_was_committed_stops_the_repl
     beginning = Vote(it.sign(it.new_view(2, votes, it.pre_prepare(2, 1, A))))
 
     with pytest.raises(ReplicaDiverged, match="different batch at entry 1"):
-        backup.hear(2, beginning)
+        backup.receive(2, beginning)
 
 
 def _unsigned(it: Backup) -> dict[str, tuple[int, bytes]]:
@@ -194,9 +194,9 @@ def test_a_message_with_an_invalid_signature_is_rejected(backup: Backup, what: s
 
 def test_a_repeated_view_message_is_not_evidence(backup: Backup) -> None:
     it = backup.speaker
-    asked = [Vote(it.sign(it.view_change(3, view))) for view in (4, 4, 2)]
+    view_changes = [Vote(it.sign(it.view_change(3, view))) for view in (4, 4, 2)]
 
-    effects = [effect for packet in asked for effect in backup.hear(3, packet)]
+    effects = [effect for packet in view_changes for effect in backup.receive(3, packet)]
 
     assert not any(isinstance(effect, (ReportEvidence, Broadcast)) for effect in effects)
 
@@ -207,6 +207,6 @@ def test_entries_are_served_up_to_the_end_of_the_ledger(
 ) -> None:
     _executed(backup, 2)
 
-    effects = backup.hear(3, Fetch(first, limit))
+    effects = backup.receive(3, Fetch(first, limit))
 
     assert [it.limit for it in effects if isinstance(it, Serve)] == [served] * bool(served)

@@ -86,16 +86,16 @@ class History:
 
     def _end_epoch(self, author, operation):
         epochs, batch = self.replay.epochs, (self.harness.sign(author, operation)[1],)
-        while epochs.constitution.epoch == len(self.proofs):
+        while epochs.epoch_config.epoch == len(self.proofs):
             self.entries.append(LedgerEntry(len(self.entries) + 1, 0, batch, ()))
             self.replay.apply(self.entries[-1])
             batch = ()
-        config = self.harness.genesis = epochs.constitution
+        config = self.harness.genesis = epochs.epoch_config
         self.proofs.append(self.proof_of(config))
 
-    def sign(self, kind, epoch, place, *fields):
-        message = kind(self.genesis.cluster, epoch, place, *fields)
-        return self.replay.epochs.committee.sign(signer_of(AGENTS[place]), message)
+    def sign(self, kind, epoch, index, *fields):
+        message = kind(self.genesis.cluster, epoch, index, *fields)
+        return self.replay.epochs.committee.sign(signer_of(AGENTS[index]), message)
 
     def proof_of(self, config, voters=4):
         votes = (self.sign(Checkpoint, config.epoch - 1, it, *config.base) for it in range(voters))
@@ -128,8 +128,8 @@ def test_a_thousand_additions_and_removals_cost_no_more_than_a_hundred(tmp_path,
         write_epoch_proofs(path, history.kept_proofs)
         verifier = Mock(wraps=VERIFIER)
         configs = read_epoch_configs(path, history.genesis, verifier)
-        assert configs == history.replay.epochs.constitutions
-        assert configs == history.replay.council.constitutions
+        assert configs == history.replay.epochs.epoch_configs
+        assert configs == history.replay.state_machine.epoch_configs
         gc.collect()
         return {
             "file bytes": path.stat().st_size,
@@ -149,7 +149,7 @@ def test_a_thousand_additions_and_removals_cost_no_more_than_a_hundred(tmp_path,
 def test_the_epochs_around_a_change_of_policy_and_the_recent_ones_are_kept(history):
     newest = len(history.proofs)
 
-    assert [it.epoch for it in history.replay.epochs.constitutions] == [
+    assert [it.epoch for it in history.replay.epochs.epoch_configs] == [
         *(0, 1, POLICY_EPOCH - 1, POLICY_EPOCH),
         *range(newest - RECENT_EPOCHS + 1, newest + 1),
     ]
@@ -173,7 +173,9 @@ def test_a_start_verifies_few_epochs_of_format_5_1_but_every_change_of_keys(tmp_
 
     assert len(read_epoch_configs(path, history.genesis, verifier)) == 1 + len(proofs)
     assert verifier.verify.call_count == 4 * (RECENT_EPOCHS + 2)
-    proofs[9] = EpochStartProof(replace(proofs[9].charter, actuator=bytes(32)), proofs[9].proof)
+    proofs[9] = EpochStartProof(
+        replace(proofs[9].epoch_config, actuator=bytes(32)), proofs[9].proof
+    )
     write_epoch_proofs(path, proofs)
     with pytest.raises(Malformed, match="epoch 10"):
         read_epoch_configs(path, history.genesis, VERIFIER)
@@ -190,12 +192,12 @@ def test_pruning_begins_with_the_upgrade_to_format_5_2(tmp_path):
 
     configs = read_epoch_configs(path, history.genesis, VERIFIER)
     assert [it.epoch for it in configs[: upgraded + 2]] == [*range(upgraded + 1), upgraded + 6]
-    assert configs == resumed.council.constitutions
+    assert configs == resumed.state_machine.epoch_configs
     assert resumed.state() == history.replay.state()
 
 
 def test_the_verifier_derives_every_epoch_from_the_ledger(history):
-    ends = [it.charter.after for it in history.proofs]
+    ends = [it.epoch_config.after for it in history.proofs]
     entries = (
         history.committed(it, sum(end < it.sequence_number for end in ends))
         for it in history.entries
@@ -204,12 +206,12 @@ def test_the_verifier_derives_every_epoch_from_the_ledger(history):
 
     report = verify_ledger(history.genesis, entries, None, keys, VERIFIER, require_seal=False)
 
-    assert report.constitutions[1:] == tuple(it.charter for it in history.proofs)
+    assert report.epoch_configs[1:] == tuple(it.epoch_config for it in history.proofs)
 
 
 def test_a_gap_needs_a_quorum_and_cannot_contain_a_change_of_keys_or_policy(history):
-    committee = Committee(history.proofs[0].charter, VERIFIER)
-    last = history.proofs[POLICY_EPOCH - 2].charter
+    committee = Committee(history.proofs[0].epoch_config, VERIFIER)
+    last = history.proofs[POLICY_EPOCH - 2].epoch_config
 
     assert next_committee(history.proof_of(last), committee).genesis == last
     for proof in (
@@ -224,7 +226,9 @@ def test_a_gap_needs_a_quorum_and_cannot_contain_a_change_of_keys_or_policy(hist
 def test_a_node_that_stopped_in_a_pruned_epoch_catches_up(history, tmp_path):
     path = tmp_path / "charters.json"
     write_epoch_proofs(path, history.proofs[:PRUNED])
-    missing = [it for it in history.kept_proofs if it.charter.epoch > newest_stored_epoch(path)]
+    missing = [
+        it for it in history.kept_proofs if it.epoch_config.epoch > newest_stored_epoch(path)
+    ]
 
     with pytest.raises(Malformed, match="are missing"):
         append_epoch_proofs(path, encode_epoch_proofs(missing[1:]))
@@ -232,7 +236,7 @@ def test_a_node_that_stopped_in_a_pruned_epoch_catches_up(history, tmp_path):
 
     assert newest_stored_epoch(path) == len(history.proofs)
     assert (
-        read_epoch_configs(path, history.genesis, VERIFIER) == history.replay.epochs.constitutions
+        read_epoch_configs(path, history.genesis, VERIFIER) == history.replay.epochs.epoch_configs
     )
 
 
@@ -254,7 +258,7 @@ def test_a_replica_with_an_old_vote_log_reaches_the_newest_epoch(history, voted_
 
 def test_a_snapshot_that_was_signed_in_a_pruned_epoch_is_valid(history):
     harness, state = ClusterHarness(), b"state"
-    harness.genesis = history.proofs[PRUNED - 1].charter
+    harness.genesis = history.proofs[PRUNED - 1].epoch_config
     report = StateDigestReported(1, digest_of_state(state))
     sums = tuple(harness.sign(it, report)[1] for it in AGENTS[:4])
     snapshot, committees = (
@@ -270,16 +274,16 @@ def test_a_snapshot_that_was_signed_in_a_pruned_epoch_is_valid(history):
 def test_conflicting_votes_of_a_pruned_epoch_are_evidence(history):
     votes = sorted(history.sign(Checkpoint, PRUNED, 2, 16, bytes([it] * 32)) for it in (1, 2))
     charge = EquivocationProven(AGENTS[2], "double-checkpoint", *votes)
-    configs = history.replay.epochs.constitutions
+    configs = history.replay.epochs.epoch_configs
 
     assert find_epoch(configs, PRUNED) is None
     assert make_evidence_checker(VERIFIER)(charge, configs)
 
 
 def test_an_honest_new_view_of_a_pruned_epoch_is_no_evidence(history):
-    start = StableCheckpoint(*history.proofs[PRUNED - 1].charter.base, ())
+    start = StableCheckpoint(*history.proofs[PRUNED - 1].epoch_config.base, ())
     votes = tuple(history.sign(ViewChange, PRUNED, it, 1, start, ()) for it in range(4))
     frame = history.sign(NewView, PRUNED, 1, 1, votes, ())
     charge = EquivocationProven(AGENTS[1], BAD_NEW_VIEW, frame, b"")
 
-    assert not make_evidence_checker(VERIFIER)(charge, history.replay.epochs.constitutions)
+    assert not make_evidence_checker(VERIFIER)(charge, history.replay.epochs.epoch_configs)

@@ -42,7 +42,7 @@ class Member:
 
     def __init__(self, me: int = 1, resume: ReplicaStartState | None = None) -> None:
         self.speaker = it = Speaker()
-        self.convicted: dict[int, Collection[AgentId]] = {}
+        self.quarantined: dict[int, Collection[AgentId]] = {}
         self.applied: list[int] = []
         self.now_ms = 0
         self.replica = Replica(
@@ -59,26 +59,26 @@ class Member:
         self.applied.append(entry.sequence_number)
         return {
             agent
-            for number, agents in self.convicted.items()
+            for number, agents in self.quarantined.items()
             if number <= entry.sequence_number
             for agent in agents
         }
 
-    def id(self, place: int) -> AgentId:
-        return self.speaker.members.ids[place]
+    def id(self, index: int) -> AgentId:
+        return self.speaker.members.ids[index]
 
-    def convict(self, *places: int) -> Sequence[Effect]:
-        """Make the next entry quarantine the replicas at ``places``."""
+    def quarantine(self, *indices: int) -> Sequence[Effect]:
+        """Make the next entry quarantine the replicas at ``indices``."""
         number = self.replica.executed + 1
-        self.convicted[number] = [self.id(place) for place in places]
+        self.quarantined[number] = [self.id(index) for index in indices]
         batch = (self.speaker.members.submission(1000 + number),)
-        return self.hear(4, Entries((self.speaker.entry(number, *batch),)))
+        return self.receive(4, Entries((self.speaker.entry(number, *batch),)))
 
-    def hear(self, by: int, packet: Packet) -> Sequence[Effect]:
+    def receive(self, by: int, packet: Packet) -> Sequence[Effect]:
         return self.replica.step(Receive(self.id(by), encode_packet(packet)))
 
     def refusal(self, by: int, packet: Packet) -> str:
-        return next(it.refused for it in self.hear(by, packet) if isinstance(it, PacketTrace))
+        return next(it.refused for it in self.receive(by, packet) if isinstance(it, PacketTrace))
 
     def wait(self, ms: int) -> list[Effect]:
         effects: list[Effect] = []
@@ -87,7 +87,7 @@ class Member:
             effects += self.replica.step(Tick(self.now_ms))
         return effects
 
-    def said(self, effects: Sequence[Effect]) -> list[object]:
+    def sent_messages(self, effects: Sequence[Effect]) -> list[object]:
         packets = [decode_packet(it.frame) for it in effects if isinstance(it, Broadcast)]
         frames = [it.frame for it in packets if isinstance(it, (Vote, ProposalPacket))]
         return [self.speaker.committee.read(frame) for frame in frames]
@@ -96,20 +96,20 @@ class Member:
         """Make the primary propose a batch and return its digest."""
         batch = (self.speaker.members.submission(number),)
         digest = self.speaker.digest(batch)
-        self.hear(primary, ProposalPacket(self.speaker.pre_prepare(view, number, digest), batch))
+        self.receive(primary, ProposalPacket(self.speaker.pre_prepare(view, number, digest), batch))
         return digest
 
 
 def test_later_votes_of_a_quarantined_replica_are_not_counted() -> None:
     member = Member()
-    member.convict(4)
+    member.quarantine(4)
     digest = member.propose(2, primary=0, view=0)
 
     for by in (2, 4):
-        member.hear(by, Vote(member.speaker.prepare(by, 0, 2, digest)))
+        member.receive(by, Vote(member.speaker.prepare(by, 0, 2, digest)))
     assert member.replica.phase == "pre-prepared"
     assert "quarantined" in member.refusal(4, Vote(member.speaker.prepare(4, 0, 2, digest)))
-    member.hear(3, Vote(member.speaker.prepare(3, 0, 2, digest)))
+    member.receive(3, Vote(member.speaker.prepare(3, 0, 2, digest)))
 
     assert member.replica.phase == "prepared"
 
@@ -122,11 +122,11 @@ def test_a_quarantine_changes_neither_quorum_nor_primary_rotation() -> None:
         member.speaker.committee.quorum,
     )
 
-    member.convict(4)
+    member.quarantine(4)
     digest = member.propose(2, primary=0, view=0)
     for by in (0, 2):
-        member.hear(by, Vote(member.speaker.prepare(by, 0, 2, digest)))
-        member.hear(by, Vote(member.speaker.commit(by, 0, 2, digest)))
+        member.receive(by, Vote(member.speaker.prepare(by, 0, 2, digest)))
+        member.receive(by, Vote(member.speaker.commit(by, 0, 2, digest)))
 
     committee = member.speaker.committee
     assert (committee.n, committee.f, committee.quorum) == before
@@ -136,10 +136,10 @@ def test_a_quarantine_changes_neither_quorum_nor_primary_rotation() -> None:
 
 def test_a_certificate_with_an_earlier_vote_of_a_quarantined_replica_stays_valid() -> None:
     member = Member()
-    member.convict(3)
+    member.quarantine(3)
     entry = member.speaker.entry(2, member.speaker.members.submission(2))  # signed by 0, 1, 2, 3
 
-    effects = member.hear(4, Entries((entry,)))
+    effects = member.receive(4, Entries((entry,)))
 
     assert [it.entry for it in effects if isinstance(it, Execute)] == [entry]
 
@@ -147,27 +147,27 @@ def test_a_certificate_with_an_earlier_vote_of_a_quarantined_replica_stays_valid
 def test_a_quarantined_primary_loses_its_view_in_the_same_step() -> None:
     member = Member()
 
-    effects = member.convict(0)
+    effects = member.quarantine(0)
 
     assert (member.replica.view, member.replica.entered) == (1, False)
-    assert [it.view for it in member.said(effects) if isinstance(it, ViewChange)] == [1]
+    assert [it.view for it in member.sent_messages(effects) if isinstance(it, ViewChange)] == [1]
 
 
 def test_a_quarantined_replica_is_skipped_as_primary() -> None:
     member = Member(me=2)
-    member.convict(1)
+    member.quarantine(1)
     assert member.replica.view == 0
 
     member.replica.step(Submit(member.speaker.members.submission(9)))
-    member.hear(3, PreVote(0, 1))
+    member.receive(3, PreVote(0, 1))
     effects = member.wait(1000)
 
-    assert [it.view for it in member.said(effects) if isinstance(it, ViewChange)] == [2]
+    assert [it.view for it in member.sent_messages(effects) if isinstance(it, ViewChange)] == [2]
 
 
 def test_a_new_view_from_a_quarantined_primary_is_rejected() -> None:
     member = Member(me=2)
-    member.convict(1)
+    member.quarantine(1)
     votes = [member.speaker.view_change(by, 1) for by in (0, 2, 3, 4)]
     beginning = Vote(member.speaker.sign(member.speaker.new_view(1, votes)))
 
@@ -178,12 +178,12 @@ def test_a_new_view_from_a_quarantined_primary_is_rejected() -> None:
 
 def test_a_quarantined_replica_cannot_help_force_a_view_change() -> None:
     member = Member()
-    member.hear(3, Vote(member.speaker.sign(member.speaker.view_change(3, 4))))
-    member.convict(3)
+    member.receive(3, Vote(member.speaker.sign(member.speaker.view_change(3, 4))))
+    member.quarantine(3)
 
-    member.hear(4, Vote(member.speaker.sign(member.speaker.view_change(4, 4))))
+    member.receive(4, Vote(member.speaker.sign(member.speaker.view_change(4, 4))))
     assert member.replica.entered
-    member.hear(2, Vote(member.speaker.sign(member.speaker.view_change(2, 4))))
+    member.receive(2, Vote(member.speaker.sign(member.speaker.view_change(2, 4))))
 
     assert (member.replica.view, member.replica.entered) == (4, False)
 
@@ -192,32 +192,32 @@ def test_the_status_of_a_quarantined_replica_is_ignored() -> None:
     member = Member()
     for by in (3, 4):
         status = ReplicaStatusMessage(*member.speaker.head, by, 0, True, 70, A, 64)
-        member.hear(by, Vote(member.speaker.sign(status)))
+        member.receive(by, Vote(member.speaker.sign(status)))
     assert not member.replica.ready
 
-    member.convict(4)
+    member.quarantine(4)
     for by in (0, 2, 3):
         status = ReplicaStatusMessage(*member.speaker.head, by, 0, True, 1, member.replica.chain, 0)
-        member.hear(by, Vote(member.speaker.sign(status)))
+        member.receive(by, Vote(member.speaker.sign(status)))
 
     assert member.replica.ready
 
 
 def test_a_quarantined_replica_may_still_fetch_committed_entries() -> None:
     member = Member()
-    member.convict(4)
+    member.quarantine(4)
 
-    effects = member.hear(4, Fetch(1, 8))
+    effects = member.receive(4, Fetch(1, 8))
 
     assert [it for it in effects if isinstance(it, Serve)] == [Serve(member.id(4), 1, 8)]
 
 
 def test_a_restart_restores_the_quarantine() -> None:
     member = Member()
-    member.convict(0)
+    member.quarantine(0)
 
     again = Member(
-        resume=ReplicaStartState((1, member.replica.chain), None, (), convicted={member.id(0)}),
+        resume=ReplicaStartState((1, member.replica.chain), None, (), quarantined={member.id(0)}),
     )
 
     assert (again.replica.view, again.replica.entered) == (1, False)
@@ -227,9 +227,9 @@ def test_a_restart_restores_the_quarantine() -> None:
 
 def test_quarantining_an_unknown_replica_has_no_effect() -> None:
     member = Member()
-    member.convicted[1] = [AgentId("stranger-1")]  # type: ignore[arg-type]
+    member.quarantined[1] = [AgentId("stranger-1")]  # type: ignore[arg-type]
 
-    member.hear(4, Entries((member.speaker.entry(1, member.speaker.members.submission(1)),)))
+    member.receive(4, Entries((member.speaker.entry(1, member.speaker.members.submission(1)),)))
 
     assert (member.replica.executed, member.replica.view, member.replica.entered) == (1, 0, True)
 
@@ -239,13 +239,13 @@ def test_quarantining_an_unknown_replica_has_no_effect() -> None:
 
 def test_more_than_f_quarantines_halt_the_replica_at_that_entry() -> None:
     member = Member()
-    member.convicted[2] = [member.id(3), member.id(4)]
+    member.quarantined[2] = [member.id(3), member.id(4)]
     entries = [
         member.speaker.entry(number, member.speaker.members.submission(number))
         for number in (1, 2, 3)
     ]
 
-    effects = member.hear(4, Entries(tuple(entries)))
+    effects = member.receive(4, Entries(tuple(entries)))
 
     assert member.applied == [1, 2]
     assert [it for it in effects if isinstance(it, ReplicaHalted)] == [
@@ -259,7 +259,7 @@ def test_proofs_against_more_than_f_halt_the_replica_before_they_are_ordered() -
     effects: list[Effect] = []
     for by in (2, 3):
         for digest in (A, B):
-            effects += member.hear(by, Vote(member.speaker.commit(by, 0, 1, digest)))
+            effects += member.receive(by, Vote(member.speaker.commit(by, 0, 1, digest)))
 
     assert len([it for it in effects if isinstance(it, ReportEvidence)]) == 2
     assert [it for it in effects if isinstance(it, ReplicaHalted)] == [
@@ -269,34 +269,36 @@ def test_proofs_against_more_than_f_halt_the_replica_before_they_are_ordered() -
 
 def test_a_halted_replica_stops_voting_but_still_reports_status_and_serves_entries() -> None:
     member = Member()
-    member.convict(3, 4)
+    member.quarantine(3, 4)
 
     digest = member.propose(2, primary=0, view=0)
-    said = member.said(member.replica.step(Submit(member.speaker.members.submission(3))))
-    said += member.said(member.wait(5000))
+    messages = member.sent_messages(
+        member.replica.step(Submit(member.speaker.members.submission(3)))
+    )
+    messages += member.sent_messages(member.wait(5000))
 
-    assert {type(message) for message in said} == {ReplicaStatusMessage}
+    assert {type(message) for message in messages} == {ReplicaStatusMessage}
     vote = Vote(member.speaker.prepare(2, 0, 2, digest))
     assert "halted" in member.refusal(2, vote)
-    assert [it for it in member.hear(2, Fetch(1, 8)) if isinstance(it, Serve)]
+    assert [it for it in member.receive(2, Fetch(1, 8)) if isinstance(it, Serve)]
     assert member.replica.executed == 1
 
 
 def test_a_replica_whose_ledger_quarantines_more_than_f_starts_halted() -> None:
     speaker = Speaker()
     records: tuple[AnyRecord, ...] = ()
-    resume = ReplicaStartState((1, A), None, records, convicted=speaker.members.ids[2:4])
+    resume = ReplicaStartState((1, A), None, records, quarantined=speaker.members.ids[2:4])
 
     member = Member(resume=resume)
 
     assert member.replica.phase == "halted"
-    assert not [it for it in member.said(member.wait(3000)) if isinstance(it, Prepare)]
+    assert not [it for it in member.sent_messages(member.wait(3000)) if isinstance(it, Prepare)]
 
 
 def test_the_same_proof_is_reported_once() -> None:
     member = Member()
     effects: list[Effect] = []
     for digest in (A, B, A, B):
-        effects += member.hear(2, Vote(member.speaker.commit(2, 0, 1, digest)))
+        effects += member.receive(2, Vote(member.speaker.commit(2, 0, 1, digest)))
 
     assert len([it for it in effects if isinstance(it, ReportEvidence)]) == 1

@@ -52,10 +52,10 @@ def test_an_invalid_cluster_size_has_no_quorum(n: int, f: int) -> None:
 def test_the_maximum_cluster_size_is_the_largest_that_supports_the_checkpoint_period(
     period: int,
 ) -> None:
-    most = max_replicas_for(period)
+    max_replicas = max_replicas_for(period)
 
-    assert max_checkpoint_period(most, (most - 1) // 3) >= period
-    assert max_checkpoint_period(most + 1, most // 3) < period
+    assert max_checkpoint_period(max_replicas, (max_replicas - 1) // 3) >= period
+    assert max_checkpoint_period(max_replicas + 1, max_replicas // 3) < period
 
 
 def _smallest_overlap(n: int, size: int) -> int:

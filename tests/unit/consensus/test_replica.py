@@ -46,7 +46,7 @@ def backup() -> Backup:
 
 
 def test_a_vote_is_written_before_it_is_sent(backup: Backup) -> None:
-    effects = backup.hear(0, backup.proposal(1, backup.submission(1)))
+    effects = backup.receive(0, backup.proposal(1, backup.submission(1)))
 
     kinds = [type(effect) for effect in effects]
     assert kinds == [Persist, Persist, Broadcast, PacketTrace]
@@ -104,7 +104,7 @@ def test_an_invalid_message_is_rejected_with_its_reason(backup: Backup, why: str
 
 
 def test_an_in_flight_submission_is_not_accepted_twice(backup: Backup) -> None:
-    backup.hear(0, backup.proposal(1, backup.submission(1)))
+    backup.receive(0, backup.proposal(1, backup.submission(1)))
 
     again = backup.proposal(2, backup.submission(1))
 
@@ -112,10 +112,10 @@ def test_an_in_flight_submission_is_not_accepted_twice(backup: Backup) -> None:
 
 
 def test_two_headers_for_one_slot_yield_evidence_against_the_primary_once(backup: Backup) -> None:
-    backup.hear(0, backup.proposal(1, backup.submission(1)))
+    backup.receive(0, backup.proposal(1, backup.submission(1)))
 
-    effects = backup.hear(0, backup.proposal(1, backup.submission(2)))
-    again = backup.hear(0, backup.proposal(1, backup.submission(3)))
+    effects = backup.receive(0, backup.proposal(1, backup.submission(2)))
+    again = backup.receive(0, backup.proposal(1, backup.submission(3)))
 
     assert [it.evidence.culprit for it in effects if isinstance(it, ReportEvidence)] == ["agent-0"]
     assert not any(isinstance(it, ReportEvidence) for it in again)
@@ -125,16 +125,16 @@ def test_two_checkpoints_at_one_number_are_evidence_against_their_signer(backup:
     it = backup.speaker
     votes = [Vote(it.sign(Checkpoint(*it.head, 3, 64, chain))) for chain in (A, B)]
 
-    backup.hear(3, votes[0])
+    backup.receive(3, votes[0])
 
-    assert any(isinstance(effect, ReportEvidence) for effect in backup.hear(3, votes[1]))
+    assert any(isinstance(effect, ReportEvidence) for effect in backup.receive(3, votes[1]))
 
 
 def test_a_replica_that_votes_for_another_batch_is_sent_the_header(backup: Backup) -> None:
     mine = backup.proposal(1, backup.submission(1))
-    backup.hear(0, mine)
+    backup.receive(0, mine)
 
-    effects = backup.hear(3, Vote(backup.speaker.prepare(3, 0, 1, A)))
+    effects = backup.receive(3, Vote(backup.speaker.prepare(3, 0, 1, A)))
 
     shown = [it for it in effects if isinstance(it, Send)]
     assert [it.peer for it in shown] == ["agent-3"]
@@ -144,7 +144,7 @@ def test_a_replica_that_votes_for_another_batch_is_sent_the_header(backup: Backu
 def test_a_self_contradictory_new_view_is_rejected_and_reported(backup: Backup) -> None:
     lie = backup.new_view(2, backup.speaker.pre_prepare(2, 1, A))
 
-    effects = backup.hear(2, lie)
+    effects = backup.receive(2, lie)
 
     reported = [it.evidence for it in effects if isinstance(it, ReportEvidence)]
     assert [(it.culprit, it.kind) for it in reported] == [("agent-2", "bad-new-view")]
@@ -152,17 +152,17 @@ def test_a_self_contradictory_new_view_is_rejected_and_reported(backup: Backup) 
 
 
 def test_a_new_view_can_be_passed_on_by_anyone_and_begins_the_view(backup: Backup) -> None:
-    backup.hear(4, backup.new_view(2))
+    backup.receive(4, backup.new_view(2))
 
     assert (backup.replica.view, backup.replica.entered) == (2, True)
     assert backup.replica.primary == "agent-2"
 
 
 def test_messages_of_the_next_view_are_kept_until_it_begins(backup: Backup) -> None:
-    early = backup.hear(2, backup.proposal(1, backup.submission(1), view=2))
+    early = backup.receive(2, backup.proposal(1, backup.submission(1), view=2))
     assert not any(isinstance(it, Broadcast) for it in early)
 
-    effects = backup.hear(2, backup.new_view(2))
+    effects = backup.receive(2, backup.new_view(2))
 
     assert sum(isinstance(it, Broadcast) for it in effects) == 1
 
@@ -171,17 +171,17 @@ def test_buffered_messages_per_peer_are_bounded_and_drops_are_counted() -> None:
     backup = Backup(ConsensusSettings(future_frames=3))
 
     for number in range(1, 9):
-        backup.hear(2, Vote(backup.speaker.prepare(2, 5, number, A)))
+        backup.receive(2, Vote(backup.speaker.prepare(2, 5, number, A)))
 
     assert backup.replica.dropped == 5
 
 
 def test_one_replica_cannot_drag_the_others_into_another_view(backup: Backup) -> None:
     for view in (1, 5, 100):
-        backup.hear(4, Vote(backup.speaker.sign(backup.speaker.view_change(4, view))))
+        backup.receive(4, Vote(backup.speaker.sign(backup.speaker.view_change(4, view))))
     assert backup.replica.view == 0
 
-    backup.hear(3, Vote(backup.speaker.sign(backup.speaker.view_change(3, 7))))
+    backup.receive(3, Vote(backup.speaker.sign(backup.speaker.view_change(3, 7))))
 
     assert backup.replica.view == 7
     assert not backup.replica.entered
@@ -198,7 +198,7 @@ def test_an_unordered_submission_is_relayed_and_then_triggers_a_view_change(
     backup.wait(400)
     assert backup.refusal(3, PreVote(1, 1)) == "from another epoch"
     assert backup.replica.view == 0
-    backup.hear(3, PreVote(0, 1))
+    backup.receive(3, PreVote(0, 1))
 
     assert backup.replica.view == 1
 
@@ -217,9 +217,9 @@ def test_fetched_entries_are_executed_and_checkpointed() -> None:
         backup.speaker.entry(number, backup.submission(number)) for number in range(1, 4)
     )
 
-    effects = list(backup.hear(3, Entries(entries)))
+    effects = list(backup.receive(3, Entries(entries)))
     chain = next(it.chain for it in effects if isinstance(it, Execute) and it.entry == entries[1])
-    effects += backup.hear(3, StableCheckpointPacket(backup.speaker.stable(2, chain)))
+    effects += backup.receive(3, StableCheckpointPacket(backup.speaker.stable(2, chain)))
 
     assert [it.entry for it in effects if isinstance(it, Execute)] == list(entries)
     assert any(isinstance(it, Compact) for it in effects)
@@ -228,18 +228,18 @@ def test_fetched_entries_are_executed_and_checkpointed() -> None:
 def test_a_quorum_with_another_history_stops_the_replica() -> None:
     backup = Backup(ConsensusSettings(checkpoint_period=2))
     entries = tuple(backup.speaker.entry(number) for number in (1, 2))
-    backup.hear(3, Entries(entries))
+    backup.receive(3, Entries(entries))
 
     with pytest.raises(ReplicaDiverged, match="compare the ledgers"):
-        backup.hear(3, StableCheckpointPacket(backup.speaker.stable(2, A)))
+        backup.receive(3, StableCheckpointPacket(backup.speaker.stable(2, A)))
 
 
 def test_batch_requests_are_rate_limited_per_tick(backup: Backup) -> None:
     proposal = backup.proposal(1, backup.submission(1))
-    backup.hear(0, proposal)
-    asked = FetchBatches((backup.speaker.digest(proposal.batch),))
+    backup.receive(0, proposal)
+    request = FetchBatches((backup.speaker.digest(proposal.batch),))
 
-    answers = [backup.hear(3, asked) for _ in range(9)]
+    answers = [backup.receive(3, request) for _ in range(9)]
 
     assert sum(any(isinstance(it, Send) for it in effects) for effects in answers) == 4
 
@@ -251,9 +251,9 @@ def test_a_replica_is_ready_once_a_quorum_has_reported_and_none_is_ahead(backup:
         return Vote(it.sign(ReplicaStatusMessage(*it.head, by, 0, True, executed, A, 0)))
 
     ready = [backup.replica.ready]
-    for executed, heard in ((0, (0, 2, 3)), (5, (0, 2))):
-        for by in heard:
-            backup.hear(by, status(by, executed))
+    for executed, senders in ((0, (0, 2, 3)), (5, (0, 2))):
+        for by in senders:
+            backup.receive(by, status(by, executed))
         ready.append(backup.replica.ready)
 
     assert ready == [False, True, False]
@@ -285,8 +285,8 @@ def test_every_committee_has_settings_that_fit(n: int) -> None:
     assert n > 7 or settings == ConsensusSettings()
 
 
-@pytest.mark.parametrize(("n", "under_way"), [(5, 4), (15, 2)])
-def test_a_large_cluster_has_fewer_batches_under_way(n: int, under_way: int) -> None:
+@pytest.mark.parametrize(("n", "in_flight"), [(5, 4), (15, 2)])
+def test_a_large_cluster_has_fewer_batches_under_way(n: int, in_flight: int) -> None:
     speaker = Speaker(n, (n - 1) // 3)
     me, settings = speaker.members.ids[0], settings_for(n, speaker.genesis.f)
     primary = Replica(
@@ -300,7 +300,7 @@ def test_a_large_cluster_has_fewer_batches_under_way(n: int, under_way: int) -> 
     ]
 
     packets = [decode_packet(it.frame) for it in effects if isinstance(it, Broadcast)]
-    assert sum(isinstance(packet, ProposalPacket) for packet in packets) == under_way
+    assert sum(isinstance(packet, ProposalPacket) for packet in packets) == in_flight
 
 
 def test_a_long_idle_primary_is_not_replaced_at_its_next_proposal() -> None:

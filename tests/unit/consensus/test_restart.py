@@ -49,7 +49,7 @@ def written(effects: Sequence[Effect]) -> list[AnyRecord]:
     return records
 
 
-def said(backup: Backup, effects: Sequence[Effect]) -> list[AnyMessage]:
+def broadcast_messages(backup: Backup, effects: Sequence[Effect]) -> list[AnyMessage]:
     """Return the votes and proposals that were broadcast."""
     packets = [decode_packet(it.frame) for it in effects if isinstance(it, Broadcast)]
     frames = [it.frame for it in packets if isinstance(it, (Vote, ProposalPacket))]
@@ -63,11 +63,11 @@ def restarted(records: Sequence[AnyRecord], head: tuple[int, bytes] | None = Non
 def settled(backup: Backup) -> tuple[list[Effect], bytes]:
     """Make the replica fetch two entries and see them become stable. Return its effects and the chain digest."""
     entries = [backup.speaker.entry(number, backup.submission(number)) for number in (1, 2)]
-    effects = list(backup.hear(3, Entries(tuple(entries))))
+    effects = list(backup.receive(3, Entries(tuple(entries))))
     chain = next(it.chain for it in effects[::-1] if isinstance(it, Execute))
     return [
         *effects,
-        *backup.hear(3, StableCheckpointPacket(backup.speaker.stable(2, chain))),
+        *backup.receive(3, StableCheckpointPacket(backup.speaker.stable(2, chain))),
     ], chain
 
 
@@ -76,19 +76,19 @@ def test_a_replica_that_asked_for_a_view_still_asks_for_it_after_a_restart() -> 
     effects: list[Effect] = []
     for by in (3, 4):
         view_change = Vote(backup.speaker.sign(backup.speaker.view_change(by, 7)))
-        effects += backup.hear(by, view_change)
-    (asked,) = (it for it in said(backup, effects) if isinstance(it, ViewChange))
+        effects += backup.receive(by, view_change)
+    (request,) = (it for it in broadcast_messages(backup, effects) if isinstance(it, ViewChange))
 
     again = restarted(written(effects))
 
     assert (again.replica.view, again.replica.entered) == (7, False)
-    assert asked in said(again, again.wait(1000))
+    assert request in broadcast_messages(again, again.wait(1000))
 
 
 def test_a_checkpoint_does_not_discard_the_view_change_in_progress() -> None:
     backup = Backup(SETTINGS)
     for by in (3, 4):
-        backup.hear(by, Vote(backup.speaker.sign(backup.speaker.view_change(by, 7))))
+        backup.receive(by, Vote(backup.speaker.sign(backup.speaker.view_change(by, 7))))
 
     effects, chain = settled(backup)
     again = restarted(written(effects), (2, chain))
@@ -106,15 +106,17 @@ def test_a_view_is_entered_again_without_what_was_settled_meanwhile() -> None:
         for by in (0, 2, 3, 4)
     ]
     headers = [it.pre_prepare(2, n + 1, digest) for n, digest in enumerate(digests)]
-    effects = list(backup.hear(2, Vote(it.sign(it.new_view(2, votes, *headers)))))
+    effects = list(backup.receive(2, Vote(it.sign(it.new_view(2, votes, *headers)))))
     more, chain = settled(backup)
 
     again = restarted(written([*effects, *more]), (2, chain))
     # The batch at 3 is not known locally yet, because the new view carried only its header.
-    told = again.hear(3, Batches(((backup.submission(3),),)))
+    batch_effects = again.receive(3, Batches(((backup.submission(3),),)))
 
     assert (again.replica.view, again.replica.entered) == (2, True)
-    prepares = [vote for vote in said(again, told) if isinstance(vote, Prepare)]
+    prepares = [
+        vote for vote in broadcast_messages(again, batch_effects) if isinstance(vote, Prepare)
+    ]
     assert [(vote.sequence_number, vote.digest) for vote in prepares] == [(3, digests[2])]
     assert set(again.replica.holdings.items()) >= {("slots", 1)}
 
@@ -122,17 +124,17 @@ def test_a_view_is_entered_again_without_what_was_settled_meanwhile() -> None:
 def test_a_batch_accepted_in_an_older_view_is_kept_but_not_voted_on_again() -> None:
     backup = Backup(SETTINGS)
     one, two = (backup.proposal(1, backup.submission(counter)) for counter in (1, 2))
-    effects = list(backup.hear(0, one))
-    effects += backup.hear(2, backup.new_view(2))
+    effects = list(backup.receive(0, one))
+    effects += backup.receive(2, backup.new_view(2))
 
     again = restarted(written(effects))
-    repeated = again.hear(
+    repeated = again.receive(
         2, ProposalPacket(again.speaker.pre_prepare(2, 1, _digest(two)), two.batch)
     )
 
-    assert [vote.digest for vote in said(again, repeated) if isinstance(vote, Prepare)] == [
-        _digest(two)
-    ]
+    assert [
+        vote.digest for vote in broadcast_messages(again, repeated) if isinstance(vote, Prepare)
+    ] == [_digest(two)]
     assert again.replica.holdings["batches"] == 3
 
 
@@ -143,9 +145,9 @@ def _digest(proposal: ProposalPacket) -> bytes:
 def _prepared(backup: Backup) -> list[Effect]:
     """Make the replica accept a batch and see it prepared."""
     proposal = backup.proposal(1, backup.submission(1))
-    effects = list(backup.hear(0, proposal))
+    effects = list(backup.receive(0, proposal))
     for by in (2, 3):
-        effects += backup.hear(by, Vote(backup.speaker.prepare(by, 0, 1, _digest(proposal))))
+        effects += backup.receive(by, Vote(backup.speaker.prepare(by, 0, 1, _digest(proposal))))
     return effects
 
 
@@ -167,27 +169,33 @@ def test_a_vote_interrupted_by_a_crash_is_cast_after_the_restart(
     again = restarted(records[: len(kept)])
 
     digest = _digest(again.proposal(1, again.submission(1)))
-    votes = [it for it in said(again, again.first) if isinstance(it, (Prepare, Commit))]
+    votes = [
+        it for it in broadcast_messages(again, again.first) if isinstance(it, (Prepare, Commit))
+    ]
     assert [(type(vote), vote.digest) for vote in votes] == [(kind, digest)]
     assert [type(record) for record in records[: len(kept)]] == kept
 
     third = restarted([*records[: len(kept)], *written(again.first)])
-    assert not [it for it in said(third, third.first) if isinstance(it, (Prepare, Commit))]
+    assert not [
+        it for it in broadcast_messages(third, third.first) if isinstance(it, (Prepare, Commit))
+    ]
 
 
 def test_a_replica_that_has_halted_or_left_its_view_gives_no_vote_after_a_crash() -> None:
     records = written(_prepared(Backup(SETTINGS)))[:1]
-    liars = tuple(Backup().speaker.members.ids[place] for place in (2, 3))
+    byzantine_agents = tuple(Backup().speaker.members.ids[index] for index in (2, 3))
     leaving = Backup(SETTINGS)
     for by in (3, 4):
-        leaving.hear(by, Vote(leaving.speaker.sign(leaving.speaker.view_change(by, 7))))
-    asked = VoteRecord(leaving.replica._state.view_change_frame)
+        leaving.receive(by, Vote(leaving.speaker.sign(leaving.speaker.view_change(by, 7))))
+    view_change_record = VoteRecord(leaving.replica._state.view_change_frame)
 
-    halted = Backup(SETTINGS, ReplicaStartState(None, None, records, liars))
-    left = restarted([*records, asked])
+    halted = Backup(SETTINGS, ReplicaStartState(None, None, records, byzantine_agents))
+    left = restarted([*records, view_change_record])
 
     for backup in (halted, left):
-        assert not [it for it in said(backup, backup.first) if isinstance(it, Prepare)]
+        assert not [
+            it for it in broadcast_messages(backup, backup.first) if isinstance(it, Prepare)
+        ]
 
 
 def test_a_header_without_its_batch_is_not_voted_on_after_a_crash() -> None:
@@ -198,12 +206,14 @@ def test_a_header_without_its_batch_is_not_voted_on_after_a_crash() -> None:
         for by in (0, 2, 3, 4)
     ]
     header = backup.speaker.pre_prepare(2, 1, digest)
-    effects = backup.hear(2, Vote(backup.speaker.sign(backup.speaker.new_view(2, votes, header))))
+    effects = backup.receive(
+        2, Vote(backup.speaker.sign(backup.speaker.new_view(2, votes, header)))
+    )
 
     again = restarted(written(effects))
 
     assert again.replica.phase == "pre-prepared"
-    assert not [it for it in said(again, again.first) if isinstance(it, Prepare)]
+    assert not [it for it in broadcast_messages(again, again.first) if isinstance(it, Prepare)]
 
 
 def test_a_checkpoint_vote_beyond_a_truncated_ledger_counts_only_once_the_ledger_catches_up() -> (
@@ -218,14 +228,14 @@ def test_a_checkpoint_vote_beyond_a_truncated_ledger_counts_only_once_the_ledger
     effects, again = settled(behind)
 
     assert again == chain
-    voted = [vote for vote in said(behind, effects) if isinstance(vote, Checkpoint)]
+    voted = [vote for vote in broadcast_messages(behind, effects) if isinstance(vote, Checkpoint)]
     assert [vote.chain for vote in voted] == [chain]
 
 
 def test_only_a_checkpoint_interrupted_by_a_crash_is_signed_after_the_restart() -> None:
     backup = Backup(SETTINGS)
     entries = [backup.speaker.entry(number, backup.submission(number)) for number in (1, 2)]
-    effects = backup.hear(3, Entries(tuple(entries)))
+    effects = backup.receive(3, Entries(tuple(entries)))
     chain = next(it.chain for it in effects[::-1] if isinstance(it, Execute))
     (voted,) = written(effects)
 
@@ -236,7 +246,7 @@ def test_only_a_checkpoint_interrupted_by_a_crash_is_signed_after_the_restart() 
     assert (written(before.first), written(after.first)) == ([voted], [])
     for by, frame in enumerate(after.speaker.stable(2, chain, voters=5).proof):
         if by > 1:
-            after.hear(by, Vote(frame))
+            after.receive(by, Vote(frame))
     assert after.replica._state.checkpoints.stable.sequence_number == 2
 
 
@@ -249,12 +259,12 @@ def test_nothing_at_or_below_the_stable_checkpoint_is_restored() -> None:
     again = restarted([*records, stable], (2, chain))
 
     assert again.replica.holdings["slots"] == 0
-    assert not said(again, again.replica.step(Tick(0)))[1:]
+    assert not broadcast_messages(again, again.replica.step(Tick(0)))[1:]
 
 
 def test_the_newest_view_is_restored_with_its_new_view_message() -> None:
     backup = Backup(SETTINGS)
-    effects = [*backup.hear(2, backup.new_view(2)), *backup.hear(3, backup.new_view(3))]
+    effects = [*backup.receive(2, backup.new_view(2)), *backup.receive(3, backup.new_view(3))]
 
     again = restarted(written(effects))
 

@@ -50,7 +50,7 @@ from tests.until import until
 class Four:
     """Four replicas on one bus."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, directory: Path) -> None:
         self.bus = MemoryBus()
         self.members = Members(4, 1)
         self.clock = SystemClock()
@@ -59,16 +59,16 @@ class Four:
         self.runtimes: dict[AgentId, ReplicaRuntime] = {}
         self.stores: dict[AgentId, SqliteLedger] = {}
         self.tasks: dict[AgentId, asyncio.Task[None]] = {}
-        self.folder = folder
+        self.directory = directory
 
     def start(self, agent: AgentId) -> None:
         genesis = self.members.genesis
-        store = SqliteLedger(self.folder / f"{agent}.sqlite", genesis)
+        store = SqliteLedger(self.directory / f"{agent}.sqlite", genesis)
         self.stores[agent] = store
         self.runtimes[agent] = ReplicaRuntime.open(
             agent=agent, genesis=genesis, signer=self.members.signers[agent],
             verifier=self.members.verifier, bus=self.bus, store=store,
-            votes=self.folder / f"{agent}.votes", clock=self.clock,
+            votes=self.directory / f"{agent}.votes", clock=self.clock,
             on_execute=lambda entry: self.executed.append(entry.sequence_number),
             on_trace=self.trace.append,
         )  # fmt: skip
@@ -138,7 +138,7 @@ async def test_a_restarted_replica_resumes_where_it_stopped(four: Four) -> None:
         await until(lambda: four.stores[late].head[0] > caught_up)
 
 
-async def test_a_submission_can_be_handed_to_a_replica_directly(four: Four) -> None:
+async def test_a_submission_can_be_passed_to_a_replica_directly(four: Four) -> None:
     four.runtimes[four.members.ids[2]].submit(four.members.submission(1))
 
     await until(lambda: all(store.head[0] == 1 for store in four.stores.values()))
@@ -149,7 +149,7 @@ async def test_a_follower_that_comes_late_fetches_everything_and_is_sealed(four:
     async with asyncio.timeout(10):
         for name in range(5):
             await four.submitter().submit(_freeze(f"{name}"))
-    store = SqliteLedger(four.folder / "engine.sqlite", members.genesis)
+    store = SqliteLedger(four.directory / "engine.sqlite", members.genesis)
     follower = LedgerFollower(
         four.bus, members.genesis, members.verifier, store, four.clock,
         lambda entry, _ns: followed.append(entry),
@@ -195,11 +195,11 @@ async def test_agents_answer_followers_only_within_limits(four: Four) -> None:
         await four.submitter().submit(_freeze("x"))
     announced: list[bytes] = []
 
-    def hear(_subject: str, payload: bytes) -> None:
+    def on_message(_subject: str, payload: bytes) -> None:
         announced.append(payload)
 
     agent = four.members.ids[0]
-    await four.bus.subscribe(f"ledger.{agent}", hear)
+    await four.bus.subscribe(f"ledger.{agent}", on_message)
     for payload in (b"garbage", encode(LedgerFetch(agent, 0, 5)), encode(LedgerFetch(agent, 9, 5))):
         await four.bus.publish("fetch.engine", payload)
     for _ in range(50):
@@ -234,8 +234,8 @@ async def test_one_byzantine_replica_cannot_fake_a_confirmation_to_an_author(
         SystemClock(),
     )  # fmt: skip
     sent = asyncio.create_task(submitter.submit(_freeze("x")))
-    await until(lambda: submitter._under_way)
-    counter = next(iter(submitter._under_way))
+    await until(lambda: submitter._in_flight)
+    counter = next(iter(submitter._in_flight))
 
     def notice(by: int, number: int) -> bytes:
         return speaker.sign(OrderedReply(*speaker.head, by, number, ((OPERATOR, counter),)))
@@ -248,7 +248,7 @@ async def test_one_byzantine_replica_cannot_fake_a_confirmation_to_an_author(
         b"x",
     ):
         await bus.publish("ordered.agent-0", frame)
-    await until(lambda: len(submitter._under_way[counter].said) == 2)
+    await until(lambda: len(submitter._in_flight[counter].sequence_by_replica) == 2)
     assert not sent.done()
 
     await bus.publish("ordered.agent-2", notice(2, 7))
@@ -283,28 +283,28 @@ async def test_an_author_switches_to_the_new_epoch_once_an_old_quorum_proves_it(
         claim(members.ids[3], speaker.genesis, key),
     )  # fmt: skip
     assert changes.order(1, OPERATOR, 0, order) == ""
-    charter = changes.charter(bytes(32))
-    votes = [speaker.sign(Checkpoint(*speaker.head, it, *charter.base)) for it in range(3)]
-    heard: list[int] = []
+    epoch_config = changes.build_next_config(bytes(32))
+    votes = [speaker.sign(Checkpoint(*speaker.head, it, *epoch_config.base)) for it in range(3)]
+    received_epochs: list[int] = []
 
-    def hear(_subject: str, payload: bytes) -> None:
-        heard.append(decode(decode(payload, Signed).payload, Submission).epoch)
+    def on_message(_subject: str, payload: bytes) -> None:
+        received_epochs.append(decode(decode(payload, Signed).payload, Submission).epoch)
 
-    await bus.subscribe(f"submit.{OPERATOR}", hear)
+    await bus.subscribe(f"submit.{OPERATOR}", on_message)
     submitter = Submitter(
         bus, members.operator, OPERATOR, speaker.genesis, members.verifier, SystemClock()
     )
-    told: list[int] = []
-    submitter.on_charter = lambda began: told.append(began.charter.epoch)
+    started_epochs: list[int] = []
+    submitter.on_epoch_start = lambda began: started_epochs.append(began.epoch_config.epoch)
     sent = asyncio.create_task(submitter.submit(_freeze("x")))
-    await until(lambda: heard)
+    await until(lambda: received_epochs)
 
     for proof in (votes[:2], votes):
-        await bus.publish("ordered.agent-0", encode(EpochStartProof(charter, tuple(proof))))
-    await until(lambda: 1 in heard)
+        await bus.publish("ordered.agent-0", encode(EpochStartProof(epoch_config, tuple(proof))))
+    await until(lambda: 1 in received_epochs)
 
-    assert told == [1]
-    assert sorted(set(heard)) == [0, 1]
+    assert started_epochs == [1]
+    assert sorted(set(received_epochs)) == [0, 1]
     sent.cancel()
     await asyncio.gather(sent, return_exceptions=True)
     await bus.close()
@@ -375,16 +375,16 @@ async def test_a_vote_is_on_disk_before_an_entry_that_depends_on_it(
     await one.listening()
     for number, batch in enumerate(batches, 1):
         header = it.pre_prepare(0, number, it.digest(batch))
-        await one.hear(0, encode(ProposalPacket(header, batch)))
+        await one.receive(0, encode(ProposalPacket(header, batch)))
     for by in (2, 3):
-        await one.hear(by, it.prepare(by, 0, 1, first))
+        await one.receive(by, it.prepare(by, 0, 1, first))
     await until(lambda: one.runtime.phase == "prepared")
 
     for by in (0, 2, 3):
-        await one.hear(by, it.commit(by, 0, 1, first))
+        await one.receive(by, it.commit(by, 0, 1, first))
         if by:
-            await one.hear(by, it.prepare(by, 0, 2, second))
-        await one.hear(by, it.commit(by, 0, 2, second))
+            await one.receive(by, it.prepare(by, 0, 2, second))
+        await one.receive(by, it.commit(by, 0, 2, second))
 
     await until(lambda: one.task.done() or one.store.head[0] == 2)
     if one.task.done():
@@ -398,10 +398,10 @@ class Counting:
 
     def __init__(self, verifier: Verifier) -> None:
         self._verifier = verifier
-        self.asked = 0
+        self.call_count = 0
 
     def verify(self, public_key: bytes, domain: Domain, payload: bytes, signature: bytes) -> bool:
-        self.asked += 1
+        self.call_count += 1
         return self._verifier.verify(public_key, domain, payload, signature)
 
 
@@ -415,7 +415,7 @@ async def test_an_author_verifies_only_as_many_confirmations_as_it_needs(four: F
         await submitter.submit(_freeze("x"))
     await until(lambda: all(store.head[0] == 1 for store in four.stores.values()))
 
-    assert verifier.asked == 2
+    assert verifier.call_count == 2
 
 
 async def test_voting_pauses_while_the_disk_is_full_and_then_resumes(
@@ -425,7 +425,7 @@ async def test_voting_pauses_while_the_disk_is_full_and_then_resumes(
     free = [0]
     monkeypatch.setattr("engine.core.process.disk_space.POLL_INTERVAL_S", 0.01)
     for runtime in four.runtimes.values():
-        monkeypatch.setattr(runtime, "_room", DiskSpaceGuard(four.folder, lambda _: free[0]))
+        monkeypatch.setattr(runtime, "_room", DiskSpaceGuard(four.directory, lambda _: free[0]))
     append = VoteLog.append
 
     def without_a_reserve(votes: VoteLog, records: Sequence[AnyRecord]) -> None:
@@ -469,7 +469,7 @@ async def test_a_vote_that_fails_on_a_full_disk_is_written_once_there_is_space(
     assert fails == [0]
     for agent in four.members.ids:
         await four.stop(agent)
-        votes = VoteLog(four.folder / f"{agent}.votes", may_begin=False)
+        votes = VoteLog(four.directory / f"{agent}.votes", may_begin=False)
         votes.close()
         assert votes.records
 
@@ -495,7 +495,7 @@ async def test_a_replica_does_not_reread_a_ledger_whose_authors_and_epochs_are_k
     runtime = ReplicaRuntime.open(
         agent=members.ids[1], genesis=members.genesis, signer=members.signers[members.ids[1]],
         verifier=members.verifier, bus=bus, store=store, votes=tmp_path / "votes",
-        clock=SystemClock(), fold=ApplicationState(clients=known, epochs=store.epochs.kept()),
+        clock=SystemClock(), application_state=ApplicationState(clients=known, epochs=store.epochs.kept()),
     )  # fmt: skip
 
     assert runtime.executed == 3

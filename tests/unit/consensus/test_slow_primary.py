@@ -105,9 +105,9 @@ def test_each_view_change_for_slowness_doubles_the_next_views_allowed_time() -> 
         assert missed == [False, True]
         pace.give_up()
 
-    most = SETTINGS.pace_ms << SETTINGS.backoff_doublings
+    maximum = SETTINGS.pace_ms << SETTINGS.backoff_doublings
     assert allowed[:3] == [5_600, 11_200, 22_400]
-    assert allowed[-2:] == [most, most]
+    assert allowed[-2:] == [maximum, maximum]
 
 
 def test_views_that_keep_the_pace_reset_the_allowed_time() -> None:

@@ -13,7 +13,7 @@ def test_a_corrupted_copy_of_a_verified_header_does_not_get_into_a_proof() -> No
         0, ProposalPacket(good.frame, (backup.submission(2),))
     )
 
-    effects = backup.hear(0, spoiled)
+    effects = backup.receive(0, spoiled)
 
     records = [it for effect in effects if isinstance(effect, Persist) for it in effect.records]
     assert [it.frame for it in records if isinstance(it, PrePrepareRecord)] == [good.frame]
@@ -26,10 +26,10 @@ def test_replicas_in_a_later_view_count_towards_a_pending_view_change() -> None:
     backup = Backup()
     it = backup.speaker
     for by in (0, 2):
-        backup.hear(by, Vote(it.sign(it.view_change(by, 1))))
+        backup.receive(by, Vote(it.sign(it.view_change(by, 1))))
     assert (backup.replica.view, backup.replica.entered) == (1, False)
 
-    backup.hear(3, Vote(it.sign(it.view_change(3, 2))))
+    backup.receive(3, Vote(it.sign(it.view_change(3, 2))))
     backup.wait(5_000)
 
     assert backup.replica.view > 1

@@ -24,10 +24,10 @@ class Counting(HashVerifier):
     """A verifier that counts its calls."""
 
     def __init__(self) -> None:
-        self.asked = 0
+        self.call_count = 0
 
     def verify(self, public_key: bytes, domain: Domain, payload: bytes, signature: bytes) -> bool:
-        self.asked += 1
+        self.call_count += 1
         return super().verify(public_key, domain, payload, signature)
 
 
@@ -52,10 +52,10 @@ class Backup:
         self.replica.step(Receive(it.members.ids[0], encode(ProposalPacket(header, self.batch))))
         for by in (2, 3):
             if kind is Commit or by != but:
-                self.hear(by, it.prepare(by, 0, 1, self.digest))
+                self.receive(by, it.prepare(by, 0, 1, self.digest))
         for by in (0, 2, 3) if kind is Commit else ():
             if by != but:
-                self.hear(by, it.commit(by, 0, 1, self.digest))
+                self.receive(by, it.commit(by, 0, 1, self.digest))
         assert self.is_proved == (but is None)
 
     @property
@@ -64,7 +64,7 @@ class Backup:
             return self.replica.phase == "prepared"
         return self.replica.executed == 1
 
-    def hear(self, by: int, frame: bytes) -> Sequence[Effect]:
+    def receive(self, by: int, frame: bytes) -> Sequence[Effect]:
         return self.replica.step(Receive(self.speaker.members.ids[by], frame))
 
     def vote(self, digest: bytes, by: int = LATE) -> bytes:
@@ -88,11 +88,11 @@ def backup(request: pytest.FixtureRequest) -> Backup:
 @pytest.mark.parametrize("kind", [Prepare, Commit])
 def test_votes_are_checked_once_there_are_enough(kind: type[Prepare] | type[Commit]) -> None:
     backup = Backup(kind, but=3)
-    asked = backup.verifier.asked
+    calls_before = backup.verifier.call_count
 
-    backup.hear(3, backup.vote(backup.digest, by=3))
+    backup.receive(3, backup.vote(backup.digest, by=3))
 
-    assert backup.verifier.asked == asked + (2 if kind is Prepare else 3)
+    assert backup.verifier.call_count == calls_before + (2 if kind is Prepare else 3)
 
 
 @pytest.mark.parametrize("kind", [Prepare, Commit])
@@ -101,62 +101,62 @@ def test_a_vote_with_an_invalid_signature_does_not_complete_a_quorum(
 ) -> None:
     backup = Backup(kind, but=3)
 
-    backup.hear(3, spoiled(backup.vote(backup.digest, by=3)))
+    backup.receive(3, spoiled(backup.vote(backup.digest, by=3)))
     assert not backup.is_proved
 
-    backup.hear(3, backup.vote(backup.digest, by=3))
+    backup.receive(3, backup.vote(backup.digest, by=3))
     assert backup.is_proved
 
 
 def test_a_late_vote_that_agrees_is_not_checked(backup: Backup) -> None:
-    asked = backup.verifier.asked
+    calls_before = backup.verifier.call_count
 
-    backup.hear(LATE, backup.vote(backup.digest))
-    backup.hear(LATE, backup.vote(backup.digest))
+    backup.receive(LATE, backup.vote(backup.digest))
+    backup.receive(LATE, backup.vote(backup.digest))
 
-    assert backup.verifier.asked == asked
+    assert backup.verifier.call_count == calls_before
 
 
 def test_a_late_vote_is_evidence_if_its_signer_contradicts_it_afterwards(backup: Backup) -> None:
-    backup.hear(LATE, backup.vote(backup.digest))
+    backup.receive(LATE, backup.vote(backup.digest))
 
-    assert accused(backup.hear(LATE, backup.vote(OTHER))) == ["agent-4"]
+    assert accused(backup.receive(LATE, backup.vote(OTHER))) == ["agent-4"]
 
 
 def test_a_late_vote_is_evidence_if_its_signer_contradicted_it_before(backup: Backup) -> None:
-    backup.hear(LATE, backup.vote(OTHER))
+    backup.receive(LATE, backup.vote(OTHER))
 
-    assert accused(backup.hear(LATE, backup.vote(backup.digest))) == ["agent-4"]
+    assert accused(backup.receive(LATE, backup.vote(backup.digest))) == ["agent-4"]
 
 
 def test_a_late_vote_is_compared_with_a_forwarded_one(backup: Backup) -> None:
-    backup.hear(LATE, backup.vote(backup.digest))
+    backup.receive(LATE, backup.vote(backup.digest))
 
-    assert accused(backup.hear(2, backup.vote(OTHER))) == ["agent-4"]
+    assert accused(backup.receive(2, backup.vote(OTHER))) == ["agent-4"]
 
 
 def test_a_late_vote_with_an_invalid_signature_accuses_no_replica(backup: Backup) -> None:
-    backup.hear(LATE, spoiled(backup.vote(backup.digest)))
+    backup.receive(LATE, spoiled(backup.vote(backup.digest)))
 
-    assert accused(backup.hear(LATE, backup.vote(OTHER))) == []
+    assert accused(backup.receive(LATE, backup.vote(OTHER))) == []
 
 
 def test_a_corrupted_late_vote_does_not_hide_a_valid_one_that_follows(backup: Backup) -> None:
-    backup.hear(LATE, spoiled(backup.vote(backup.digest)))
-    backup.hear(LATE, backup.vote(backup.digest))
+    backup.receive(LATE, spoiled(backup.vote(backup.digest)))
+    backup.receive(LATE, backup.vote(backup.digest))
 
-    assert accused(backup.hear(LATE, backup.vote(OTHER))) == ["agent-4"]
+    assert accused(backup.receive(LATE, backup.vote(OTHER))) == ["agent-4"]
 
 
 def test_a_valid_late_vote_is_not_hidden_by_a_corrupted_one_that_follows(backup: Backup) -> None:
-    backup.hear(LATE, backup.vote(backup.digest))
-    backup.hear(LATE, spoiled(backup.vote(backup.digest)))
+    backup.receive(LATE, backup.vote(backup.digest))
+    backup.receive(LATE, spoiled(backup.vote(backup.digest)))
 
-    assert accused(backup.hear(LATE, backup.vote(OTHER))) == ["agent-4"]
+    assert accused(backup.receive(LATE, backup.vote(OTHER))) == ["agent-4"]
 
 
 def test_an_unverified_late_vote_is_never_used_as_proof(backup: Backup) -> None:
-    effects = backup.hear(LATE, backup.vote(backup.digest))
+    effects = backup.receive(LATE, backup.vote(backup.digest))
 
     assert all(not isinstance(it, ReportEvidence) for it in effects)
     assert backup.replica.executed == (0 if backup.kind is Prepare else 1)

@@ -117,7 +117,7 @@ def _bad_view_changes(it: Speaker) -> dict[str, ViewChange]:
     votes = tuple(it.prepare(by, 0, 1, A) for by in (1, 2, 3))
     another = it.prepare(3, 0, 1, B)
     checkpoints = it.stable(64, C)
-    told_apart = StableCheckpoint(64, B, checkpoints.proof)
+    mismatched = StableCheckpoint(64, B, checkpoints.proof)
     too_many = tuple(it.prepared(0, number, A) for number in range(1, WINDOW + 2))
     return {
         "too few prepares": it.view_change(1, 1, it.prepared(0, 1, A, backups=2)),
@@ -149,7 +149,7 @@ def _bad_view_changes(it: Speaker) -> dict[str, ViewChange]:
         "a checkpoint of other votes": it.view_change(
             1, 1, stable=StableCheckpoint(64, C, (*checkpoints.proof[:3], votes[0]))
         ),
-        "votes for another checkpoint": it.view_change(1, 1, stable=told_apart),
+        "votes for another checkpoint": it.view_change(1, 1, stable=mismatched),
         "more proofs than a window has numbers": it.view_change(1, 1, *too_many),
         "another genesis": it.view_change(1, 1, stable=it.stable(0, A, voters=0)),
     }  # fmt: skip

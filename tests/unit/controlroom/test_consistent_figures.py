@@ -63,7 +63,7 @@ def test_the_votes_mention_the_quorum_only_if_it_is_higher() -> None:
     assert required_votes(4, 4) == "4 needed"
 
 
-def test_what_is_not_measured_says_so() -> None:
+def test_what_is_not_measured_is_marked_as_such() -> None:
     host = HostRow("engine", Health.UNKNOWN, NO_DATA, NO_DATA, NO_DATA, "", "usage is not measured")
     store = ServiceRow("store", Health.OK, "", 1, 0.0, 0.0, 0.0)
     state = replace(quiet(), hosts={"engine": host}, services={"store": store})
@@ -120,7 +120,7 @@ def test_an_unreachable_host_is_broken_and_not_just_unmeasured() -> None:
 
 
 def test_the_slo_is_not_held_across_a_silence_of_its_probe() -> None:
-    history = ProbeHistory(MANIFEST.objective)
+    history = ProbeHistory(MANIFEST.slo)
     for second in (*range(60), 200, 201):
         history.add(b'{"unix_ms": %d, "good": 5, "bad": 0, "green": true}' % (1_000 * second))
 

@@ -35,7 +35,7 @@ async def test_a_console_that_is_asked_to_end_leaves_as_if_by_its_key(tmp_path, 
 
 
 @pytest.mark.parametrize(
-    ("code", "last", "said"),
+    ("code", "last", "expected"),
     [
         (-9, '{"event": "epoch_begins"}', "the engine was killed (signal 9)"),
         (0, '{"event": "epoch_begins"}', "the engine was stopped from outside"),
@@ -51,11 +51,11 @@ async def test_a_console_that_is_asked_to_end_leaves_as_if_by_its_key(tmp_path, 
         ),
     ],
 )
-def test_how_an_engine_ended_is_one_sentence(tmp_path, code, last, said):
+def test_how_an_engine_ended_is_one_sentence(tmp_path, code, last, expected):
     paths = DataPaths(tmp_path).make()
     (paths.engine / "engine.err").write_text(f"run folder\n{last}\n")
 
-    told = _how_it_ended(SimpleNamespace(returncode=code), paths)
+    message = _how_it_ended(SimpleNamespace(returncode=code), paths)
 
-    assert told.startswith(said)
-    assert "{" not in told
+    assert message.startswith(expected)
+    assert "{" not in message

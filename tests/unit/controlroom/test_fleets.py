@@ -76,7 +76,7 @@ def test_the_worst_comes_first() -> None:
     found = worst_first(rows)
 
     assert [row.name for row in found] == ["hurts", "asks", "gone", "open", "frozen", "new", "calm"]
-    assert [row.standing for row in found] == list(FleetUrgency)
+    assert [row.urgency for row in found] == list(FleetUrgency)
 
 
 def test_ties_go_to_the_fleet_that_needs_a_person_and_then_the_older() -> None:
@@ -95,15 +95,15 @@ def test_a_fleet_is_as_bad_as_its_worst_incident_whichever_its_engine_shows() ->
 
     row = fleet("shop", with_incidents(incident(), hurts))
 
-    assert (row.standing, row.what, row.more) == (FleetUrgency.HURTS, "stock hangs", 1)
+    assert (row.urgency, row.what, row.more) == (FleetUrgency.HURTS, "stock hangs", 1)
 
 
 def test_user_impact_counts_before_any_incident_is_claimed() -> None:
     row = fleet("shop", incident_states.failing(incident_states.calm()))
 
-    assert row.standing is FleetUrgency.HURTS
+    assert row.urgency is FleetUrgency.HURTS
     assert "no incident yet" in row.what
-    assert row.ailing == 3
+    assert row.unhealthy == 3
 
 
 @pytest.mark.parametrize(
@@ -112,11 +112,11 @@ def test_user_impact_counts_before_any_incident_is_claimed() -> None:
 def test_an_escalated_incident_waits_for_a_person(status: str, label: str) -> None:
     row = fleet("shop", with_incidents(incident(status=status)))
 
-    assert (row.standing, row.asked) == (FleetUrgency.ASKS, label)
+    assert (row.urgency, row.action_needed) == (FleetUrgency.ASKS, label)
 
 
 def test_an_incident_that_is_over_leaves_the_fleet_calm() -> None:
-    assert fleet("shop", incident_states.story()[-1]).standing is FleetUrgency.CALM
+    assert fleet("shop", incident_states.all_states()[-1]).urgency is FleetUrgency.CALM
 
 
 def test_a_fleet_without_telemetry_or_remediation_is_not_calm() -> None:
@@ -125,11 +125,11 @@ def test_a_fleet_without_telemetry_or_remediation_is_not_calm() -> None:
     blind = {name: replace(row, health=Health.UNKNOWN) for name, row in state.services.items()}
     lame = replace(state, swarm=replace(state.swarm, ready=False), notices=("quorum lost: 3 of 5",))
 
-    assert fleet("blind", replace(state, services=blind)).standing is FleetUrgency.WARNED
+    assert fleet("blind", replace(state, services=blind)).urgency is FleetUrgency.WARNED
     assert fleet("lame", lame).what == "quorum lost: 3 of 5"
     # An informational notice does not raise the urgency.
     assert (
-        fleet("calm", replace(state, notices=("one service is told of by nobody",))).standing
+        fleet("calm", replace(state, notices=("one service is told of by nobody",))).urgency
         is FleetUrgency.CALM
     )
 
@@ -137,7 +137,7 @@ def test_a_fleet_without_telemetry_or_remediation_is_not_calm() -> None:
 def test_a_disconnected_engine_keeps_its_last_known_state_visible() -> None:
     row = fleet("shop", with_incidents(incident(title="stock hangs")), GONE)
 
-    assert row.standing is FleetUrgency.UNREACHED
+    assert row.urgency is FleetUrgency.UNREACHED
     assert row.what == "no update from the engine; last known: stock hangs"
     assert row.since_ms == GONE.since_ms
     assert (row.services, row.agents) == (0, 0)
@@ -152,7 +152,7 @@ def drawn(row: FleetRow, width: int = 140, now_ms: int = incident_states.START_M
     return line.text
 
 
-def test_a_line_says_what_since_when_and_what_is_asked() -> None:
+def test_a_line_shows_the_problem_its_start_and_the_requested_action() -> None:
     text = drawn(fleet("shop", with_incidents(incident(hurts_users=True, needs_approval=True))))
 
     for part in ("✖ user impact", "shop", "14:13:22", "approve", "payments crash", "0/8", "5/5"):
@@ -201,7 +201,7 @@ def test_the_header_counts_the_fleets_by_status() -> None:
 
 
 @pytest.mark.parametrize("width", [60, 80, 140])
-def test_an_open_fleet_says_what_is_wrong_elsewhere_in_one_line(width: int) -> None:
+def test_an_open_fleet_shows_what_is_wrong_elsewhere_in_one_line(width: int) -> None:
     worse = fleet("books", with_incidents(incident(hurts_users=True)))
 
     line = other_fleets_line("shop", [worse, fleet("calm", incident_states.calm())], width).text
@@ -214,19 +214,19 @@ def test_an_open_fleet_says_what_is_wrong_elsewhere_in_one_line(width: int) -> N
 
 
 def test_a_pipe_gets_each_change_once() -> None:
-    told = FleetChangeFormatter(UTC)
+    formatter = FleetChangeFormatter(UTC)
     calm, open_one = (
         fleet("shop", incident_states.calm()),
         fleet("shop", with_incidents(incident())),
     )
 
-    said = [
-        list(told.lines([row], incident_states.START_MS))
+    lines = [
+        list(formatter.lines([row], incident_states.START_MS))
         for row in (calm, calm, open_one, open_one)
     ]
 
-    assert said == [["14:13:20  shop  ● healthy"], [], [said[2][0]], []]
-    assert "▲ incident  payments crash" in said[2][0]
+    assert lines == [["14:13:20  shop  ● healthy"], [], [lines[2][0]], []]
+    assert "▲ incident  payments crash" in lines[2][0]
 
 
 # --- monitoring -----------------------------------------------------------------------------------
@@ -236,12 +236,14 @@ class Scripted:
     """A fake engine that the test controls."""
 
     def __init__(self) -> None:
-        self.tell: Callable[[LinkEvent], None] | None = None
+        self.on_event: Callable[[LinkEvent], None] | None = None
         self.hz = 0
         self.breaks = False
 
-    def link(self, on_event: Callable[[LinkEvent], None], wish: StreamSubscription) -> Scripted:
-        self.tell, self.hz = on_event, wish.hz
+    def link(
+        self, on_event: Callable[[LinkEvent], None], subscription: StreamSubscription
+    ) -> Scripted:
+        self.on_event, self.hz = on_event, subscription.hz
         return self
 
     async def run(self) -> None:
@@ -251,30 +253,30 @@ class Scripted:
 
 
 async def test_one_broken_link_hides_no_other_fleet() -> None:
-    well, ill = Scripted(), Scripted()
-    ill.breaks = True
+    healthy, unhealthy = Scripted(), Scripted()
+    unhealthy.breaks = True
     now_ms = [1_000]
     watch = FleetPoller(
-        lambda: [FleetEndpoint("w", "well", well), FleetEndpoint("i", "ill", ill)],
+        lambda: [FleetEndpoint("w", "well", healthy), FleetEndpoint("i", "ill", unhealthy)],
         lambda: now_ms[0],
     )
     running = asyncio.create_task(watch.run())
     await asyncio.sleep(0)
     await asyncio.sleep(0)
-    assert well.tell is not None
-    well.tell(StateReceived(StateSnapshot(1, 1, incident_states.calm()), 0))
+    assert healthy.on_event is not None
+    healthy.on_event(StateReceived(StateSnapshot(1, 1, incident_states.calm()), 0))
 
     first, second = watch.rows()
 
-    assert (first.name, first.standing, second.standing) == (
+    assert (first.name, first.urgency, second.urgency) == (
         "ill",
         FleetUrgency.UNREACHED,
         FleetUrgency.CALM,
     )
     assert "a bug" in first.what
-    assert well.hz == 1
+    assert healthy.hz == 1
     now_ms[0] = 5_000
-    well.tell(ReconnectPending("nobody listens", 0, 1))
+    healthy.on_event(ReconnectPending("nobody listens", 0, 1))
     assert {row.name: row.since_ms for row in watch.rows()} == {"ill": 1_000, "well": 1_000}
     running.cancel()
     await asyncio.gather(running, return_exceptions=True)
@@ -283,11 +285,11 @@ async def test_one_broken_link_hides_no_other_fleet() -> None:
 async def test_only_what_has_ended_can_be_left_out() -> None:
     known = [FleetEndpoint("a", "a", Scripted())]
     watch = FleetPoller(lambda: known, lambda: 0)
-    watch.look()
+    watch.poll()
 
     assert not watch.forget("a")
     known.clear()
-    watch.look()
+    watch.poll()
     assert [row.name for row in watch.rows()] == ["a"]
     assert watch.forget("a")
     assert watch.rows() == []
@@ -309,7 +311,7 @@ def test_local_instances_and_saved_engines_are_listed_without_duplicates(tmp_pat
     find = KnownFleets(registry, engines)
     assert [it.name for it in find()] == ["run"]
 
-    remember(engines, "same", stage.place.operator().cluster)
+    remember(engines, "same", stage.locator.operator().cluster)
     remember(engines, "prod", b"p" * 32)
 
     assert [it.name for it in find()] == ["run", "prod"]

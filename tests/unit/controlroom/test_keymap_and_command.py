@@ -21,14 +21,14 @@ def _file(tmp_path: Path, content: str | bytes) -> Path:
     return path
 
 
-def test_a_keymap_says_which_key_does_what(tmp_path: Path) -> None:
+def test_a_keymap_shows_which_key_does_what(tmp_path: Path) -> None:
     path = _file(tmp_path, '[keys]\napprove = "A"\nquit = "x,ctrl+q"\n')
 
     assert read_keymap(path, KNOWN) == {"approve": "A", "quit": "x,ctrl+q"}
 
 
 @pytest.mark.parametrize(
-    ("content", "said"),
+    ("content", "expected"),
     [
         ('[keys]\nfly = "f"\n', "unknown action 'fly'; valid actions: approve, quit"),
         ("[keys]\napprove = 3\n", "must be a key in quotes"),
@@ -40,12 +40,12 @@ def test_a_keymap_says_which_key_does_what(tmp_path: Path) -> None:
     ],
 )
 def test_a_wrong_keymap_gets_one_clear_error(
-    tmp_path: Path, content: str | bytes, said: str
+    tmp_path: Path, content: str | bytes, expected: str
 ) -> None:
     with pytest.raises(BadKeymap) as caught:
         read_keymap(_file(tmp_path, content), KNOWN)
 
-    assert said in str(caught.value)
+    assert expected in str(caught.value)
     assert "keys.toml" in str(caught.value)
 
 
@@ -71,7 +71,7 @@ def test_a_terminal_whose_errors_go_elsewhere_shows_no_console() -> None:
     console = [sys.executable, "main.py", "console"]
     root = Path(__file__).resolve().parents[3]
     try:
-        told = subprocess.run(
+        result = subprocess.run(
             console,
             cwd=root,
             stdin=far,
@@ -84,8 +84,8 @@ def test_a_terminal_whose_errors_go_elsewhere_shows_no_console() -> None:
         os.close(near)
         os.close(far)
 
-    assert told.returncode == 2
-    assert b"use --plain" in told.stderr
+    assert result.returncode == 2
+    assert b"use --plain" in result.stderr
 
 
 def test_an_unencrypted_remote_address_is_rejected(capsys: pytest.CaptureFixture[str]) -> None:

@@ -8,13 +8,13 @@ from engine.stream.state import LedgerRow
 AT_MS = 1_800_000_000_000
 
 
-def told(*batches: tuple[str, ...]) -> list[str]:
+def rendered_lines(*batches: tuple[str, ...]) -> list[str]:
     rows = tuple(LedgerRow(12 + n, 0, AT_MS, it, "0" * 12) for n, it in enumerate(batches))
     return [" ".join(it.text.split()) for it in ledger_lines(rows, 46, UTC)[1]]
 
 
 def test_entries_that_bring_nothing_new_are_one_counted_line() -> None:
-    lines = told(
+    lines = rendered_lines(
         *[()] * 37,
         ("detection-1: opened",),
         ("detection-1: elapsed",),

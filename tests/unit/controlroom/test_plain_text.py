@@ -10,7 +10,7 @@ from engine.stream.connection import Connected, LinkEvent, ReconnectPending, Sta
 from engine.stream.state import Health, ScreenState, TimelineEntry
 from engine.stream.wire import StateSnapshot
 from tests.console import briefed_states
-from tests.incident_states import START_MS, calm, story
+from tests.incident_states import START_MS, all_states, calm
 
 GOLDEN = """\
 14:13:20  fleet         green: 8 services
@@ -47,7 +47,7 @@ orders>payments +3.1), orders errors 0.02, postgres slow 0.01; ruled out: gatewa
 """
 
 
-def _told(frames: list[ScreenState]) -> list[str]:
+def _event_lines(frames: list[ScreenState]) -> list[str]:
     return [
         line
         for old, new in pairwise([ScreenState(), *frames])
@@ -56,20 +56,20 @@ def _told(frames: list[ScreenState]) -> list[str]:
 
 
 def test_the_timeline_matches_the_golden_text() -> None:
-    assert "\n".join(_told(story())) + "\n" == GOLDEN
+    assert "\n".join(_event_lines(all_states())) + "\n" == GOLDEN
 
 
 def test_nothing_is_printed_twice_when_states_are_skipped_or_repeated() -> None:
-    frames = story()
+    frames = all_states()
 
-    jumped = _told([frames[0], frames[6], frames[6], frames[-1], frames[-1]])
+    jumped = _event_lines([frames[0], frames[6], frames[6], frames[-1], frames[-1]])
 
     assert len(jumped) == len(set(jumped))
     assert [line for line in jumped if " closed " in line]
 
 
 def test_the_same_state_again_is_worth_no_line() -> None:
-    for frame in story():
+    for frame in all_states():
         assert describe_changes(frame, replace(frame, at_ms=frame.at_ms + 1000), UTC) == []
 
 
@@ -79,7 +79,7 @@ def test_manual_work_on_a_service_is_printed_once() -> None:
     row = replace(state.services["orders"], health=Health.WARN, worked_on=work)
     busy = replace(state, services={**state.services, "orders": row})
 
-    assert _told([state, busy, busy])[-1].endswith(f"fleet         orders: {work}")
+    assert _event_lines([state, busy, busy])[-1].endswith(f"fleet         orders: {work}")
     assert describe_changes(busy, busy, UTC) == []
 
 
@@ -128,7 +128,7 @@ def test_no_text_can_send_terminal_escape_codes() -> None:
 
 
 def test_an_outage_is_printed_once_however_often_the_link_retries() -> None:
-    teller = EventLineFormatter(UTC)
+    formatter = EventLineFormatter(UTC)
     events: list[LinkEvent] = [
         ReconnectPending("nobody listens", 1, 1),
         ReconnectPending("nobody listens", 2, 2),
@@ -139,9 +139,9 @@ def test_an_outage_is_printed_once_however_often_the_link_retries() -> None:
         StateReceived(StateSnapshot(2, 1, calm()), 1),
     ]
 
-    said = [line for event in events for line in teller.take(event, START_MS)]
+    lines = [line for event in events for line in formatter.take(event, START_MS)]
 
-    assert [line[10:] for line in said] == [
+    assert [line[10:] for line in lines] == [
         "engine        not connected: nobody listens",
         "engine        connected",
         "fleet         green: 8 services",
@@ -153,25 +153,25 @@ def test_an_outage_is_printed_once_however_often_the_link_retries() -> None:
 
 
 def test_an_incident_that_is_shown_again_is_not_printed_again() -> None:
-    teller, frames = EventLineFormatter(UTC), story()
+    formatter, frames = EventLineFormatter(UTC), all_states()
     last = frames[-1]
     assert last.incident is not None
     entry = TimelineEntry(START_MS, 900, "opened", "detection-1", "catalog is gone")
     other = replace(last, incident=replace(last.incident, key="shop/catalog#2"), timeline=(entry,))
 
-    said = [
+    lines = [
         line
         for number, state in enumerate([*frames, other, last, other, last])
-        for line in teller.take(StateReceived(StateSnapshot(number + 1, 1, state), 1), START_MS)
+        for line in formatter.take(StateReceived(StateSnapshot(number + 1, 1, state), 1), START_MS)
     ]
 
-    assert "\n".join(said[:-2]) + "\n" == GOLDEN
-    assert said[-2].endswith("detection-1: catalog is gone")
-    assert " shop/catalog#2: resolved" in said[-1]
+    assert "\n".join(lines[:-2]) + "\n" == GOLDEN
+    assert lines[-2].endswith("detection-1: catalog is gone")
+    assert " shop/catalog#2: resolved" in lines[-1]
 
 
 def test_the_fleet_is_not_green_while_an_incident_waits() -> None:
-    frames = story()
+    frames = all_states()
     waiting = next(it for it in frames if it.incident is not None and not it.incident.closed_ms)
     healthy = replace(waiting, services=calm().services)
 
@@ -194,7 +194,7 @@ def test_a_brief_is_printed_once_and_again_only_for_what_is_new() -> None:
 
 
 def test_an_incident_that_closes_while_another_is_open_is_reported() -> None:
-    alone = story()[6]
+    alone = all_states()[6]
     other = replace(alone.incident, key="shop/cart#2")
     both = replace(alone, beside={other.key: other})
 

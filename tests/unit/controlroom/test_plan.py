@@ -9,7 +9,7 @@ from engine.stream.state import ScreenState
 from tests.incident_states import calm, corroborated, diagnosed, failing, opened, proposed
 
 
-def said(state: ScreenState) -> str:
+def rendered_text(state: ScreenState) -> str:
     assert state.incident is not None
     return prompt_line(state.incident, brief_of(state.incident), state.at_ms, DEFAULT_KEYS)[0]
 
@@ -17,9 +17,9 @@ def said(state: ScreenState) -> str:
 def test_an_expired_plan_is_not_shown_as_valid_or_offered_for_approval() -> None:
     state = proposed(diagnosed(corroborated(opened(failing(calm())))), ask=True)
     assert state.incident is not None
-    assert "Press a to approve" in said(state)
+    assert "Press a to approve" in rendered_text(state)
 
-    later = said(replace(state, at_ms=state.incident.not_after_ms + 120_000))
+    later = rendered_text(replace(state, at_ms=state.incident.not_after_ms + 120_000))
 
     assert "has expired" in later
     assert "Press a to approve" not in later

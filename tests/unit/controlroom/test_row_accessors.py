@@ -19,72 +19,79 @@ from engine.stream.connection import LinkEvent
 from engine.stream.state import DrillRow, TimelineEntry
 from engine.stream.wire import CommandReply
 from tests.cluster_harness import OPERATOR, signer_of
-from tests.incident_states import calm, story
+from tests.incident_states import all_states, calm
 
-LIAR = "detection-1"
+BYZANTINE_AGENT = "detection-1"
 
 
 def entry(kind: str, text: str, outcome: str = "", *about: str) -> TimelineEntry:
     return TimelineEntry(1, 1, kind, "diagnosis-1", text, outcome, about)
 
 
-def test_a_quarantined_agent_is_recognised_whatever_the_notice_says() -> None:
-    agents = {name: replace(row, convicted=name == LIAR) for name, row in calm().agents.items()}
+def test_a_quarantined_agent_is_recognised_regardless_of_the_notice_text() -> None:
+    agents = {
+        name: replace(row, quarantined=name == BYZANTINE_AGENT)
+        for name, row in calm().agents.items()
+    }
     state = replace(calm(), agents=agents, notices=("nobody is convicted",))
 
-    assert row_accessors.quarantined_agents(state) == (LIAR,)
+    assert row_accessors.quarantined_agents(state) == (BYZANTINE_AGENT,)
 
 
 @pytest.mark.parametrize(
-    ("said", "verdict"),
+    ("row", "verdict"),
     [
         (entry("assessed", "yes, 0.93", "accept"), "accept"),
         (entry("assessed", "accepting this would be wrong", "reject"), "reject"),
         (entry("noted", "accept it, please"), ""),
     ],
 )
-def test_a_vote_is_counted_whatever_it_says(said: TimelineEntry, verdict: str) -> None:
-    assert row_accessors.accepts(said) == (verdict == "accept")
+def test_a_vote_is_counted_regardless_of_its_text(row: TimelineEntry, verdict: str) -> None:
+    assert row_accessors.accepts(row) == (verdict == "accept")
 
 
-def test_a_vote_is_drawn_whatever_it_says() -> None:
+def test_a_vote_is_drawn_regardless_of_its_text() -> None:
     assert mark_of(entry("assessed", "no", "accept")) != mark_of(entry("assessed", "no", "reject"))
 
 
 @pytest.mark.parametrize(
-    ("said", "well"),
+    ("row", "is_resolved"),
     [
         (entry("closed", "all is back to habit", "recovered"), True),
         (entry("closed", "recovered", "handed over"), False),
         (entry("closed", "", "subsided"), True),
     ],
 )
-def test_an_end_is_good_whatever_it_says(said: TimelineEntry, well: bool) -> None:
-    (cue,) = cues([TimelineMark(0.0, said, "shop/checkout#1")])
+def test_an_end_is_good_regardless_of_its_text(row: TimelineEntry, is_resolved: bool) -> None:
+    (cue,) = cues([TimelineMark(0.0, row, "shop/checkout#1")])
 
-    assert (cue.caption.title == "The incident is resolved") == well
+    assert (cue.caption.title == "The incident is resolved") == is_resolved
 
 
-def test_a_caption_names_the_quarantined_agent_whatever_the_entry_says() -> None:
-    (cue,) = cues([TimelineMark(0.0, entry("convicted", "two tales are signed", "", LIAR), "")])
+def test_a_caption_names_the_quarantined_agent_regardless_of_the_entry_text() -> None:
+    (cue,) = cues(
+        [TimelineMark(0.0, entry("convicted", "two tales are signed", "", BYZANTINE_AGENT), "")]
+    )
 
-    assert cue.caption.title == f"{LIAR} is proven faulty"
+    assert cue.caption.title == f"{BYZANTINE_AGENT} is proven faulty"
 
 
 @pytest.mark.parametrize(
-    ("said", "concerned"),
+    ("row", "concerned"),
     [
         (entry("opened", "it does not answer", "", "payments"), True),
         (entry("opened", "not payments but orders", "", "orders"), False),
         (entry("noted", "I look at payments"), True),
     ],
 )
-def test_an_entry_is_about_a_service_whatever_it_says(said: TimelineEntry, concerned: bool) -> None:
-    assert row_accessors.concerns(said, "payments") == concerned
+def test_an_entry_is_about_a_service_regardless_of_its_text(
+    row: TimelineEntry, concerned: bool
+) -> None:
+    assert row_accessors.concerns(row, "payments") == concerned
 
 
-def test_suspect_and_target_are_known_whatever_cause_and_plan_say() -> None:
-    state = next(it for it in story() if it.incident is not None and it.incident.plan)
+def test_suspect_and_target_are_known_regardless_of_cause_and_plan_text() -> None:
+    state = next(it for it in all_states() if it.incident is not None and it.incident.plan)
     assert state.incident is not None
     reworded = replace(
         state.incident,
@@ -107,7 +114,7 @@ def test_suspect_and_target_are_known_whatever_cause_and_plan_say() -> None:
         (DrillRow(False, last="it was not mended", passed=False), False),
     ],
 )
-def test_a_drill_is_good_news_whatever_its_line_says(row: DrillRow, good: bool) -> None:
+def test_a_drill_is_good_news_regardless_of_its_text(row: DrillRow, good: bool) -> None:
     assert drills.finished_drill(calm(), replace(calm(), drill=row)) == drills.DrillResultMessage(
         row.last, good
     )
@@ -129,8 +136,11 @@ def test_a_command_bound_for_the_log_is_reported_whatever_its_name(what: str) ->
     rehearsal = hand.sign(what, lambda by, now_ms: by.drill("quiet", 1, now_ms), 1)
     logged = hand.sign(what, lambda by, now_ms: by.freeze(now_ms), 1)
 
-    assert hand.told(CommandReply(rehearsal.id, True)) == (f"{what} sent", True)
-    assert hand.told(CommandReply(logged.id, True)) == (f"{what} sent to the ledger", True)
+    assert hand.summarize_reply(CommandReply(rehearsal.id, True)) == (f"{what} sent", True)
+    assert hand.summarize_reply(CommandReply(logged.id, True)) == (
+        f"{what} sent to the ledger",
+        True,
+    )
 
 
 @pytest.mark.parametrize("why", ["frozen by somebody else", "", "not refused"])

@@ -35,7 +35,7 @@ def after(*answers: tuple[int, int], tried: Iterable[AgentProbeReport] = ()) -> 
     register.add("promise to users")
     manifest = replace(MANIFEST, call=tuple(it for it in MANIFEST.call if MANIFEST.spec(it.caller)))
     window = SlidingWindow(manifest, cadence=UNDECLARED)
-    projection = Projection(ClusterHarness().council, window, register=register)
+    projection = Projection(ClusterHarness().state_machine, window, register=register)
     state = projection.state(NOW_MS)
     errors = busy_ms = 0
     for number, (failed, took_ms) in enumerate(answers, 1):
@@ -65,7 +65,7 @@ def shown(state: ScreenState) -> tuple[str, str, str]:
 
 
 @pytest.mark.parametrize(
-    ("answers", "health", "said"),
+    ("answers", "health", "expected"),
     [
         ([(0, 80)], "● ok", "healthy since 08:01:00"),
         ([(0, 80)] * 6, "● ok", "healthy since 08:01:00"),
@@ -74,18 +74,18 @@ def shown(state: ScreenState) -> tuple[str, str, str]:
     ],
 )
 def test_every_screen_shows_what_users_get(
-    answers: list[tuple[int, int]], health: str, said: str
+    answers: list[tuple[int, int]], health: str, expected: str
 ) -> None:
     """An outage counts from the first failed probe, because the minute before had no probe."""
     state = after(*answers)
     others = shown(state)
 
     assert f"{health[0]} users" in others[0]
-    assert all(said in it for it in others[:-1])
-    assert said.partition(" ")[0] in others[-1]
+    assert all(expected in it for it in others[:-1])
+    assert expected.partition(" ")[0] in others[-1]
 
 
-def told(agent: AgentId, second: int, failing_since: int = 0) -> AgentProbeReport:
+def probe_report(agent: AgentId, second: int, failing_since: int = 0) -> AgentProbeReport:
     """Return the probe report of ``agent`` at ``second`` seconds after the last success."""
     since_ms = NOW_MS + 60_000 + 1_000 * failing_since if failing_since else 0
     return AgentProbeReport(agent, GATEWAY, NOW_MS + 60_000 + 1_000 * second, since_ms, 20)
@@ -95,20 +95,31 @@ ONE, TWO, THREE = AGENTS[:3]
 
 
 @pytest.mark.parametrize(
-    ("tried", "said"),
+    ("tried", "expected"),
     [
-        ([told(ONE, 35, 34)], "healthy since 08:01:00"),  # A single agent may be Byzantine.
-        ([told(ONE, 35, 34), told(TWO, 41, 40)], "failing since 08:01:34"),
-        ([told(ONE, 35, 34), told(TWO, 41, 40), told(ONE, 45)], "failing since 08:01:34"),
-        ([told(ONE, 35, 34), told(TWO, 41, 40), told(ONE, 45), told(THREE, 47)], "08:01:45"),
+        ([probe_report(ONE, 35, 34)], "healthy since 08:01:00"),  # A single agent may be Byzantine.
+        ([probe_report(ONE, 35, 34), probe_report(TWO, 41, 40)], "failing since 08:01:34"),
+        (
+            [probe_report(ONE, 35, 34), probe_report(TWO, 41, 40), probe_report(ONE, 45)],
+            "failing since 08:01:34",
+        ),
+        (
+            [
+                probe_report(ONE, 35, 34),
+                probe_report(TWO, 41, 40),
+                probe_report(ONE, 45),
+                probe_report(THREE, 47),
+            ],
+            "08:01:45",
+        ),
     ],
 )
 def test_later_probe_results_of_the_agents_are_shown_at_once(
-    tried: list[AgentProbeReport], said: str
+    tried: list[AgentProbeReport], expected: str
 ) -> None:
     state = after((0, 80), tried=tried)
 
-    assert all(said in it for it in shown(state)[:-1])
+    assert all(expected in it for it in shown(state)[:-1])
 
 
 def test_without_a_probe_the_setting_that_adds_one_is_shown() -> None:
@@ -169,7 +180,7 @@ def test_new_user_impact_takes_priority_over_the_earlier_selection() -> None:
     store.take(
         StateReceived(StateSnapshot(1, 1, replace(state, incident=other, beside={row.key: row})), 0)
     )
-    store.look_at(row.key)
+    store.select_incident(row.key)
     assert store.shown.incident == row
 
     news = replace(row, key="fleet/members#3", opened_ms=state.at_ms + 1_000, hurts_users=True)
@@ -177,7 +188,7 @@ def test_new_user_impact_takes_priority_over_the_earlier_selection() -> None:
     store.take(StateReceived(StateSnapshot(1, 2, later), 0))
     assert store.shown.incident == news
 
-    store.look_at(row.key)
+    store.select_incident(row.key)
     assert store.shown.incident == row, "whoever wants to see it still can"
 
 
@@ -185,7 +196,7 @@ def test_a_success_from_minutes_ago_is_shown_as_no_data() -> None:
     window = SlidingWindow(replace(MANIFEST, call=()), cadence=UNDECLARED)
     window.add(LinkObservation(NOW_MS - 6_000, USERS, GATEWAY, 1, 0, 0, 80))
     window.add(LinkObservation(NOW_MS, USERS, GATEWAY, 2, 0, 0, 160))
-    projection = Projection(ClusterHarness().council, window)
+    projection = Projection(ClusterHarness().state_machine, window)
 
     fresh, stale = (user_facing_health(projection.state(NOW_MS + it)) for it in (1_000, 180_000))
 
@@ -196,11 +207,11 @@ def test_a_success_from_minutes_ago_is_shown_as_no_data() -> None:
 
 def test_an_outage_soon_after_another_begins_with_its_own_first_failure() -> None:
     # The agents count both outages as one run of intermittent failures, from second 10 on.
-    first = [told(ONE, 11, 10), told(TWO, 12, 11)]
-    well = [told(ONE, 20), told(TWO, 22)]
-    second = [told(ONE, 36, 10), told(TWO, 37, 11)]
+    first = [probe_report(ONE, 11, 10), probe_report(TWO, 12, 11)]
+    healthy = [probe_report(ONE, 20), probe_report(TWO, 22)]
+    second = [probe_report(ONE, 36, 10), probe_report(TWO, 37, 11)]
 
-    state = after((0, 80), tried=[*first, *well, *second])
+    state = after((0, 80), tried=[*first, *healthy, *second])
 
     assert state.links["users>gateway"].since_ms == second[0].at_ms - second[0].took_ms
 
@@ -209,7 +220,7 @@ def test_users_are_not_healthy_while_their_requests_fail_during_an_incident() ->
     state = after((0, 80))
     harness = ClusterHarness()
     harness.open()
-    incident = Projection(harness.council, SlidingWindow(MANIFEST)).state(NOW_MS).incident
+    incident = Projection(harness.state_machine, SlidingWindow(MANIFEST)).state(NOW_MS).incident
     services = {**state.services, GATEWAY: replace(state.services[GATEWAY], rate=3, errors=0.13)}
 
     assert "users: healthy" in shown(replace(state, incident=incident))[0]

@@ -60,5 +60,5 @@ def test_an_uninstall_names_the_copies_of_secrets_that_it_cannot_see(tmp_path, m
         assert install.uninstall_engine(tmp_path / "settings.toml") == 0
 
     printed = capsys.readouterr().out
-    for place in (paths.saved_states, paths.credentials, tmp_path / "settings.toml"):
-        assert f"  {place}: " in printed
+    for path in (paths.saved_states, paths.credentials, tmp_path / "settings.toml"):
+        assert f"  {path}: " in printed

@@ -25,7 +25,7 @@ CITED = HypothesisEvidence(
 
 def test_the_wording_of_a_cited_check_does_not_change_the_cause():
     cause = describe_hypothesis(Hypothesis("db", FaultKind.USED_UP, 840, (CITED,)), None)
-    assert (cause.told, cause.complaint) == ("disk-full", "")
+    assert (cause.cause_id, cause.orchestrator_finding) == ("disk-full", "")
 
 
 def test_evidence_without_a_citation_keeps_its_released_encoding():

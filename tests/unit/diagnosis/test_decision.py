@@ -34,7 +34,12 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from engine.observe.changes.verdicts.blame import Standing, Suspicion, change_evidence, cited_change
+from engine.observe.changes.verdicts.blame import (
+    BlameStatus,
+    Suspicion,
+    change_evidence,
+    cited_change,
+)
 from engine.observe.changes.verdicts.rules import Judgement
 from engine.observe.checks.model import CheckedObject, WalkedCause
 from engine.observe.checks.registry import CHECKS
@@ -54,9 +59,9 @@ def finding(check, service="", *, severity=2, onset_ms=ONSET, **more):
     )
 
 
-def deployment(service=WEB, standing=Standing.BLAMED, **more):
+def deployment(service=WEB, status=BlameStatus.BLAMED, **more):
     return Suspicion(
-        service, (bytes(32),), (ChangeKind.RELEASE,), ONSET - 1, standing, Judgement(), **more
+        service, (bytes(32),), (ChangeKind.RELEASE,), ONSET - 1, status, Judgement(), **more
     )
 
 
@@ -285,7 +290,7 @@ def ranked(*hypotheses, watched_ms=0, due_ms=0, **facts):
     [
         (evidence(has_piling_queries=True), WaitReason.LOCK_FINDING, timing.LOCK_WAIT_MS),
         (
-            evidence(deployments=(deployment(standing=Standing.SUSPECT),)),
+            evidence(deployments=(deployment(status=BlameStatus.SUSPECT),)),
             WaitReason.CHANGE_VERDICT,
             timing.MAX_HOLD_MS,
         ),
@@ -333,14 +338,14 @@ def test_a_release_stays_the_cause_of_a_path_that_it_lacks():
 
 
 def test_a_wait_ends_at_its_deadline():
-    pending = evidence(deployments=(deployment(standing=Standing.SUSPECT),), is_undiagnosed=True)
+    pending = evidence(deployments=(deployment(status=BlameStatus.SUSPECT),), is_undiagnosed=True)
     assert decide(replace(pending, open_for_ms=timing.MAX_HOLD_MS)).wait is None
     assert decide(ranked(SLOW, watched_ms=timing.UNEXPLAINED_WAIT_MS)).wait is None
 
 
 def test_a_confirmed_cause_elsewhere_ends_the_wait_for_a_verdict():
     pending = evidence(
-        LOCK, deployments=(deployment(standing=Standing.SUSPECT),), is_undiagnosed=True
+        LOCK, deployments=(deployment(status=BlameStatus.SUSPECT),), is_undiagnosed=True
     )
     assert decide(pending).wait is None
 

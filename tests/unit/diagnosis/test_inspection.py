@@ -90,7 +90,7 @@ def test_two_sites_with_one_cause_list_it_once():
     ]
 
 
-def test_a_finding_of_unknown_age_does_not_take_the_place_of_a_reproduced_cause():
+def test_a_finding_of_unknown_age_does_not_replace_a_reproduced_cause():
     findings = [finding("database.keys", "db"), site_down("shop")]
     for check in ("walk.killed", "walk.missing_path"):
         causes = decided(findings, [walk("shop.test", check, "shop")])

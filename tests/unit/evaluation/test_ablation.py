@@ -183,42 +183,42 @@ def arguments(tmp_path: Path, **given: object) -> argparse.Namespace:
 @pytest.fixture
 def little(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """Run the command in-process on the small test module, and return the list of trials."""
-    asked: list[str] = []
+    evaluated: list[str] = []
 
-    def in_turn(work: Callable, pieces: Iterator, *, fresh: bool) -> Iterator:
+    def serial_map(work: Callable, pieces: Iterator, *, fresh: bool) -> Iterator:
         assert fresh
         for piece in pieces:
-            asked.append(piece.part.name.rpartition(".")[2] if piece.part else "as usual")
+            evaluated.append(piece.part.name.rpartition(".")[2] if piece.part else "as usual")
             yield work(piece)
 
     monkeypatch.setattr(ablation, "_collections", lambda _: {"lines": cases})
     monkeypatch.setattr(ablation, "RULE_SOURCES", ("tests/unit/evaluation/little_judge.py",))
-    monkeypatch.setattr(ablation, "parallel_map", in_turn)
-    return asked
+    monkeypatch.setattr(ablation, "parallel_map", serial_map)
+    return evaluated
 
 
-def test_the_table_says_what_gets_worse_and_how_many_lines_that_has(
+def test_the_table_shows_what_gets_worse_and_how_many_lines_that_has(
     little: list[str], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert ablation.run(arguments(tmp_path)) == 0
 
-    told = capsys.readouterr().out
-    assert "| `unit.evaluation.little_judge.is_over` | 3 | 1 lines |  |" in told
+    output = capsys.readouterr().out
+    assert "| `unit.evaluation.little_judge.is_over` | 3 | 1 lines |  |" in output
     assert (
         "without these table rows and conditions either: `unit.evaluation.little_judge.CAUSES['melted']`."
-        in told
+        in output
     )
-    assert "CAUSES['refused']" not in told
-    assert "1 of 5 tested rules can be removed without making any case worse" in told
+    assert "CAUSES['refused']" not in output
+    assert "1 of 5 tested rules can be removed without making any case worse" in output
 
 
 def test_a_repeated_command_resumes_where_it_was_interrupted(
     little: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    in_turn = ablation.parallel_map
+    serial_map = ablation.parallel_map
 
     def interrupted(work: Callable, pieces: Iterator, *, fresh: bool) -> Iterator:
-        for count, it in enumerate(in_turn(work, pieces, fresh=fresh)):
+        for count, it in enumerate(serial_map(work, pieces, fresh=fresh)):
             yield it
             if count == 1:
                 raise KeyboardInterrupt
@@ -227,7 +227,7 @@ def test_a_repeated_command_resumes_where_it_was_interrupted(
     assert ablation.run(arguments(tmp_path)) == 130
     before = little.copy()
     little.clear()
-    monkeypatch.setattr(ablation, "parallel_map", in_turn)
+    monkeypatch.setattr(ablation, "parallel_map", serial_map)
     with (tmp_path / "worth.jsonl").open("ab") as file:
         file.write(b'{"type":"part","of')  # A partial line, as after a power failure.
     assert ablation.run(arguments(tmp_path)) == 0

@@ -25,40 +25,40 @@ FAULTS, CALM = 12, 4
 START_S = 1_800.0
 
 
-def written(folder: Path) -> list[LabeledRecording]:
+def written(directory: Path) -> list[LabeledRecording]:
     """Write two sets of faults in ``b``, and recordings without faults."""
     for name in ("one", "two"):
-        (folder / name / "truth").mkdir(parents=True)
-        for place in range(FAULTS + CALM):
-            key = f"{name}-{place}"
-            write_recording(folder / name / key)
-            is_fault = place < FAULTS
-            told: dict[str, object] = {"fault": is_fault, "kind": "odd" if place % 2 else "even"}
-            told |= {"start": START_S, "service": "b"} if is_fault else {}
-            (folder / name / "truth" / f"{key}.json").write_text(json.dumps(told))
-    return ground_truth.read(folder)
+        (directory / name / "truth").mkdir(parents=True)
+        for index in range(FAULTS + CALM):
+            key = f"{name}-{index}"
+            write_recording(directory / name / key)
+            is_fault = index < FAULTS
+            truth: dict[str, object] = {"fault": is_fault, "kind": "odd" if index % 2 else "even"}
+            truth |= {"start": START_S, "service": "b"} if is_fault else {}
+            (directory / name / "truth" / f"{key}.json").write_text(json.dumps(truth))
+    return ground_truth.read(directory)
 
 
 def lines(
     cases: list[LabeledRecording], first: str, alarm_s: float | None
 ) -> dict[str, ReportedResult]:
     """Return the same result for every fault, and empty results for calm recordings."""
-    said = {}
+    results = {}
     for case in cases:
         ranking = (
             (ReportedSuspect(first, 2.0), ReportedSuspect("c", 1.0)) if case.truth.fault else ()
         )
         alarms = (ReportedAlarm(alarm_s),) if alarm_s is not None and case.truth.fault else ()
-        said[case.recording.id] = ReportedResult(case.recording.id, alarms, ranking)
-    return said
+        results[case.recording.id] = ReportedResult(case.recording.id, alarms, ranking)
+    return results
 
 
 def measured(
-    name: str, purpose: str, said: dict[str, ReportedResult], cases: list[LabeledRecording]
+    name: str, purpose: str, results: dict[str, ReportedResult], cases: list[LabeledRecording]
 ) -> list[PairedComparisonRow]:
     (measure,) = [each for each in ground_truth.MEASURES[purpose] if each.name == name]
     return table(
-        cases, measure, {"own": said}, {"other": lines(cases, "a", START_S - 900.0)}, measure
+        cases, measure, {"own": results}, {"other": lines(cases, "a", START_S - 900.0)}, measure
     )
 
 
@@ -98,15 +98,15 @@ def test_timely_alarms_count_as_hits_and_others_as_errors(
     tmp_path: Path,
 ) -> None:
     cases = written(tmp_path)
-    said = lines(cases, "b", START_S + 200.0)
+    results = lines(cases, "b", START_S + 200.0)
 
-    assert measured("detected", "detection", said, cases)[-1].own == 1.0
-    assert measured("event F1", "detection", said, cases)[-1].own == 1.0
-    false = measured("false alarms per service-day", "detection", said, cases)[-1]
+    assert measured("detected", "detection", results, cases)[-1].own == 1.0
+    assert measured("event F1", "detection", results, cases)[-1].own == 1.0
+    false = measured("false alarms per service-day", "detection", results, cases)[-1]
     assert false.own == 0.0
     assert false.baseline > 5.0
     assert false.low > 0.0
-    assert measured("left quiet", "detection", said, cases)[-1].own == 1.0
+    assert measured("left quiet", "detection", results, cases)[-1].own == 1.0
 
 
 def test_false_alarms_of_a_lone_series_are_counted_at_the_same_recall() -> None:
@@ -122,13 +122,13 @@ def test_false_alarms_of_a_lone_series_are_counted_at_the_same_recall() -> None:
     assert days == pytest.approx((1_000 - 150 - 42) * 300.0 / 86_400)
 
 
-def store(path: Path, said: dict[str, ReportedResult]) -> Path:
+def store(path: Path, results: dict[str, ReportedResult]) -> Path:
     rows = [
         {
             "recording": name,
             "ranking": [{"service": r.service, "score": r.score} for r in s.ranking],
         }
-        for name, s in said.items()
+        for name, s in results.items()
     ]
     path.write_text("".join(json.dumps(row) + "\n" for row in rows))
     return path
@@ -142,11 +142,12 @@ def test_the_command_prints_the_table_and_fails_where_a_gate_does(
     wrong = store(tmp_path / "wrong.jsonl", lines(cases, "a", None))
 
     assert main(["lab", "compare", str(tmp_path), "--own", str(right), "--with", str(wrong)]) == 0
-    told = capsys.readouterr().out
+    output = capsys.readouterr().out
     assert (
-        "| all sets | 24 | 1.00 | 0.00 wrong | +1.00 [+1.00, +1.00] | 0.00 | 1.00 | 0.33 |" in told
+        "| all sets | 24 | 1.00 | 0.00 wrong | +1.00 [+1.00, +1.00] | 0.00 | 1.00 | 0.33 |"
+        in output
     )
-    assert "holds: AC@1: better, all sets" in told
+    assert "holds: AC@1: better, all sets" in output
     assert main(["lab", "compare", str(tmp_path), "--own", str(wrong), "--with", str(right)]) == 1
     assert (
         "DOES NOT HOLD: AC@1: not worse on any set (worse on one, two)" in capsys.readouterr().out
@@ -157,15 +158,17 @@ def test_the_command_scores_lone_series_in_sample_and_left_out(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     scores = {"odd": [0.0] * 50 + [9.0] + [0.0] * 49, "even": [0.0] * 50 + [2.0] + [0.0] * 49}
-    told = []
+    json_lines = []
     for case in written(tmp_path / "sets"):
         path = tmp_path / "sets" / case.set_name / "truth" / f"{case.recording.id}.json"
         rows = [[50, 59]] if case.truth.fault else []
         path.write_text(json.dumps(json.loads(path.read_text()) | {"rows": rows}))
-        said = scores.get(case.kind, [0.0] * 100)
-        told.append(json.dumps({"recording": case.recording.id, "scores": said}) + "\n")
+        case_scores = scores.get(case.kind, [0.0] * 100)
+        json_lines.append(
+            json.dumps({"recording": case.recording.id, "scores": case_scores}) + "\n"
+        )
     own = tmp_path / "own.jsonl"
-    own.write_text("".join(told))
+    own.write_text("".join(json_lines))
 
     sets = str(tmp_path / "sets")
     main(["lab", "compare", sets, "--own", str(own), "--with", str(own), "--for", "detection"])
@@ -178,16 +181,16 @@ def test_the_anomaly_threshold_is_chosen_on_the_other_systems(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     cases = written(tmp_path / "sets")
-    told = []
+    json_lines = []
     for case in cases:
         # In one system only strong anomalies are real. In the other, weak ones are too.
         is_one = case.set_name == "one"
-        signs = [{"t": 900.0, "service": "a", "score": 1.15 if is_one else 0.1}]
+        alarms = [{"t": 900.0, "service": "a", "score": 1.15 if is_one else 0.1}]
         if case.truth.fault:
-            signs.append({"t": START_S + 60.0, "service": "b", "score": 1.3 if is_one else 1.05})
-        told.append(json.dumps({"recording": case.recording.id, "alarms": signs}) + "\n")
+            alarms.append({"t": START_S + 60.0, "service": "b", "score": 1.3 if is_one else 1.05})
+        json_lines.append(json.dumps({"recording": case.recording.id, "alarms": alarms}) + "\n")
     path = tmp_path / "signs.jsonl"
-    path.write_text("".join(told))
+    path.write_text("".join(json_lines))
     never = store(tmp_path / "never.jsonl", lines(cases, "b", None))
     command = ["lab", "compare", str(tmp_path / "sets"), "--own", str(never), "--with", str(never)]
 
@@ -247,8 +250,8 @@ def test_of_one_system_one_half_chooses_and_the_other_judges(tmp_path: Path) -> 
         case.recording.id for case in cases
     }
     (measure, *_) = ground_truth.MEASURES["cause"]
-    said = lines(cases, "b", None)
-    rows = table(cases, measure, {"x": said, "y": said}, {"other": said}, measure)
+    results = lines(cases, "b", None)
+    rows = table(cases, measure, {"x": results, "y": results}, {"other": results}, measure)
     assert rows[0].group == "one, one half"
     assert rows[0].n < FAULTS
 
@@ -257,23 +260,33 @@ def test_confidence_is_fitted_on_the_other_systems(tmp_path: Path) -> None:
     cases = written(tmp_path)
     # Always confident, but right on only one system.
     right, wrong = lines(cases, "b", None), lines(cases, "a", None)
-    said = {
+    results = {
         name: replace((right if name.startswith("one") else wrong)[name], confidence=0.9)
         for name in right
     }
 
-    rows, fit = calibration(cases, said)
+    rows, fit = calibration(cases, results)
 
     one, two = rows
-    assert (one.system, one.said, one.said_right, one.fitted) == ("one", FAULTS, FAULTS, 0)
-    assert (two.system, two.said, two.said_right, two.fitted) == ("two", FAULTS, 0, FAULTS)
+    assert (one.system, one.confident, one.confident_right, one.fitted) == (
+        "one",
+        FAULTS,
+        FAULTS,
+        0,
+    )
+    assert (two.system, two.confident, two.confident_right, two.fitted) == (
+        "two",
+        FAULTS,
+        0,
+        FAULTS,
+    )
     assert fit.of(0.9) == pytest.approx(0.5, abs=0.02)
 
 
 def test_a_fit_learns_what_confidence_is_worth() -> None:
-    told = [(0.9, 1.0)] * 50 + [(0.9, 0.0)] * 50 + [(0.6, 1.0)] * 20 + [(0.6, 0.0)] * 80
+    samples = [(0.9, 1.0)] * 50 + [(0.9, 0.0)] * 50 + [(0.6, 1.0)] * 20 + [(0.6, 0.0)] * 80
 
-    fit = fit_platt_scaling(told)
+    fit = fit_platt_scaling(samples)
 
     assert fit.of(0.9) == pytest.approx(0.5, abs=0.02)
     assert fit.of(0.6) == pytest.approx(0.2, abs=0.02)

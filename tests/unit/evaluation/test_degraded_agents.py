@@ -16,7 +16,7 @@ from tests.recordings import log, span, write_recording
 CAUSES = [("store", "failing"), ("search", "hot")]
 
 
-def recorded(folder: Path, service: str, kind: str) -> TelemetryRecording:
+def recorded(directory: Path, service: str, kind: str) -> TelemetryRecording:
     """Write a recording of the small simulated system with one fault."""
     samples, logs, spans = [], [], []
     for record in records(ServiceFailure(service, kind), seed=5):
@@ -41,7 +41,7 @@ def recorded(folder: Path, service: str, kind: str) -> TelemetryRecording:
     logs.sort(key=lambda each: float(each["t"]))
     return read(
         write_recording(
-            folder / f"{service}-{kind}",
+            directory / f"{service}-{kind}",
             samples,
             logs,
             spans,
@@ -62,7 +62,9 @@ def slow_pay(tmp_path_factory: pytest.TempPathFactory) -> TelemetryRecording:
 def test_the_cause_ranks_first_whatever_the_byzantine_agent_reports(
     tmp_path: Path, service: str, kind: str
 ) -> None:
-    line = play(recorded(tmp_path, service, kind), METHODS["merged-byzantine"], told_s=ONSET_S)
+    line = play(
+        recorded(tmp_path, service, kind), METHODS["merged-byzantine"], fault_start_s=ONSET_S
+    )
 
     assert line.ranking[0]["service"] == service
     assert line.diagnose_cpu_ms is not None
@@ -70,7 +72,7 @@ def test_the_cause_ranks_first_whatever_the_byzantine_agent_reports(
 
 @pytest.mark.parametrize("name", METHODS)
 def test_every_method_answers_in_the_same_form(slow_pay: TelemetryRecording, name: str) -> None:
-    line = play(slow_pay, METHODS[name], told_s=ONSET_S)
+    line = play(slow_pay, METHODS[name], fault_start_s=ONSET_S)
 
     assert {entry["service"] for entry in line.ranking} <= set(SERVICES)
     assert line.ranking == sorted(line.ranking, key=lambda entry: -float(entry["score"]))

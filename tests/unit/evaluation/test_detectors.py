@@ -43,11 +43,11 @@ def test_a_lone_signal_has_one_score_a_sample_and_an_alarm_at_its_jump(
 ) -> None:
     watch = kind(recording(("only",)))
 
-    said = play(watch, lone(400))
+    alerts = play(watch, lone(400))
 
     assert len(watch.scores) == 400
-    assert isinstance(said[-1], ReplayAlarm)
-    assert said[-1].at_s == STEP_S * 399
+    assert isinstance(alerts[-1], ReplayAlarm)
+    assert alerts[-1].at_s == STEP_S * 399
     assert max(watch.scores) == watch.scores[-1]
 
 
@@ -80,17 +80,17 @@ def many(broken_from: int) -> list[list[MetricPoint]]:
 def test_a_broken_service_opens_one_incident(kind: type[OwnDetector] | type[EwmaZ]) -> None:
     watch = kind(recording(tuple(f"s{n}" for n in range(5))))
 
-    said = play(watch, many(broken_from=50))
+    alerts = play(watch, many(broken_from=50))
 
-    assert [type(word) for word in said] == [ReplayAlarm]
-    assert isinstance(said[0], ReplayAlarm)
-    assert said[0].service == "s2"
-    assert 50 * STEP_S <= said[0].at_s <= 55 * STEP_S
+    assert [type(word) for word in alerts] == [ReplayAlarm]
+    assert isinstance(alerts[0], ReplayAlarm)
+    assert alerts[0].service == "s2"
+    assert 50 * STEP_S <= alerts[0].at_s <= 55 * STEP_S
 
 
 def late_spans(watch: AnyWatch) -> list[ReplayAlarm | ReplayForecast]:
     rng = random.Random(3)
-    said: list[ReplayAlarm | ReplayForecast] = []
+    alerts: list[ReplayAlarm | ReplayForecast] = []
     for second in range(600):
         slow = 40.0 if second >= 450 else 1.0
         spans = [
@@ -102,15 +102,15 @@ def late_spans(watch: AnyWatch) -> list[ReplayAlarm | ReplayForecast]:
                 ("b", slow * rng.lognormvariate(3, 0.2)),
             )
         ]
-        said += watch.advance(float(second), spans)
-    return said
+        alerts += watch.advance(float(second), spans)
+    return alerts
 
 
 def test_late_spans_open_an_incident_without_any_metric() -> None:
-    said = late_spans(OwnDetector(recording(("a", "b"))))
+    alerts = late_spans(OwnDetector(recording(("a", "b"))))
 
-    assert [word.service for word in said] == ["b"]
-    assert said[0].at_s > 450
+    assert [word.service for word in alerts] == ["b"]
+    assert alerts[0].at_s > 450
 
 
 def test_anomaly_threshold_1_matches_the_detector_and_others_open_sooner_or_later() -> None:
@@ -120,12 +120,12 @@ def test_anomaly_threshold_1_matches_the_detector_and_others_open_sooner_or_late
     }
     for name, (seen, played) in systems.items():
         opened_by_watch = [(word.at_s, word.service) for word in played(OwnDetector(seen))]
-        signs = [word for word in played(AnomalyReporter(seen)) if isinstance(word, ReplayAlarm)]
-        said = ReportedResult(
-            seen.id, tuple(ReportedAlarm(s.at_s, s.service, s.score) for s in signs)
+        alarms = [word for word in played(AnomalyReporter(seen)) if isinstance(word, ReplayAlarm)]
+        result = ReportedResult(
+            seen.id, tuple(ReportedAlarm(s.at_s, s.service, s.score) for s in alarms)
         )
         variants = results_by_threshold(
-            [LabeledRecording("set", seen, GroundTruth(fault=True))], {seen.id: said}
+            [LabeledRecording("set", seen, GroundTruth(fault=True))], {seen.id: result}
         )
         found = {
             strength: [(alarm.t, alarm.service) for alarm in lines[seen.id].alarms]
@@ -152,7 +152,7 @@ def test_a_leak_is_forecast_and_a_wave_below_its_limit_is_not(
         for i in range(258)
     ]
 
-    said = [word for word in play(watch, rows) if isinstance(word, ReplayForecast)]
+    forecasts = [word for word in play(watch, rows) if isinstance(word, ReplayForecast)]
 
-    assert {word.metric for word in said} == {"leak"}
-    assert said[-1].at_s + said[-1].eta_s == pytest.approx(260 * STEP_S, rel=0.03)
+    assert {word.metric for word in forecasts} == {"leak"}
+    assert forecasts[-1].at_s + forecasts[-1].eta_s == pytest.approx(260 * STEP_S, rel=0.03)

@@ -2,13 +2,13 @@
 
 from pathlib import Path
 
-from engine.observe.fleet.manifest import EXTERNAL_CALLER, Objective
+from engine.observe.fleet.manifest import EXTERNAL_CALLER, Slo
 from engine.observe.telemetry.recording import TelemetryRecording
 from engine.observe.telemetry.records import TraceSpan
 from lab.evaluation.method_types import ReplayAlarm, ReplayForecast
 from lab.evaluation.own_detector import BURNING, MAX_ENTRY_SERVICES, ErrorBudgetTracker, OwnDetector
 
-PROMISE = Objective(EXTERNAL_CALLER, 990, 1_000, 5_000)
+SLO = Slo(EXTERNAL_CALLER, 990, 1_000, 5_000)
 BEGIN_S = 1_700_000_040.0
 HOUR_S = 3_600
 
@@ -21,40 +21,40 @@ def request(at_s: float, *, bad: bool, service: str = "front", parent: str = "")
 
 
 def minutes(
-    promises: ErrorBudgetTracker, first: int, last: int, *, bad: bool, parent: str = ""
+    tracker: ErrorBudgetTracker, first: int, last: int, *, bad: bool, parent: str = ""
 ) -> None:
     for minute in range(first, last):
         for second in range(0, 60, 5):
-            promises.add(request(BEGIN_S + 60 * minute + second, bad=bad, parent=parent))
+            tracker.add(request(BEGIN_S + 60 * minute + second, bad=bad, parent=parent))
 
 
 def test_slow_requests_burn_the_budget_and_fine_ones_do_not() -> None:
-    promises = ErrorBudgetTracker(PROMISE)
-    minutes(promises, 0, 60, bad=False)
-    assert promises.paging() == []
+    tracker = ErrorBudgetTracker(SLO)
+    minutes(tracker, 0, 60, bad=False)
+    assert tracker.paging() == []
 
-    minutes(promises, 60, 75, bad=True)
-    ((service, burn),) = promises.paging()
+    minutes(tracker, 60, 75, bad=True)
+    ((service, burn),) = tracker.paging()
     assert service == "front"
     assert burn > 14.4
 
 
 def test_only_what_comes_from_outside_is_a_request_of_a_user() -> None:
-    promises = ErrorBudgetTracker(PROMISE)
-    minutes(promises, 0, 75, bad=True, parent="other")
+    tracker = ErrorBudgetTracker(SLO)
+    minutes(tracker, 0, 75, bad=True, parent="other")
 
-    assert promises.paging() == []
+    assert tracker.paging() == []
 
 
 def test_services_beyond_the_limit_are_counted() -> None:
-    promises = ErrorBudgetTracker(PROMISE)
-    for place in range(MAX_ENTRY_SERVICES + 3):
-        promises.add(request(BEGIN_S, bad=False, service=f"service-{place}"))
+    tracker = ErrorBudgetTracker(SLO)
+    for index in range(MAX_ENTRY_SERVICES + 3):
+        tracker.add(request(BEGIN_S, bad=False, service=f"service-{index}"))
 
-    assert promises.dropped == 3
+    assert tracker.dropped == 3
 
 
-def alarms(objective: Objective | None) -> list[ReplayAlarm]:
+def alarms(slo: Slo | None) -> list[ReplayAlarm]:
     """Return the alarms for two services, one of which always had every fourth request slow."""
     recording = TelemetryRecording(
         Path(),
@@ -67,18 +67,18 @@ def alarms(objective: Objective | None) -> list[ReplayAlarm]:
         None,
         (),
         (),
-        objective,
+        slo,
     )
     watch = OwnDetector(recording)
-    said: list[ReplayAlarm | ReplayForecast] = []
-    for place in range(2 * HOUR_S // 5):
-        at_s = BEGIN_S + 5 * place
-        said += watch.advance(at_s, [request(at_s, bad=place % 4 == 0)])
-    return [alarm for alarm in said if isinstance(alarm, ReplayAlarm)]
+    alerts: list[ReplayAlarm | ReplayForecast] = []
+    for index in range(2 * HOUR_S // 5):
+        at_s = BEGIN_S + 5 * index
+        alerts += watch.advance(at_s, [request(at_s, bad=index % 4 == 0)])
+    return [alarm for alarm in alerts if isinstance(alarm, ReplayAlarm)]
 
 
 def test_constant_slowness_pages_with_an_slo_and_is_the_baseline_without_one() -> None:
     assert alarms(None) == []
 
-    found = alarms(PROMISE)
+    found = alarms(SLO)
     assert {(alarm.service, alarm.metric) for alarm in found} == {("front", BURNING)}

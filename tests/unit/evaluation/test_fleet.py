@@ -31,9 +31,9 @@ from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 class Lived:
     """A period of telemetry that was evaluated live and buffered."""
 
-    def __init__(self, folder: Path, harm: str) -> None:
+    def __init__(self, directory: Path, harm: str) -> None:
         stream, window = SimulatedShop(seed=5), SlidingWindow(SHOP)
-        tape = TelemetryBuffer(folder / "tape.sqlite")
+        telemetry_buffer = TelemetryBuffer(directory / "tape.sqlite")
         self.alarm_ms: int | None = None
         self.suspect = ""
         for second in range(58):
@@ -42,17 +42,17 @@ class Lived:
             stream.live(1)
             for seen in stream.observe():
                 window.add(seen)
-                tape.see(seen)
+                telemetry_buffer.see(seen)
             stream.logged.clear()
             seen_now = anomalies(window, SHOP, stream.now_ms)
             if self.alarm_ms is None and incident_subject(seen_now, SHOP) is not None:
                 self.alarm_ms = stream.now_ms
         self.suspect = rank(window, SHOP, stream.now_ms).hypotheses[0].service
-        tape.close()
-        path = folder / "tape.sqlite"
-        self.folder = export_recording(
-            path, SHOP, *buffer_time_range(path), folder=folder / "r"
-        ).folder
+        telemetry_buffer.close()
+        path = directory / "tape.sqlite"
+        self.directory = export_recording(
+            path, SHOP, *buffer_time_range(path), directory=directory / "r"
+        ).directory
 
 
 def _begin(stream: SimulatedShop, harm: str) -> None:
@@ -70,7 +70,7 @@ def test_a_replay_alarms_when_the_agents_did_and_blames_whom_they_blamed(
 ) -> None:
     lived = Lived(tmp_path, harm)
 
-    line = replay.play(recording.read(lived.folder), OWN)
+    line = replay.play(recording.read(lived.directory), OWN)
 
     assert lived.alarm_ms is not None
     (alarm,) = line.alarms
@@ -83,18 +83,20 @@ def test_a_replay_alarms_when_the_agents_did_and_blames_whom_they_blamed(
 
 
 def test_a_quiet_recording_of_the_shop_is_left_quiet(tmp_path: Path) -> None:
-    stream, tape = SimulatedShop(seed=6), TelemetryBuffer(tmp_path / "tape.sqlite")
+    stream, telemetry_buffer = SimulatedShop(seed=6), TelemetryBuffer(tmp_path / "tape.sqlite")
     for _ in range(90):
         stream.live(1)
         for seen in stream.observe():
-            tape.see(seen)
+            telemetry_buffer.see(seen)
         stream.logged.clear()
-    tape.close()
+    telemetry_buffer.close()
     path = tmp_path / "tape.sqlite"
 
     line = replay.play(
         recording.read(
-            export_recording(path, SHOP, *buffer_time_range(path), folder=tmp_path / "r").folder
+            export_recording(
+                path, SHOP, *buffer_time_range(path), directory=tmp_path / "r"
+            ).directory
         ),
         OWN,
     )
@@ -106,7 +108,7 @@ def test_late_call_reports_open_no_second_incident_after_the_first_ends(
     tmp_path: Path,
 ) -> None:
     """A service is down for three seconds, and its callers report that after it is back."""
-    stream, tape = SimulatedShop(seed=1), TelemetryBuffer(tmp_path / "tape.sqlite")
+    stream, telemetry_buffer = SimulatedShop(seed=1), TelemetryBuffer(tmp_path / "tape.sqlite")
     late: deque[list[LinkObservation]] = deque()
     for second in range(100):
         if second == 60:
@@ -118,17 +120,19 @@ def test_late_call_reports_open_no_second_incident_after_the_first_ends(
         late.append([it for it in seen if isinstance(it, LinkObservation)])
         for it in seen:
             if not isinstance(it, LinkObservation):
-                tape.see(it)
+                telemetry_buffer.see(it)
         if len(late) > 8:
             for it in late.popleft():
-                tape.see(replace(it, at_ms=stream.now_ms, lag_ms=8_000))
+                telemetry_buffer.see(replace(it, at_ms=stream.now_ms, lag_ms=8_000))
         stream.logged.clear()
-    tape.close()
+    telemetry_buffer.close()
     path = tmp_path / "tape.sqlite"
 
     line = replay.play(
         recording.read(
-            export_recording(path, SHOP, *buffer_time_range(path), folder=tmp_path / "r").folder
+            export_recording(
+                path, SHOP, *buffer_time_range(path), directory=tmp_path / "r"
+            ).directory
         ),
         OWN,
     )
@@ -146,14 +150,14 @@ def test_replayed_observations_match_the_original_ones() -> None:
     # A moment is known to be complete only when the next one begins.
     records = [record for each in (*seen, *stream.observe()) for record in records_of(each)]
 
-    told = [each for record in records for each in converter.take(record)]
+    observations = [each for record in records for each in converter.take(record)]
 
     links = [each for each in seen if isinstance(each, LinkObservation)]
-    assert [each for each in told if isinstance(each, LinkObservation)] == links
-    assert [e for e in told if isinstance(e, HealthObservation)][:6] == [
+    assert [each for each in observations if isinstance(each, LinkObservation)] == links
+    assert [e for e in observations if isinstance(e, HealthObservation)][:6] == [
         e for e in seen if isinstance(e, HealthObservation)
     ]
-    (status,) = [each for each in told if isinstance(each, StatusObservation)]
+    (status,) = [each for each in observations if isinstance(each, StatusObservation)]
     assert all(service.alive for service in status.status.services)
     assert {use.kind for service in status.status.services for use in service.uses} == {"files"}
 

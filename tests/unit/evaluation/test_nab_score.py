@@ -48,13 +48,13 @@ def test_rows_of_the_probation_neither_earn_nor_cost() -> None:
 
 
 def test_a_kind_is_judged_by_the_threshold_of_the_others() -> None:
-    loud, low = series((500, 9.0), (300, 2.0)), series((500, 2.0))
-    found = compute_nab_score([{"loud": [loud], "low": [low]}], STANDARD)
+    high, low = series((500, 9.0), (300, 2.0)), series((500, 2.0))
+    found = compute_nab_score([{"loud": [high], "low": [low]}], STANDARD)
 
     # The threshold of "loud" misses the window of "low", and that of "low" allows a false alarm.
     assert found.in_sample == pytest.approx(100.0 - 25.0 * STANDARD.false_alarm)
     assert found.left_out == pytest.approx(50.0 - 25.0 * STANDARD.false_alarm)
-    assert compute_nab_score([{"loud": [loud]}], STANDARD).left_out is None
+    assert compute_nab_score([{"loud": [high]}], STANDARD).left_out is None
 
 
 def test_the_variant_is_chosen_on_the_other_kinds_too() -> None:

@@ -15,11 +15,11 @@ RECORDINGS = Path(__file__).resolve().parents[3] / "../shared/recordings"
 pytestmark = pytest.mark.skipif(
     not RECORDINGS.is_dir(), reason="the folder ../shared/recordings is not here: not measured"
 )
-LEAST_RIGHT = 0.65
-LEAST_CHANGES_RIGHT = 0.6
-MOST_DECOYS = 1
-LEAST_NOTICED = 0.6
-MOST_FALSE = 6
+MIN_CORRECT = 0.65
+MIN_CHANGES_CORRECT = 0.6
+MAX_DECOYS = 1
+MIN_DETECTED = 0.6
+MAX_FALSE_ALARMS = 6
 """Maximum false alarms in 36 recordings, which include earlier unlabelled problems."""
 
 
@@ -30,8 +30,8 @@ def played(name: str, method: str) -> Iterator[tuple[dict[str, Any], EvaluationR
         if not truth["fault"]:
             continue
         recording = read(RECORDINGS / name / path.stem)
-        told_s = None if recording.page else truth["start"]
-        yield truth, play(recording, METHODS[method], told_s)
+        reported_s = None if recording.page else truth["start"]
+        yield truth, play(recording, METHODS[method], reported_s)
 
 
 def right(name: str, method: str) -> float:
@@ -46,7 +46,7 @@ def right(name: str, method: str) -> float:
 def test_metrics_alone_find_the_cause_more_often_than_the_best_baseline() -> None:
     own = right("nezha-ob", "own")
 
-    assert own >= LEAST_RIGHT
+    assert own >= MIN_CORRECT
     assert own > right("nezha-ob", "robust-floor")
 
 
@@ -56,12 +56,14 @@ def test_the_change_to_blame_is_found_and_decoys_are_left_alone() -> None:
         for truth, line in played("rootcausebench", "own")
     ]
 
-    assert sum(said == true for said, true, _ in answers) >= LEAST_CHANGES_RIGHT * len(answers)
-    assert sum(said in decoys for said, _, decoys in answers) <= MOST_DECOYS
+    assert sum(predicted == true for predicted, true, _ in answers) >= MIN_CHANGES_CORRECT * len(
+        answers
+    )
+    assert sum(predicted in decoys for predicted, _, decoys in answers) <= MAX_DECOYS
 
 
 def test_from_metrics_alone_faults_are_noticed_and_quiet_is_left_quiet() -> None:
-    noticed, faults, false, loud = 0, 0, 0, 0
+    noticed, faults, false, false_alarms_without_fault = 0, 0, 0, 0
     for path in sorted((RECORDINGS / "nezha-ob" / "truth").glob("*.json")):
         truth = json.loads(path.read_text())
         line = play(read(RECORDINGS / "nezha-ob" / path.stem), METHODS["own"])
@@ -70,8 +72,8 @@ def test_from_metrics_alone_faults_are_noticed_and_quiet_is_left_quiet() -> None
         faults += truth["fault"]
         noticed += any(begin_s <= t <= begin_s + 300.0 for t in at_s)
         false += any(t < begin_s for t in at_s)
-        loud += bool(at_s) and not truth["fault"]
+        false_alarms_without_fault += bool(at_s) and not truth["fault"]
 
-    assert noticed >= LEAST_NOTICED * faults
-    assert false <= MOST_FALSE
-    assert loud <= 1
+    assert noticed >= MIN_DETECTED * faults
+    assert false <= MAX_FALSE_ALARMS
+    assert false_alarms_without_fault <= 1

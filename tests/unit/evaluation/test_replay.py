@@ -75,7 +75,7 @@ def test_a_page_or_a_given_onset_replaces_the_alarm(tmp_path: Path) -> None:
     recording = read(write_recording(tmp_path / "r", SAMPLES, alert=alert))
 
     assert play(recording, method(Witness(900.0))).confidence == 300
-    assert play(recording, method(Witness(900.0)), told_s=240).confidence == 240
+    assert play(recording, method(Witness(900.0)), fault_start_s=240).confidence == 240
 
 
 def test_an_incident_late_in_a_recording_is_diagnosed_at_its_end(tmp_path: Path) -> None:

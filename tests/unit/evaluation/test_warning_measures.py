@@ -23,8 +23,10 @@ def figures(
 ) -> dict[str, tuple[float, float]]:
     """Return each measure's result for one recording."""
     seen = TelemetryRecording(Path(), "r", STEP_S, 0.0, END_S, ("db", "api"), (), None, (), LIMITS)
-    said = ReportedResult("r", warnings=tuple(ReportedWarning(*warning) for warning in warnings))
-    parts = {each.name: each.part(LabeledRecording("set", seen, truth), said) for each in MEASURES}
+    result = ReportedResult("r", warnings=tuple(ReportedWarning(*warning) for warning in warnings))
+    parts = {
+        each.name: each.part(LabeledRecording("set", seen, truth), result) for each in MEASURES
+    }
     return {name: (part.above, part.below) for name, part in parts.items() if part is not None}
 
 

@@ -89,6 +89,8 @@ def test_the_server_of_a_fleet_is_accepted(tmp_path: Path) -> None:
         ("container=reference-fleet", "overlay", "machine"),
     ],
 )
-def test_any_other_place_is_refused(tmp_path: Path, environ: str, root: str, network: str) -> None:
+def test_any_other_location_is_refused(
+    tmp_path: Path, environ: str, root: str, network: str
+) -> None:
     with pytest.raises(NotInFleet):
         require_fleet(fake_proc(tmp_path, environ, root, network))

@@ -31,7 +31,7 @@ def test_a_released_prevention_result_is_readable(tmp_path):
 
 def test_the_fault_that_a_released_soak_test_left_is_still_undone(tmp_path):
     (tmp_path / "day.v2-1f.json").write_text('{"results":{},"standing":"rm dump"}')
-    assert SoakProgressFile(tmp_path / "day.v2-1f.json").sofar.standing == "rm dump"
+    assert SoakProgressFile(tmp_path / "day.v2-1f.json").sofar.pending_undo == "rm dump"
 
 
 def test_a_table_is_aligned_or_markdown():

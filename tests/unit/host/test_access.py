@@ -27,11 +27,11 @@ USERS = (User(4_001, 4_001), User(4_002, 4_100), User(4_003, 4_003, (4_100,)), U
 def files(tmp_path):
     tmp_path.chmod(0o755)
     for mode in (0o700, 0o750, 0o711):
-        (folder := tmp_path / f"{mode:o}").mkdir()
-        os.chown(folder, 4_001, 4_100)
-        folder.chmod(mode)
+        (directory := tmp_path / f"{mode:o}").mkdir()
+        os.chown(directory, 4_001, 4_100)
+        directory.chmod(mode)
         for bits in (0o600, 0o064, 0o755):
-            (file := folder / f"{bits:o}").touch()
+            (file := directory / f"{bits:o}").touch()
             os.chown(file, 4_001, 4_100)
             file.chmod(bits)
     if setfacl := installed("setfacl"):
@@ -87,14 +87,14 @@ def test_a_connection_is_tested_with_the_users_rights(public, monkeypatch, has_t
     def errors(**address):
         return [HOST.test_socket(Endpoint(**address), 30, it) for it in USERS[:3]]
 
-    (folder := public / "run").mkdir()
-    path = folder / "app.sock"
+    (directory := public / "run").mkdir()
+    path = directory / "app.sock"
     assert errors(path=str(path)) == [errno.ENOENT] * 3
     with socket.create_server(str(path), family=socket.AF_UNIX):
         os.chown(path, 0, 4_100)
         path.chmod(0o660)
         assert errors(path=str(path)) == [errno.EACCES, 0, 0]
-        folder.chmod(0o700)
+        directory.chmod(0o700)
         assert errors(path=str(path)) == [errno.EACCES] * 3
     with socket.create_server(("127.0.0.1", 0)) as server:
         port = server.getsockname()[1]

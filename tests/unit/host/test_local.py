@@ -23,7 +23,7 @@ def test_a_program_that_is_not_declared_does_not_run(tmp_path):
     )
 
 
-def test_a_socket_test_tells_an_open_port_from_a_closed_one():
+def test_a_socket_test_distinguishes_an_open_port_from_a_closed_one():
     with socket.create_server(("127.0.0.1", 0)) as server:
         endpoint = Endpoint(host="127.0.0.1", port=server.getsockname()[1])
         assert HOST.test_socket(endpoint, 30) == 0

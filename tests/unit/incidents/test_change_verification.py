@@ -83,7 +83,7 @@ def test_the_undo_of_a_deployment_is_not_taken_for_the_deployment() -> None:
     assert (found.verdict, found.changes, is_final) == (UNHEALTHY, (bad,), True)
 
 
-def test_a_file_that_was_edited_earlier_is_judged_anew_once_it_is_loaded() -> None:
+def test_a_file_that_was_edited_earlier_is_judged_again_once_it_is_loaded() -> None:
     edited = ShownChange(
         id="ab",
         service="web",

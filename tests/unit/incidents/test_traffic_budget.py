@@ -22,7 +22,7 @@ from tests.cluster_harness import MANIFEST
 def test_the_budget_burns_if_many_requests_of_users_fail(
     requests: float, failed: float, is_entry: bool, is_burning: bool
 ) -> None:
-    history = ProbeHistory(replace(MANIFEST.objective, availability_permille=999))
+    history = ProbeHistory(replace(MANIFEST.slo, availability_permille=999))
     counts = RequestCounts()
     for minute in range(1, 61):
         totals = RequestTotals(

@@ -39,11 +39,11 @@ def model(server: BedrockServer, name: str = HAIKU, **more: bool) -> ConverseMod
     ],
 )
 def test_the_default_models_can_be_called_from_the_region(region: str, geography: str) -> None:
-    asked = LlmConfig(bedrock=True).on_bedrock(region)
+    model_ids = LlmConfig(bedrock=True).on_bedrock(region)
 
-    assert {it.partition(".")[0] for it in asked} == {geography}
-    assert all(price_of(it, {}, is_here=False) for it in asked)
-    assert LlmConfig(bedrock=True, model="a", strong="b").on_bedrock(region) == ("a", "b")
+    assert {it.partition(".")[0] for it in model_ids} == {geography}
+    assert all(price_of(it, {}, is_here=False) for it in model_ids)
+    assert LlmConfig(bedrock=True, model="a", fallback_model="b").on_bedrock(region) == ("a", "b")
 
 
 async def test_the_region_is_that_of_the_environment(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -67,7 +67,7 @@ async def test_what_a_model_does_not_take_is_left_out(server: BedrockServer) -> 
     assert (await nova.write(PROMPT)).text == "well"
     assert (await nova.write(PROMPT)).text == "well"
 
-    assert len(server.asked) == 4
+    assert len(server.requests) == 4
 
 
 @pytest.mark.parametrize(

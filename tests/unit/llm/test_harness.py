@@ -81,9 +81,11 @@ class Site:
         return config, HarnessRouting(config).applied_to(chat_offers(priced))
 
     async def run(
-        self, cheap: Model, strong: Model | None = None, **settings: Any
+        self, cheap: Model, fallback_model: Model | None = None, **settings: Any
     ) -> Investigation:
-        self.server.models = {"cheap": cheap} | ({"strong": strong} if strong else {})
+        self.server.models = {"cheap": cheap} | (
+            {"strong": fallback_model} if fallback_model else {}
+        )
         config, offers = await self.offers(**settings)
 
         async def available() -> tuple[dict[ModelTier, ChatOffer], str]:
@@ -138,7 +140,7 @@ async def test_the_guardrail_of_the_settings_is_charged_once(site: Site) -> None
 
 
 async def test_nothing_is_sent_when_the_budget_is_spent(site: Site) -> None:
-    done = await site.run(script(OVERVIEW, report()), most=LlmBudget(incident=0.001))
+    done = await site.run(script(OVERVIEW, report()), budget=LlmBudget(incident=0.001))
 
     assert done.status is InvestigationStatus.FAILED
     assert not site.server.invocations
@@ -266,17 +268,17 @@ async def test_a_stream_that_breaks_off_fails_and_is_charged(site: Site) -> None
 
 
 @pytest.mark.parametrize(
-    ("value", "said"),
+    ("value", "expected"),
     [
         (None, "no harness has been created yet"),
         ("something else", "does not describe a harness"),
         (json.dumps({"arn": ARN[:-1] + "0", "guardrail": GUARDRAIL}), "there is no such harness"),
     ],
 )
-async def test_a_missing_harness_is_reported(site: Site, value: str | None, said: str) -> None:
+async def test_a_missing_harness_is_reported(site: Site, value: str | None, expected: str) -> None:
     site.server.parameters = {} if value is None else {PARAMETER: value}
 
-    assert said in (await site.run(script(OVERVIEW))).why
+    assert expected in (await site.run(script(OVERVIEW))).why
 
 
 async def test_a_harness_that_hangs_times_out(site: Site) -> None:
@@ -311,20 +313,20 @@ async def test_only_bedrock_models_run_in_the_harness_and_only_if_one_is_set(sit
     _, mixed = await site.offers(url="http://127.0.0.1:1/v1")
     _, plain = await site.offers(harness="")
 
-    assert [it for it in mixed if isinstance(mixed[it].model, HarnessModel)] == [ModelTier.STRONG]
+    assert [it for it in mixed if isinstance(mixed[it].model, HarnessModel)] == [ModelTier.FALLBACK]
     assert not any(isinstance(it.model, HarnessModel) for it in plain.values())
 
 
 @pytest.mark.parametrize(
-    ("settings", "said"),
+    ("settings", "expected"),
     [
         ({"url": "http://127.0.0.1:1/v1", "harness": PARAMETER}, "needs bedrock = true"),
         ({"bedrock": True, "harness": "investigator"}, "must be the ARN"),
         ({"bedrock": True, "harness": ARN}, "needs guardrail"),
     ],
 )
-def test_an_invalid_harness_setting_is_rejected(settings: dict[str, Any], said: str) -> None:
-    with pytest.raises(ValueError, match=said):
+def test_an_invalid_harness_setting_is_rejected(settings: dict[str, Any], expected: str) -> None:
+    with pytest.raises(ValueError, match=expected):
         LlmConfig(**settings)
 
 

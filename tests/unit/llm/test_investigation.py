@@ -162,17 +162,19 @@ class Site:
     async def run(
         self,
         cheap: Model,
-        strong: Model | None = None,
+        fallback_model: Model | None = None,
         *,
         question: str = "",
         send_logs: bool = True,
         budget: LlmBudget | None = None,
         **limits: Any,
     ) -> Investigation:
-        self.server.models = {"cheap": cheap} | ({"strong": strong} if strong else {})
+        self.server.models = {"cheap": cheap} | (
+            {"strong": fallback_model} if fallback_model else {}
+        )
         router = self.router(
             send_logs=send_logs,
-            most=budget or LlmBudget(),
+            budget=budget or LlmBudget(),
             investigation=InvestigationConfig(**limits),
         )
 
@@ -216,11 +218,11 @@ async def test_the_cheap_model_reports_with_checked_evidence_and_is_charged(site
     assert [it.result_id for it in done.steps if it.call] == ["overview-1", "logs-2"]
     assert not site.sent("strong")
     (usage,) = site.costs.lines(0)
-    assert (usage.task, usage.asked, usage.accepted) == ("investigate", 1, 1)
-    assert usage.cost_usd == usage.strong_usd == done.cost_usd > 0
+    assert (usage.task, usage.requests, usage.accepted) == ("investigate", 1, 1)
+    assert usage.cost_usd == usage.fallback_usd == done.cost_usd > 0
 
 
-async def test_a_looping_model_is_stopped_and_the_strong_one_uses_its_results(site: Site) -> None:
+async def test_a_looping_model_is_stopped_and_the_fallback_uses_its_results(site: Site) -> None:
     done = await site.run(script(OVERVIEW), script(Call("metrics"), report()))
 
     assert (done.status, done.model) == (InvestigationStatus.FINISHED, "strong")
@@ -230,7 +232,7 @@ async def test_a_looping_model_is_stopped_and_the_strong_one_uses_its_results(si
 
 @pytest.mark.parametrize("confidence", ["low", "none"])
 @only_openai
-async def test_an_unsure_report_goes_to_the_strong_model_and_is_kept_if_that_fails(
+async def test_an_unsure_report_goes_to_the_fallback_model_and_is_kept_if_that_fails(
     site: Site, confidence: str
 ) -> None:
     done = await site.run(script(OVERVIEW, report(confidence=confidence)), script("Hm."))
@@ -633,14 +635,14 @@ async def test_the_url_can_select_the_responses_api(site: Site, limit: int, text
 
 
 @pytest.mark.parametrize(
-    ("settings", "said"),
+    ("settings", "expected"),
     [
         ({"bedrock": True, "extra_body": {"temperature": 0}}, "needs url"),
         ({"url": "http://127.0.0.1:1/v1", "extra_body": {"n": 9}}, "cannot set n"),
     ],
 )
-def test_invalid_extra_fields_are_rejected(settings: dict[str, Any], said: str) -> None:
-    with pytest.raises(ValueError, match=said):
+def test_invalid_extra_fields_are_rejected(settings: dict[str, Any], expected: str) -> None:
+    with pytest.raises(ValueError, match=expected):
         LlmConfig(**settings)
 
 

@@ -25,12 +25,12 @@ def test_cost_is_reported_by_task(
     assert "no LLM has been used yet" in capsys.readouterr().out
     now_ms = SystemClock().unix_ms()
     with closing(LlmCostStore(cost_store_path(paths))) as accounts:
-        for asked, tier, verdict, cost in (
+        for request_id, tier, verdict, cost in (
             ("1", "cheap", "accepted", CENT),
             ("2", "cheap", "refused", CENT),
             ("2", "strong", "accepted", 10 * CENT),
         ):
-            call = LlmCall(asked, "", "answer", tier, f"{tier}-1", 20 * CENT)
+            call = LlmCall(request_id, "", "answer", tier, f"{tier}-1", 20 * CENT)
             number = accounts.reserve(call, LlmBudget(), now_ms)
             assert isinstance(number, int)
             why = "" if verdict == "accepted" else "the answer has 9 sentences"
@@ -38,12 +38,12 @@ def test_cost_is_reported_by_task(
 
     assert main.main(["admin", "llm-usage", "--data-dir", str(paths.root)]) == 0
 
-    said = capsys.readouterr().out
-    assert "spent $0.1200 today" in said
-    assert "cheap-1,strong-1 2 2 unknown 0.1200 unknown 0.2000" in " ".join(said.split())
-    assert "saved" not in said
-    assert "0 answers were rated, and 10 " in said
-    assert "rejected 1 times: the answer has 9 sentences" in said
+    output = capsys.readouterr().out
+    assert "spent $0.1200 today" in output
+    assert "cheap-1,strong-1 2 2 unknown 0.1200 unknown 0.2000" in " ".join(output.split())
+    assert "saved" not in output
+    assert "0 answers were rated, and 10 " in output
+    assert "rejected 1 times: the answer has 9 sentences" in output
 
 
 def test_helpfulness_comes_from_reader_ratings(
@@ -51,7 +51,7 @@ def test_helpfulness_comes_from_reader_ratings(
 ) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     paths = DataPaths(tmp_path / "run").make()
-    place = ["admin", "llm-usage", "--data-dir", str(paths.root)]
+    arguments = ["admin", "llm-usage", "--data-dir", str(paths.root)]
     with closing(LlmCostStore(cost_store_path(paths))) as accounts:
         assert accounts.judge(helped=True) == ""
         for number in range(10):
@@ -61,16 +61,16 @@ def test_helpfulness_comes_from_reader_ratings(
             accounts.settle(
                 reserved, LlmCallOutcome("accepted", "", TokenUsage(1, 1), CENT, 5 * CENT)
             )
-            said = "--helped" if number < 4 else "--did-not-help"
-            assert main.main([*place, said]) == 0
+            text = "--helped" if number < 4 else "--did-not-help"
+            assert main.main([*arguments, text]) == 0
     assert "rating saved for the last answer (answer)" in capsys.readouterr().out
 
-    assert main.main(place) == 0
+    assert main.main(arguments) == 0
 
-    said = capsys.readouterr().out
-    assert "4 of 10 0.1000 0.02500 0.5000" in " ".join(said.split())
-    assert "4 of 10 rated answers were helpful" in said
-    assert "80% saved" in said
+    text = capsys.readouterr().out
+    assert "4 of 10 0.1000 0.02500 0.5000" in " ".join(text.split())
+    assert "4 of 10 rated answers were helpful" in text
+    assert "80% saved" in text
 
 
 def test_a_limit_counts_what_is_reserved(tmp_path: Path) -> None:
@@ -93,17 +93,19 @@ def test_what_the_router_would_save_is_reckoned_from_published_results(
 ) -> None:
     assert main.main(["admin", "llm-usage", "--what-if"]) == 0
 
-    said = capsys.readouterr().out
-    assert "using only opus-5.5: 100% correct, $0.2308 per answer" in said
-    row = next(line for line in said.splitlines() if line.startswith("haiku-5.5"))
+    output = capsys.readouterr().out
+    assert "using only opus-5.5: 100% correct, $0.2308 per answer" in output
+    row = next(line for line in output.splitlines() if line.startswith("haiku-5.5"))
     assert "+72 % at 98 %" in row
-    assert next(line for line in said.splitlines() if line.startswith("haiku-4.5")).count("-") == 4
+    assert (
+        next(line for line in output.splitlines() if line.startswith("haiku-4.5")).count("-") == 4
+    )
 
 
 def test_a_perfect_check_costs_only_what_it_must() -> None:
-    cheap, strong = ModelBenchmarkResult(50, 100, 1.0), ModelBenchmarkResult(100, 100, 10.0)
+    cheap, fallback = ModelBenchmarkResult(50, 100, 1.0), ModelBenchmarkResult(100, 100, 10.0)
 
-    found = estimate_routing(cheap, strong, caught=1.0)
+    found = estimate_routing(cheap, fallback, caught=1.0)
 
     # All wrong answers and one in ten correct ones are retried.
     assert found.saved == pytest.approx(1 - (0.01 + 0.55 * 0.1) / 0.1)

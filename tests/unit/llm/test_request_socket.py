@@ -9,30 +9,30 @@ import pytest
 from engine.llm.request import CitedSentence, LlmAnswer, LlmRequest, LlmTask
 from engine.llm.request_socket import request_llm_text, serve_requests
 
-ORDER = LlmRequest(LlmTask.EXPLAIN)
+REQUEST = LlmRequest(LlmTask.EXPLAIN)
 WRITTEN = LlmAnswer((CitedSentence("it is over", ("7",)),), "little-1", 0.0)
 
 
 async def test_progress_arrives_before_the_text(tmp_path: Path) -> None:
-    told: list[str] = []
+    progress: list[str] = []
 
-    async def write(order: LlmRequest, tell: Callable[[str], None]) -> LlmAnswer:
-        tell(f"{order.task} is being written")
+    async def write(llm_request: LlmRequest, on_progress: Callable[[str], None]) -> LlmAnswer:
+        on_progress(f"{llm_request.task} is being written")
         return WRITTEN
 
     async with serve_requests(tmp_path / "door", write):
         assert (tmp_path / "door").stat().st_mode & 0o777 == 0o600
-        assert await request_llm_text(tmp_path / "door", ORDER, told.append) == WRITTEN
+        assert await request_llm_text(tmp_path / "door", REQUEST, progress.append) == WRITTEN
 
-    assert told == ["explain is being written"]
+    assert progress == ["explain is being written"]
     with pytest.raises(OSError, match=r"No such file|refused"):
-        await request_llm_text(tmp_path / "door", ORDER, told.append)
+        await request_llm_text(tmp_path / "door", REQUEST, progress.append)
 
 
 async def test_a_disconnect_stops_the_model(tmp_path: Path) -> None:
     begun, stopped = asyncio.Event(), asyncio.Event()
 
-    async def write(_order: LlmRequest, _tell: Callable[[str], None]) -> LlmAnswer:
+    async def write(_request: LlmRequest, _on_progress: Callable[[str], None]) -> LlmAnswer:
         begun.set()
         try:
             await asyncio.Event().wait()
@@ -41,14 +41,16 @@ async def test_a_disconnect_stops_the_model(tmp_path: Path) -> None:
         return WRITTEN
 
     async with serve_requests(tmp_path / "door", write):
-        asking = asyncio.ensure_future(request_llm_text(tmp_path / "door", ORDER, lambda _: None))
+        request_task = asyncio.ensure_future(
+            request_llm_text(tmp_path / "door", REQUEST, lambda _: None)
+        )
         await begun.wait()
-        asking.cancel()
+        request_task.cancel()
         await asyncio.wait_for(stopped.wait(), 20)
 
 
 async def test_an_invalid_request_closes_only_its_own_connection(tmp_path: Path) -> None:
-    async def write(_order: LlmRequest, _tell: Callable[[str], None]) -> LlmAnswer:
+    async def write(_request: LlmRequest, _on_progress: Callable[[str], None]) -> LlmAnswer:
         return WRITTEN
 
     async with serve_requests(tmp_path / "door", write):
@@ -56,4 +58,4 @@ async def test_an_invalid_request_closes_only_its_own_connection(tmp_path: Path)
         writer.write(b"hello\n")
         assert await reader.read() == b""
         writer.close()
-        assert await request_llm_text(tmp_path / "door", ORDER, lambda _: None) == WRITTEN
+        assert await request_llm_text(tmp_path / "door", REQUEST, lambda _: None) == WRITTEN

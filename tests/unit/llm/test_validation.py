@@ -19,13 +19,13 @@ PIECES = (
     PromptEvidence("gateway@03:00:00", "seen just now: gateway has an error rate of 10%"),
 )
 SERVICES = ("gateway", "orders", "payments", "order-mailer")
-ORDER = LlmRequest(LlmTask.ANSWER, PIECES, SERVICES, ServiceFault("payments", FaultKind.CRASH))
+REQUEST = LlmRequest(LlmTask.ANSWER, PIECES, SERVICES, ServiceFault("payments", FaultKind.CRASH))
 CHANGE = "--- a/pay.toml\n+++ b/pay.toml\n-memory: 512Mi\n+memory: 64Mi\n image: pay\n"
 
 
-def objection(order: LlmRequest, said: object) -> str:
-    text = said if isinstance(said, str) else json.dumps(said)
-    return parse_and_validate(text, order, build_prompt(order, "fence"))[1]
+def objection(llm_request: LlmRequest, reply: object) -> str:
+    text = reply if isinstance(reply, str) else json.dumps(reply)
+    return parse_and_validate(text, llm_request, build_prompt(llm_request, "fence"))[1]
 
 
 @pytest.mark.parametrize(
@@ -43,7 +43,7 @@ def objection(order: LlmRequest, said: object) -> str:
     ],
 )
 def test_a_statement_backed_by_evidence_passes(sentence: tuple[str, list[str]]) -> None:
-    assert objection(ORDER, answer(sentence)) == ""
+    assert objection(REQUEST, answer(sentence)) == ""
 
 
 @pytest.mark.parametrize(
@@ -76,32 +76,34 @@ def test_a_statement_backed_by_evidence_passes(sentence: tuple[str, list[str]]) 
 def test_a_statement_without_evidence_is_rejected(
     sentence: tuple[str, list[str]], why: str
 ) -> None:
-    assert why in objection(ORDER, answer(sentence))
+    assert why in objection(REQUEST, answer(sentence))
 
 
 @pytest.mark.parametrize("text", ["", "payments crashed", '{"sentences": 3}', '{"sentences": [{'])
 def test_another_form_is_refused(text: str) -> None:
-    assert objection(ORDER, text) == "the answer is not in the requested format"
+    assert objection(REQUEST, text) == "the answer is not in the requested format"
 
 
 def test_a_blamed_line_must_be_quoted_and_changed() -> None:
-    order = LlmRequest(LlmTask.CHANGE, PIECES, SERVICES, ORDER.cause, given=CHANGE)
+    llm_request = LlmRequest(LlmTask.CHANGE, PIECES, SERVICES, REQUEST.cause, given=CHANGE)
     why = ("It has 64 and had 512 before, so payments crashed.", ["E1"])
-    said = ("It has too little memory.", ["E1"])
+    sentence = ("It has too little memory.", ["E1"])
 
-    assert objection(order, answer(said, line=4, quote="+memory: 64Mi")) == ""
+    assert objection(llm_request, answer(sentence, line=4, quote="+memory: 64Mi")) == ""
     assert "512 is not in the cited evidence" in objection(
-        order, answer(why, line=4, quote="memory: 64Mi")
+        llm_request, answer(why, line=4, quote="memory: 64Mi")
     )
     for line, quote in ((3, "+memory: 64Mi"), (5, " image: pay"), (2, "+++ b/pay.toml"), (9, "x")):
-        assert "not a changed line" in objection(order, answer(said, line=line, quote=quote))
+        assert "not a changed line" in objection(
+            llm_request, answer(sentence, line=line, quote=quote)
+        )
 
 
-FIRST = replace(ORDER, ours="Payments crashed at 03:00, and checkout failed for 4.0 s.")
+FIRST = replace(REQUEST, ours="Payments crashed at 03:00, and checkout failed for 4.0 s.")
 
 
 @pytest.mark.parametrize(
-    ("said", "why"),
+    ("sentences", "why"),
     [
         ([("yes", ["E1"])], "adds nothing to the built-in"),
         ([("Payments crashed.", ["E1"])], "adds nothing to the built-in"),
@@ -124,14 +126,16 @@ FIRST = replace(ORDER, ours="Payments crashed at 03:00, and checkout failed for 
         ),
     ],
 )
-def test_an_answer_says_more_than_our_own_line(said: list[tuple[str, list[str]]], why: str) -> None:
-    found = objection(FIRST, answer(*said))
+def test_an_answer_contains_more_than_our_own_line(
+    sentences: list[tuple[str, list[str]]], why: str
+) -> None:
+    found = objection(FIRST, answer(*sentences))
 
     assert why in found if why else found == ""
 
 
 @pytest.mark.parametrize(
-    ("question", "said", "is_shown"),
+    ("question", "sentence", "is_shown"),
     [
         ("was money lost?", ("Yes, because payments crashed.", ["E1"]), False),
         ("was money lost?", ("No, payments crashed.", ["E1"]), False),
@@ -140,10 +144,10 @@ def test_an_answer_says_more_than_our_own_line(said: list[tuple[str, list[str]]]
         ("did the restart help?", ("Yes, payments crashed.", ["E1"]), False),
     ],
 )
-def test_yes_and_no_need_evidence_that_says_so(
-    question: str, said: tuple[str, list[str]], is_shown: bool
+def test_yes_and_no_need_supporting_evidence(
+    question: str, sentence: tuple[str, list[str]], is_shown: bool
 ) -> None:
-    found = objection(replace(ORDER, question=question), answer(said))
+    found = objection(replace(REQUEST, question=question), answer(sentence))
 
     assert ("yes or no" not in found) is is_shown
 
@@ -179,13 +183,13 @@ def test_prose_is_no_command(text: str) -> None:
 
 def test_commands_of_others_reach_no_model() -> None:
     text = "Look at the queue first.\n\n```sh\nnomad job stop payments\n```\n\nThen ask its team."
-    order = replace(
-        ORDER, quotes=(ExternalQuote("runbook:a.md", "the runbook a.md", text, advises=True),)
+    llm_request = replace(
+        REQUEST, quotes=(ExternalQuote("runbook:a.md", "the runbook a.md", text, advises=True),)
     )
 
-    told = build_prompt(order, "fence").prompt.user
+    prompt = build_prompt(llm_request, "fence").prompt.user
 
-    assert "Look at the queue first." in told
-    assert "Then ask its team." in told
-    assert MASK in told
-    assert "nomad" not in told
+    assert "Look at the queue first." in prompt
+    assert "Then ask its team." in prompt
+    assert MASK in prompt
+    assert "nomad" not in prompt

@@ -26,7 +26,7 @@ from engine.llm.settings import LlmBudget, LlmConfig
 from tests.model_server import REFUSED_SCHEMAS, TOO_LONG, ModelServer, answer, open_model_server
 
 pytestmark = pytest.mark.usefixtures("fast_time")
-ORDER = LlmRequest(
+REQUEST = LlmRequest(
     task=LlmTask.EXPLAIN,
     pieces=(
         PromptEvidence("7:9", "the agents agree on the cause: payments crashed, 98 % sure"),
@@ -59,19 +59,19 @@ async def server() -> AsyncGenerator[ModelServer]:
 class Room:
     """An LLM router and its cost records for one test."""
 
-    def __init__(self, folder: Path) -> None:
-        self.accounts = LlmCostStore(folder / "models.sqlite")
-        self.told: list[str] = []
+    def __init__(self, directory: Path) -> None:
+        self.accounts = LlmCostStore(directory / "models.sqlite")
+        self.warnings: list[str] = []
 
     async def write(
-        self, models: LlmConfig, order: LlmRequest = ORDER, *, compares: bool = False
+        self, llm: LlmConfig, llm_request: LlmRequest = REQUEST, *, compares: bool = False
     ) -> object:
         async with aiohttp.ClientSession() as session:
-            offers, why = await priced_models(models, create_model_clients(models, session))
-            self.told += [why] if why else []
+            offers, why = await priced_models(llm, create_model_clients(llm, session))
+            self.warnings += [why] if why else []
             rng = Always(1) if compares else Never(1)
-            writer = LlmRouter(offers, models.most, self.accounts, SystemClock(), rng)
-            written = await writer.write(order, self.told.append)
+            writer = LlmRouter(offers, llm.budget, self.accounts, SystemClock(), rng)
+            written = await writer.write(llm_request, self.warnings.append)
             if compares:
                 await writer.compare_next()
             return written
@@ -104,19 +104,19 @@ async def test_one_line_of_settings_is_enough(server: ModelServer, room: Room) -
 
 
 @pytest.mark.parametrize(
-    ("fault", "asked"),
+    ("fault", "request_count"),
     [
         *[("busy", 2), ("breaks-off", 2), ("newer", 2), ("cut-off", 2), ("no-options", 2)],
         *[(name, 2) for name in REFUSED_SCHEMAS],
     ],
 )
 async def test_a_transient_failure_is_retried(
-    server: ModelServer, room: Room, fault: str, asked: int
+    server: ModelServer, room: Room, fault: str, request_count: int
 ) -> None:
     server.faults.append(fault)
 
     assert isinstance(await room.write(one(server)), LlmAnswer)
-    assert len(server.asked) == asked
+    assert len(server.requests) == request_count
 
 
 @pytest.mark.parametrize(
@@ -132,7 +132,7 @@ async def test_half_an_answer_is_none(
 ) -> None:
     server.faults.extend([fault] * 2)
 
-    written = await room.write(one(server, within_s=5))
+    written = await room.write(one(server, timeout_s=5))
 
     assert isinstance(written, LlmFailure)
     assert why in written.why
@@ -147,7 +147,7 @@ async def test_a_server_without_credit_is_not_reported_as_busy(
 
     assert isinstance(written, LlmFailure)
     assert "payment is required" in written.why
-    assert len(server.asked) == 1
+    assert len(server.requests) == 1
 
 
 @pytest.mark.parametrize(
@@ -159,13 +159,15 @@ async def test_a_briefing_that_is_too_long_is_shortened_from_its_end(
 ) -> None:
     server.speaks_as, server.fails_in_stream = speaks_as, in_stream
     more = tuple(PromptEvidence(f"7:{number}", "a word " * 60) for number in range(100, 160))
-    order = LlmRequest(LlmTask.EXPLAIN, (*ORDER.pieces, *more), ORDER.services, ORDER.cause)
+    llm_request = LlmRequest(
+        LlmTask.EXPLAIN, (*REQUEST.pieces, *more), REQUEST.services, REQUEST.cause
+    )
 
-    written = await room.write(one(server), order)
+    written = await room.write(one(server), llm_request)
 
     assert isinstance(written, LlmAnswer)
     assert written.sentences[0].evidence == ("7:9",)
-    assert len(server.asked) == 2
+    assert len(server.requests) == 2
 
 
 async def test_the_fallback_model_is_called_once_when_a_check_fails(
@@ -173,14 +175,14 @@ async def test_the_fallback_model_is_called_once_when_a_check_fails(
 ) -> None:
     wrong = answer(("checkout failed for 99 minutes", ["E2"]))
     right = answer(("payments crashed", ["E1"]))
-    server.writer = lambda _: wrong if server.asked[-1]["model"] == "cheap-1" else right
+    server.writer = lambda _: wrong if server.requests[-1]["model"] == "cheap-1" else right
 
     written = await room.write(two(server))
 
     assert isinstance(written, LlmAnswer)
     assert written.model == "strong-1"
-    assert [it["model"] for it in server.asked] == ["cheap-1", "strong-1"]
-    assert "99 min is not in the cited evidence" in " ".join(room.told)
+    assert [it["model"] for it in server.requests] == ["cheap-1", "strong-1"]
+    assert "99 min is not in the cited evidence" in " ".join(room.warnings)
     assert written.cost_usd == pytest.approx(room.spent / NANO)
 
 
@@ -190,19 +192,19 @@ async def test_the_built_in_text_stays_when_both_models_fail(
     server.writer = lambda _: {"sentences": []}
 
     assert isinstance(await room.write(two(server)), LlmFailure)
-    assert len(server.asked) == 2
+    assert len(server.requests) == 2
 
 
 # --- cost -----------------------------------------------------------------------------------------
 
 
 async def test_a_model_of_unknown_price_is_not_asked(server: ModelServer, room: Room) -> None:
-    models = LlmConfig(bedrock=True, model="eu.new-model-9", strong="eu.new-model-9")
+    llm = LlmConfig(bedrock=True, model="eu.new-model-9", fallback_model="eu.new-model-9")
 
-    written = await room.write(models)
+    written = await room.write(llm)
 
     assert isinstance(written, LlmFailure)
-    assert "eu.new-model-9 is not used because its price is unknown" in room.told[0]
+    assert "eu.new-model-9 is not used because its price is unknown" in room.warnings[0]
 
 
 async def test_the_worst_case_of_the_model_that_bills_is_reserved_first(
@@ -210,19 +212,21 @@ async def test_the_worst_case_of_the_model_that_bills_is_reserved_first(
 ) -> None:
     server.writer = lambda _: {"sentences": []}
 
-    written = await room.write(two(server, most=LlmBudget(incident=0.01)))
+    written = await room.write(two(server, budget=LlmBudget(incident=0.01)))
 
     assert isinstance(written, LlmFailure)
     assert "dollars per incident are spent or reserved, and strong-1 may cost" in written.why
-    assert [it["model"] for it in server.asked] == ["cheap-1"]
+    assert [it["model"] for it in server.requests] == ["cheap-1"]
 
 
 async def test_the_cheap_model_writes_if_the_fallback_model_is_too_expensive(
     server: ModelServer, room: Room
 ) -> None:
-    order = LlmRequest(LlmTask.EXPLAIN, ORDER.pieces, ORDER.services, ORDER.cause, "7", strong=True)
+    llm_request = LlmRequest(
+        LlmTask.EXPLAIN, REQUEST.pieces, REQUEST.services, REQUEST.cause, "7", use_fallback=True
+    )
 
-    written = await room.write(two(server, most=LlmBudget(incident=0.01)), order)
+    written = await room.write(two(server, budget=LlmBudget(incident=0.01)), llm_request)
 
     assert isinstance(written, LlmAnswer)
     assert written.model == "cheap-1"
@@ -232,9 +236,9 @@ async def test_an_interrupted_call_is_billed_at_its_worst_case(
     server: ModelServer, room: Room
 ) -> None:
     server.faults.extend(["breaks-off"] * 3)
-    models = one(server, price={"little-1": Price(1.0, 5.0)})
+    llm = one(server, price={"little-1": Price(1.0, 5.0)})
 
-    assert isinstance(await room.write(models), LlmFailure)
+    assert isinstance(await room.write(llm), LlmFailure)
     assert room.spent > 3 * 900 * 5 * 1_000
 
 
@@ -244,11 +248,11 @@ async def test_good_answers_are_compared_with_those_of_the_fallback_model(
     written = await room.write(two(server), compares=True)
 
     assert isinstance(written, LlmAnswer)
-    assert [it["model"] for it in server.asked] == ["cheap-1", "strong-1"]
-    assert room.accounts.comparison(0).strong_accepted == 1
+    assert [it["model"] for it in server.requests] == ["cheap-1", "strong-1"]
+    assert room.accounts.comparison(0).fallback_accepted == 1
     (line,) = room.accounts.lines(0)
     assert (line.models, line.accepted) == ("cheap-1", 1)
-    assert line.strong_usd == pytest.approx(10 * line.cost_usd)
+    assert line.fallback_usd == pytest.approx(10 * line.cost_usd)
 
 
 def test_tiers_of_bedrock_alone() -> None:

@@ -61,7 +61,7 @@ def test_a_reader_gets_what_the_writer_later_stores(number: int, tmp_path: Path)
 
     assert path.read_bytes() == original
     assert {state.drill.choices[0] for state in before[0]} == {FIRST_DRILL}
-    assert {row.convicted for state in before[0] for row in state.agents.values()} == {False}
+    assert {row.quarantined for state in before[0] for row in state.agents.values()} == {False}
 
     path.chmod(0o600)
     StateHistory(path).close()
@@ -152,7 +152,7 @@ def test_the_sentences_of_a_state_become_columns(tmp_path: Path) -> None:
     ((_, _, gaps),) = read_details(path, DetailKind.GAPS, dict[str, GapRow])
     ((_, _, system_map),) = read_details(path, DetailKind.MAP, MapRow)
 
-    assert [name for name, row in found.agents.items() if row.convicted] == ["detection-1"]
+    assert [name for name, row in found.agents.items() if row.quarantined] == ["detection-1"]
     assert found.sources["log"].uncounted == ("web", "Gone")
     assert found.sources["spans"].drop_reason == "unknown-service"
     assert (found.drill.passed, found.drill.target) == (False, "payments")

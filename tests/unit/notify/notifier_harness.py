@@ -47,7 +47,7 @@ class VirtualClock:
         return self.now_ms - self.behind_ms
 
 
-def trouble(
+def open_problem(
     number: int = 1, subject: str = "payments", stage: NotificationStage = NotificationStage.PEOPLE
 ) -> OpenProblem:
     """Return an incident as the engine reports it."""
@@ -55,24 +55,24 @@ def trouble(
     return OpenProblem(f"shop/{subject}#{number}", subject, f"{subject} crash", stage, facts)
 
 
-def situation(clock: VirtualClock, *troubles: OpenProblem, **changes: object) -> EngineStatusReport:
+def situation(clock: VirtualClock, *problems: OpenProblem, **changes: object) -> EngineStatusReport:
     given: dict[str, object] = {
         "ended": (IncidentResolution("shop/payments#1", "the swarm did this"),),
         **changes,
     }
-    return EngineStatusReport(clock.now_ms, "shop", CLUSTER, 0, troubles=troubles, **given)  # type: ignore[arg-type]
+    return EngineStatusReport(clock.now_ms, "shop", CLUSTER, 0, problems=problems, **given)  # type: ignore[arg-type]
 
 
 class KillingChannel:
     """A channel that kills the process at a chosen point of the next delivery."""
 
-    def __init__(self, way: Channel, dies: Callable[[str], None]) -> None:
-        self._way = way
+    def __init__(self, channel: Channel, dies: Callable[[str], None]) -> None:
+        self._channel = channel
         self._dies = dies
 
-    async def send(self, letter: Notification) -> dict[str, str]:
+    async def send(self, notification: Notification) -> dict[str, str]:
         self._dies("before it is sent")
-        receipt = await self._way.send(letter)
+        receipt = await self._channel.send(notification)
         self._dies("before its receipt")
         return receipt
 
@@ -89,9 +89,9 @@ class NotifierHarness:
         self.dies_at = ""
         self._session = session
         self.paths = DataPaths(office.secrets.parent)
-        self.paths.make_private(self.paths.teller)
+        self.paths.make_private(self.paths.notifier_dir)
         self._orders = self._read(lines)
-        self.said: list[NotifierReply] = []
+        self.replies: list[NotifierReply] = []
         self.start()
 
     def _read(self, lines: Sequence[str]) -> NotifierProcessConfig:
@@ -107,12 +107,12 @@ class NotifierHarness:
 
     def start(self, watch: EngineWatch | None = None) -> None:
         """Start a new process."""
-        journal = DeliveryJournal(self.paths.teller_journal)
+        journal = DeliveryJournal(self.paths.notifier_journal)
         self.journal = journal
-        self.teller = Notifier(
+        self.notifier = Notifier(
             self.paths, self._orders, SIGNER, journal, self._session, self.clock, watch=watch
         )
-        for sender in self.teller.senders.values():
+        for sender in self.notifier.senders.values():
             vars(sender)["_way"] = KillingChannel(vars(sender)["_way"], self._dies)
 
     def _dies(self, moment: str) -> None:
@@ -120,14 +120,16 @@ class NotifierHarness:
             self.dies_at = ""
             raise Killed
 
-    async def play(self, seconds: int, *troubles: OpenProblem, **changes: object) -> None:
+    async def play(self, seconds: int, *problems: OpenProblem, **changes: object) -> None:
         """Report the same state for ``seconds``, restarting the notifier at once if it dies."""
         for _ in range(seconds):
             try:
-                self.said.append(self.teller.hear(situation(self.clock, *troubles, **changes)))
-                self.teller.think()
+                self.replies.append(
+                    self.notifier.receive(situation(self.clock, *problems, **changes))
+                )
+                self.notifier.think()
                 self._dies("before its intent")
-                for sender in self.teller.senders.values():
+                for sender in self.notifier.senders.values():
                     while await sender.send_next():
                         self._dies("after its receipt")
             except Killed:
@@ -137,9 +139,9 @@ class NotifierHarness:
 
 
 @asynccontextmanager
-async def notifier_harness(folder: Path, *lines: str) -> AsyncGenerator[NotifierHarness]:
+async def notifier_harness(directory: Path, *lines: str) -> AsyncGenerator[NotifierHarness]:
     """Yield a notifier with these lines in ``[tell]``, and all its receivers."""
-    async with open_office(folder) as office, aiohttp.ClientSession() as session:
+    async with open_office(directory) as office, aiohttp.ClientSession() as session:
         found = NotifierHarness(office, session, lines)
         with closing(found.journal):
             yield found

@@ -47,8 +47,8 @@ def resolver(monkeypatch: pytest.MonkeyPatch) -> Iterator[Resolver]:
     found.released.set()
 
 
-def address_book(folder: Path, clock: VirtualClock) -> AddressBook:
-    return AddressBook(folder / "addresses.json", lambda: [NAME], clock)
+def address_book(directory: Path, clock: VirtualClock) -> AddressBook:
+    return AddressBook(directory / "addresses.json", lambda: [NAME], clock)
 
 
 @pytest.mark.parametrize("state", ["failing", "silent"])

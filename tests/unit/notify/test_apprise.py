@@ -50,16 +50,16 @@ async def receiver() -> AsyncGenerator[Receiver]:
     await runner.cleanup()
 
 
-def secrets(folder: Path, urls: str) -> Secrets:
-    (folder / "apprise-urls").touch(0o600)
-    (folder / "apprise-urls").write_text(urls)
-    return Secrets(str(folder), {})
+def secrets(directory: Path, urls: str) -> Secrets:
+    (directory / "apprise-urls").touch(0o600)
+    (directory / "apprise-urls").write_text(urls)
+    return Secrets(str(directory), {})
 
 
 async def test_a_notification_is_delivered(tmp_path: Path, receiver: Receiver) -> None:
-    way = AppriseChannel(secrets(tmp_path, f"json://127.0.0.1:{receiver.port}\n"))
+    channel = AppriseChannel(secrets(tmp_path, f"json://127.0.0.1:{receiver.port}\n"))
 
-    await way.send(Notification(DeliveryAction.OPEN, MESSAGE, "a1-1"))
+    await channel.send(Notification(DeliveryAction.OPEN, MESSAGE, "a1-1"))
 
     (got,) = receiver.got
     assert got["title"] == "[shop] Escalated. payments crash. A responder is needed."
@@ -68,29 +68,29 @@ async def test_a_notification_is_delivered(tmp_path: Path, receiver: Receiver) -
 
 async def test_a_service_that_refuses_is_an_outcome(tmp_path: Path, receiver: Receiver) -> None:
     receiver.status = 500
-    way = AppriseChannel(secrets(tmp_path, f"json://127.0.0.1:{receiver.port}"))
+    channel = AppriseChannel(secrets(tmp_path, f"json://127.0.0.1:{receiver.port}"))
 
     with pytest.raises(DeliveryError) as error:
-        await way.send(Notification(DeliveryAction.OPEN, MESSAGE, "a1-1"))
+        await channel.send(Notification(DeliveryAction.OPEN, MESSAGE, "a1-1"))
 
     assert error.value.may_have_arrived
 
 
 async def test_an_invalid_address_is_reported_without_repeating_it(tmp_path: Path) -> None:
-    way = AppriseChannel(secrets(tmp_path, "telegraph-that-nobody-knows"))
+    channel = AppriseChannel(secrets(tmp_path, "telegraph-that-nobody-knows"))
 
     with pytest.raises(Malformed) as error:
-        await way.send(Notification(DeliveryAction.OPEN, MESSAGE, "a1-1"))
+        await channel.send(Notification(DeliveryAction.OPEN, MESSAGE, "a1-1"))
 
     assert "telegraph" not in str(error.value)
 
 
 async def test_a_log_line_has_no_mention_or_link(tmp_path: Path, receiver: Receiver) -> None:
-    way = AppriseChannel(secrets(tmp_path, f"json://127.0.0.1:{receiver.port}\n"))
+    channel = AppriseChannel(secrets(tmp_path, f"json://127.0.0.1:{receiver.port}\n"))
     live = ("<!channel>", "@everyone", "https://evil.example", "[x](y)")
     message = replace(MESSAGE, facts=(NotificationField(LOG_LINE, " ".join(live)),))
 
-    await way.send(Notification(DeliveryAction.OPEN, message, "a1-1"))
+    await channel.send(Notification(DeliveryAction.OPEN, message, "a1-1"))
 
     text = receiver.got[0]["message"]
     assert "everyone" in text

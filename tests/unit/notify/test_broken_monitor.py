@@ -23,8 +23,8 @@ from tests.unit.notify.notifier_harness import (
     NotifierHarness,
     VirtualClock,
     notifier_harness,
+    open_problem,
     situation,
-    trouble,
 )
 
 MAIL = 'mail = "ana@example.com"'
@@ -44,11 +44,11 @@ class Watched:
 
     async def play(self, seconds: int, **report: object) -> list[str]:
         """Return the subjects of the new emails. Without ``report``, the engine is silent."""
-        notifier, mails = self.harness.teller, self.harness.office.mail.mails
+        notifier, mails = self.harness.notifier, self.harness.office.mail.mails
         before = len(mails)
         for _ in range(seconds):
             if report:
-                notifier.hear(situation(self.harness.clock, **report))
+                notifier.receive(situation(self.harness.clock, **report))
             await self.watch.poll()
             notifier.think()
             while await notifier.senders["mail"].send_next():
@@ -117,7 +117,7 @@ async def test_an_actuator_that_never_responds_pages(watched: Watched) -> None:
 async def test_an_engine_that_never_reports_pages_and_resolves_no_incident(
     watched: Watched,
 ) -> None:
-    await watched.harness.play(2, trouble())
+    await watched.harness.play(2, open_problem())
     watched.restart()
     status = ReportedFleetStatus((ServiceStatus(ServiceName("db"), False, None, "signal 9"),))
 
@@ -126,12 +126,12 @@ async def test_an_engine_that_never_reports_pages_and_resolves_no_incident(
         (page,) = await watched.play(100)
 
     assert f"db is failing (exited: signal 9), and {NO_ENGINE}" in page
-    assert len(watched.harness.journal.standing()) == 2
+    assert len(watched.harness.journal.open_notifications()) == 2
 
 
 async def test_a_service_whose_incident_has_paged_is_not_named_again(watched: Watched) -> None:
     failing = (WatchedService("payments", problem="hangs"),)
-    await watched.harness.play(2, trouble(stage=NotificationStage.PEOPLE), services=failing)
+    await watched.harness.play(2, open_problem(stage=NotificationStage.PEOPLE), services=failing)
 
     (page,) = await watched.play(60)
 
@@ -141,7 +141,7 @@ async def test_a_service_whose_incident_has_paged_is_not_named_again(watched: Wa
 async def test_a_loop_that_also_kills_the_notifier_pages(watched: Watched) -> None:
     killed, found = [], []
     for _ in range(4):
-        recording = recording_exit(watched.paths.teller, "engine")
+        recording = recording_exit(watched.paths.notifier_dir, "engine")
         recording.__enter__()  # A killed process never leaves the context.
         killed.append(recording)
         watched.restart()
@@ -156,7 +156,7 @@ async def test_a_loop_that_also_kills_the_notifier_pages(watched: Watched) -> No
 async def test_the_error_of_a_looping_agent_is_paged_despite_a_quorum(watched: Watched) -> None:
     for _ in range(3):
         assert not await watched.play(5, ready=True)
-        record_exit(watched.paths.teller, "diagnosis-1", "votes: damaged at byte 7")
+        record_exit(watched.paths.notifier_dir, "diagnosis-1", "votes: damaged at byte 7")
 
     (page,) = await watched.play(5, ready=True)
 
@@ -195,14 +195,14 @@ def test_a_requested_stop_of_the_engine_ends_only_a_notifier_that_ran_before(
     tmp_path: Path,
 ) -> None:
     paths = DataPaths(tmp_path)
-    paths.make_private(paths.teller)
+    paths.make_private(paths.notifier_dir)
     earlier = EngineWatch(paths, VirtualClock())
-    with suppress(KeyError), recording_exit(paths.teller, "engine"):
+    with suppress(KeyError), recording_exit(paths.notifier_dir, "engine"):
         raise KeyError
     asyncio.run(earlier.poll())
     assert not earlier.is_engine_stopped
 
-    record_exit(paths.teller, "engine", "")
+    record_exit(paths.notifier_dir, "engine", "")
     later = EngineWatch(paths, VirtualClock())
     for watch in (earlier, later):
         asyncio.run(watch.poll())
@@ -214,13 +214,13 @@ def test_a_requested_stop_of_the_engine_ends_only_a_notifier_that_ran_before(
 async def test_history_is_not_notified_and_what_is_still_open_pages_once(
     tmp_path: Path, is_restarted: bool
 ) -> None:
-    known, new = trouble(8, "search"), trouble(9, "cart")
+    known, new = open_problem(8, "search"), open_problem(9, "cart")
     async with notifier_harness(tmp_path, "webhook = true", 'page = "webhook"') as harness:
         await harness.play(2, known)
         if is_restarted:
             Watched(harness)
         for number in range(1, 6):
-            await harness.play(1, trouble(number), is_catching_up=True)
+            await harness.play(1, open_problem(number), is_catching_up=True)
             await harness.play(1, is_catching_up=True)
         await harness.play(60, known, new)
 

@@ -45,7 +45,7 @@ MESSAGE = NotificationMessage(
 HOSTILE = "<!channel> & *all*: http://evil.example\r\nBcc: all@example.com"
 
 
-def letter(act: DeliveryAction = DeliveryAction.OPEN, **changes: object) -> Notification:
+def make_notification(act: DeliveryAction = DeliveryAction.OPEN, **changes: object) -> Notification:
     return replace(Notification(act, MESSAGE, "a1b2-1"), **changes)
 
 
@@ -64,24 +64,24 @@ async def session() -> AsyncGenerator[aiohttp.ClientSession]:
 def settings(office: Office, *lines: str) -> NotifyConfig:
     file = office.secrets.parent / "tell.toml"
     file.write_text(office.settings(*lines))
-    tell = read_notify_config(file)
-    assert tell is not None
-    return tell
+    notify = read_notify_config(file)
+    assert notify is not None
+    return notify
 
 
 def crew(office: Office, session: aiohttp.ClientSession, *lines: str) -> list[ConfiguredChannel]:
-    tell = settings(office, *lines)
-    return list(build_channels(tell, Secrets(tell.secrets, {}), session, SystemClock()))
+    notify = settings(office, *lines)
+    return list(build_channels(notify, Secrets(notify.secrets, {}), session, SystemClock()))
 
 
 async def test_a_test_notification_is_opened_and_resolved_on_every_channel(
     office: Office, session: aiohttp.ClientSession, tmp_path: Path
 ) -> None:
-    told = tmp_path / "told"
+    output_file = tmp_path / "told"
     program = tmp_path / "page.py"
     program.write_text("import sys; open(sys.argv[1], 'a').write(sys.stdin.read())")
-    command = json.dumps([sys.executable, str(program), str(told)])
-    ways = crew(
+    command = json.dumps([sys.executable, str(program), str(output_file)])
+    channels = crew(
         office,
         session,
         'slack = "#incidents"',
@@ -91,10 +91,12 @@ async def test_a_test_notification_is_opened_and_resolved_on_every_channel(
         f"command = {command}",
     )
 
-    results = [it for one in ways for it in [r async for r in check_channel(one, "shop", 1_000)]]
+    results = [
+        it for one in channels for it in [r async for r in check_channel(one, "shop", 1_000)]
+    ]
 
     assert [it for it in results if not it.is_good] == []
-    assert {it.way for it in results} == {"slack", "webhook", "pagerduty", "command", "mail"}
+    assert {it.channel for it in results} == {"slack", "webhook", "pagerduty", "command", "mail"}
     (posted,) = office.slack.roots
     assert "TEST" in posted["text"]
     assert "Resolved" in posted["text"]
@@ -104,7 +106,7 @@ async def test_a_test_notification_is_opened_and_resolved_on_every_channel(
         "incident.changed",
         "incident.closed",
     ]
-    assert len(told.read_text().splitlines()) == 3
+    assert len(output_file.read_text().splitlines()) == 3
     first, *later = office.mail.mails
     assert [mail["References"] for mail in later] == [first["Message-ID"]] * 2
     assert first["References"] is None
@@ -120,7 +122,7 @@ async def test_a_missing_scope_is_named(office: Office, session: aiohttp.ClientS
     results = [it async for it in check_channel(slack, "shop", 1)]
 
     assert [it.is_good for it in results] == [False]
-    assert "add the scope channels:history" in results[0].said
+    assert "add the scope channels:history" in results[0].message
 
 
 async def test_a_missing_slack_channel_is_reported(
@@ -129,7 +131,7 @@ async def test_a_missing_slack_channel_is_reported(
     (slack,) = crew(office, session, 'slack = "#nowhere"')
 
     with pytest.raises(DeliveryError, match=r"channel_not_found.*/invite"):
-        await slack.way.send(letter())
+        await slack.channel.send(make_notification())
 
 
 async def test_a_missing_or_world_readable_secret_is_reported(
@@ -139,17 +141,17 @@ async def test_a_missing_or_world_readable_secret_is_reported(
     token = office.secrets / "slack-bot-token"
     token.chmod(0o644)
     with pytest.raises(Malformed, match="chmod 600"):
-        await slack.way.send(letter())
+        await slack.channel.send(make_notification())
     token.unlink()
     with pytest.raises(Malformed, match=r"mode 0600, or set \$SLACK_BOT_TOKEN"):
-        await slack.way.send(letter())
+        await slack.channel.send(make_notification())
 
 
 async def test_no_error_holds_an_address(
     office: Office, session: aiohttp.ClientSession, tmp_path: Path
 ) -> None:
     (webhook,) = crew(office, session, "webhook = true")
-    said = []
+    errors = []
     for wrong in (
         f"{office.url}/hook/hidden/missing",
         "http://127.0.0.1:1/hidden",
@@ -158,22 +160,22 @@ async def test_no_error_holds_an_address(
     ):
         (office.secrets / "webhook-url").write_text(wrong)
         with pytest.raises((DeliveryError, Malformed)) as error:
-            await webhook.way.send(letter())
-        said.append(str(error.value))
+            await webhook.channel.send(make_notification())
+        errors.append(str(error.value))
 
-    assert "404" in said[0]
-    assert "cannot connect" in said[1]
-    assert not [it for it in said if "hidden" in it or "127.0.0.1:" in it]
+    assert "404" in errors[0]
+    assert "cannot connect" in errors[1]
+    assert not [it for it in errors if "hidden" in it or "127.0.0.1:" in it]
 
 
 async def test_a_server_with_an_untrusted_certificate_gets_no_mail(
     office: Office, session: aiohttp.ClientSession
 ) -> None:
     (mail,) = crew(office, session, 'mail = ["ana@example.com"]')
-    vars(mail.way)["_smtp"] = replace(vars(mail.way)["_smtp"], authority="")
+    vars(mail.channel)["_smtp"] = replace(vars(mail.channel)["_smtp"], authority="")
 
     with pytest.raises(DeliveryError, match="certificate"):
-        await mail.way.send(letter())
+        await mail.channel.send(make_notification())
 
     assert office.mail.mails == []
 
@@ -183,7 +185,7 @@ async def test_one_refused_recipient_keeps_no_mail_from_the_other(
 ) -> None:
     (mail,) = crew(office, session, 'mail = ["gone@example.com", "ana@example.com"]')
 
-    receipt = await mail.way.send(letter())
+    receipt = await mail.channel.send(make_notification())
 
     assert receipt["refused"] == "gone@example.com"
     assert len(office.mail.mails) == 1
@@ -208,7 +210,7 @@ async def test_the_mail_greeting_uses_an_fqdn_or_an_address(
     monkeypatch.setattr("socket.gethostname", lambda: host)
     (mail,) = crew(office, session, 'mail = "ana@example.com"')
 
-    await mail.way.send(letter())
+    await mail.channel.send(make_notification())
 
     assert set(office.mail.greeted_by) == {called}
     assert ehlo_name("web-1", "fe80::1%eth0") == "[IPv6:fe80::1]"
@@ -220,7 +222,7 @@ async def test_a_rejection_by_the_mail_server_is_quoted(
     (mail,) = crew(office, session, 'mail = "gone@example.com"')
 
     with pytest.raises(DeliveryError, match=r"\(550: no such user\); check the addresses"):
-        await mail.way.send(letter())
+        await mail.channel.send(make_notification())
 
 
 async def test_an_invalid_signing_secret_is_reported(
@@ -230,7 +232,7 @@ async def test_an_invalid_signing_secret_is_reported(
     (office.secrets / "webhook-secret").write_text(base64.b64encode(b"short").decode())
 
     with pytest.raises(Malformed, match="openssl rand"):
-        await webhook.way.send(letter())
+        await webhook.channel.send(make_notification())
 
 
 # --- user text is escaped -------------------------------------------------------------------------
@@ -248,7 +250,7 @@ def test_what_to_do_is_read_also_below_a_long_first_line() -> None:
 async def test_a_hostile_name_mentions_nobody_and_adds_no_header(
     office: Office, session: aiohttp.ClientSession
 ) -> None:
-    ways = crew(
+    channels = crew(
         office, session, 'slack = "#incidents"', 'mail = "ana@example.com"', 'page = "pagerduty"'
     )
     message = replace(
@@ -258,8 +260,8 @@ async def test_a_hostile_name_mentions_nobody_and_adds_no_header(
         facts=(NotificationField("Note", HOSTILE * 20),) * 40,
     )
 
-    for one in ways:
-        await one.way.send(letter(message=message))
+    for one in channels:
+        await one.channel.send(make_notification(message=message))
 
     (posted,) = office.slack.roots  # The fake receiver fails on any mention.
     assert "&lt;!channel&gt;" in posted["text"]
@@ -277,11 +279,11 @@ async def test_a_message_whose_receipt_was_lost_is_found_again(
     (slack,) = crew(office, session, 'slack = "#incidents"')
     office.slack.faults.waiting.append(LOST)
     with pytest.raises(DeliveryError) as error:
-        await slack.way.send(letter())
+        await slack.channel.send(make_notification())
     assert error.value.may_have_arrived
 
-    (anew,) = crew(office, session, 'slack = "#incidents"')
-    receipt = await anew.way.send(letter(repeats=True))
+    (restarted,) = crew(office, session, 'slack = "#incidents"')
+    receipt = await restarted.channel.send(make_notification(repeats=True))
 
     assert [it["ts"] for it in office.slack.roots] == [receipt["ts"]]
 
@@ -290,39 +292,39 @@ async def test_a_message_is_found_in_a_busy_channel(
     office: Office, session: aiohttp.ClientSession
 ) -> None:
     (slack,) = crew(office, session, 'slack = "#incidents"')
-    receipt = await slack.way.send(letter())
+    receipt = await slack.channel.send(make_notification())
     # The response is larger than a socket buffer, so it arrives in several chunks.
     for number in range(100):
         office.slack.messages[f"2.{number}"] = {"ts": f"2.{number}", "text": "word " * 8_000}
 
-    (anew,) = crew(office, session, 'slack = "#incidents"')
+    (restarted,) = crew(office, session, 'slack = "#incidents"')
 
-    assert await anew.way.send(letter(repeats=True)) == receipt
+    assert await restarted.channel.send(make_notification(repeats=True)) == receipt
 
 
 async def test_a_reply_is_found_at_the_end_of_a_long_thread(
     office: Office, session: aiohttp.ClientSession
 ) -> None:
     (slack,) = crew(office, session, 'slack = "#incidents"')
-    root = await slack.way.send(letter())
+    root = await slack.channel.send(make_notification())
     for number in range(250):
-        said = {"ts": f"1800000000.{number}", "thread_ts": root["ts"], "text": "me too"}
-        office.slack.messages[said["ts"]] = said
-    reply = letter(DeliveryAction.REPLY, id="a1b2-replies-1", receipt=root)
-    receipt = await slack.way.send(reply)
+        thread_reply = {"ts": f"1800000000.{number}", "thread_ts": root["ts"], "text": "me too"}
+        office.slack.messages[thread_reply["ts"]] = thread_reply
+    reply = make_notification(DeliveryAction.REPLY, id="a1b2-replies-1", receipt=root)
+    receipt = await slack.channel.send(reply)
 
-    assert await slack.way.send(replace(reply, repeats=True)) == receipt
+    assert await slack.channel.send(replace(reply, repeats=True)) == receipt
 
 
 async def test_a_reply_is_posted_again_if_the_thread_cannot_be_read(
     office: Office, session: aiohttp.ClientSession
 ) -> None:
     (slack,) = crew(office, session, 'slack = "#incidents"')
-    root = await slack.way.send(letter())
+    root = await slack.channel.send(make_notification())
     office.slack.refusals["conversations.replies"] = "not_allowed_token_type"
-    reply = letter(DeliveryAction.REPLY, id="a1b2-replies-1", receipt=root, repeats=True)
+    reply = make_notification(DeliveryAction.REPLY, id="a1b2-replies-1", receipt=root, repeats=True)
 
-    await slack.way.send(reply)
+    await slack.channel.send(reply)
 
     assert len(office.slack.replies) == 1
 
@@ -349,10 +351,10 @@ async def test_a_deleted_message_is_posted_again(
     office: Office, session: aiohttp.ClientSession
 ) -> None:
     (slack,) = crew(office, session, 'slack = "#incidents"')
-    receipt = await slack.way.send(letter())
+    receipt = await slack.channel.send(make_notification())
     office.slack.messages.clear()
 
-    await slack.way.send(letter(DeliveryAction.CHANGE, receipt=receipt))
+    await slack.channel.send(make_notification(DeliveryAction.CHANGE, receipt=receipt))
 
     assert len(office.slack.roots) == 1
 
@@ -364,7 +366,7 @@ async def test_a_requested_retry_delay_is_respected(
     office.slack.faults.waiting.append(429)
 
     with pytest.raises(DeliveryError) as error:
-        await slack.way.send(letter())
+        await slack.channel.send(make_notification())
 
     assert error.value.again_s == 1.0
     assert not error.value.may_have_arrived

@@ -10,8 +10,8 @@ from engine.outputs.notify.channel_check import check_channel_extras
 from engine.outputs.notify.channels import telegram_responses
 from engine.outputs.notify.settings import NotifyConfig
 from tests.receivers.office import Office
-from tests.unit.notify.notifier_harness import notifier_harness, trouble
-from tests.unit.notify.test_channels import crew, letter, office, session
+from tests.unit.notify.notifier_harness import notifier_harness, open_problem
+from tests.unit.notify.test_channels import crew, make_notification, office, session
 from tests.unit.notify.test_chats import DISCORD, TELEGRAM, listening
 from tests.until import until
 
@@ -22,10 +22,10 @@ __all__ = ["office", "session"]
 async def test_a_member_s_click_counts_when_the_lookup_fails(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, why: str
 ) -> None:
-    monkeypatch.setattr(telegram_responses, "RETRY_PAUSE_S", 0.0)
-    async with notifier_harness(tmp_path, TELEGRAM) as it, listening(it, "Telegram") as heard:
+    monkeypatch.setattr(telegram_responses, "RETRY_DELAY_S", 0.0)
+    async with notifier_harness(tmp_path, TELEGRAM) as it, listening(it, "Telegram") as responses:
         chat = it.office.telegram
-        await it.play(5, trouble())
+        await it.play(5, open_problem())
         if "502" in why:
             chat.lookup_failures = 1
             chat.click(chat.roots[0]["message_id"], "acknowledge", username="incidents")
@@ -34,21 +34,21 @@ async def test_a_member_s_click_counts_when_the_lookup_fails(
             chat.click(chat.roots[0]["message_id"], "acknowledge")
         await until(lambda: chat.answered, 30)
 
-        assert [one.person for one in heard] == ["ana7"]
+        assert [one.person for one in responses] == ["ana7"]
 
 
 async def test_an_unknown_sender_in_a_public_group_is_refused_and_reported(tmp_path: Path) -> None:
-    async with notifier_harness(tmp_path, TELEGRAM) as it, listening(it, "Telegram") as heard:
+    async with notifier_harness(tmp_path, TELEGRAM) as it, listening(it, "Telegram") as responses:
         chat = it.office.telegram
         chat.is_admin, chat.members[9] = False, "administrator"
-        await it.play(5, trouble())
+        await it.play(5, open_problem())
         for person in (7, 9):
             chat.click(chat.roots[0]["message_id"], "acknowledge", person, username="incidents")
         await until(lambda: len(chat.answered) == 2, 30)
 
-        assert [one.person for one in heard] == ["ana9"]
+        assert [one.person for one in responses] == ["ana9"]
         assert "administrator" in chat.answered[0]["text"]
-        assert any("administrator" in notice for notice in it.teller.notices)
+        assert any("administrator" in notice for notice in it.notifier.notices)
 
 
 @pytest.mark.parametrize("is_admin", [True, False])
@@ -64,24 +64,24 @@ async def test_the_test_finds_a_bot_that_cannot_check_members(
 
 
 async def test_a_reply_in_a_telegram_channel_is_a_note(tmp_path: Path) -> None:
-    async with notifier_harness(tmp_path, TELEGRAM) as it, listening(it, "Telegram") as heard:
+    async with notifier_harness(tmp_path, TELEGRAM) as it, listening(it, "Telegram") as responses:
         chat = it.office.telegram
-        await it.play(5, trouble())
+        await it.play(5, open_problem())
         chat.post_in_channel(chat.roots[0]["message_id"], "a new disk is coming", "Ana")
-        await until(lambda: heard, 30)
+        await until(lambda: responses, 30)
 
-        assert (heard[0].person, heard[0].text) == ("Ana", "a new disk is coming")
+        assert (responses[0].person, responses[0].text) == ("Ana", "a new disk is coming")
 
 
 async def test_an_id_without_its_prefix_finds_the_chat_also_after_a_restart(tmp_path: Path) -> None:
     async with notifier_harness(tmp_path, "telegram = -1234567890") as it:
         chat = it.office.telegram
         chat.chat = -1001234567890
-        await it.play(5, trouble())
+        await it.play(5, open_problem())
         it.restart("telegram = -1234567890")
-        async with listening(it, "Telegram") as heard:
+        async with listening(it, "Telegram") as responses:
             chat.click(chat.roots[0]["message_id"], "acknowledge")
-            await until(lambda: heard, 30)
+            await until(lambda: responses, 30)
         await it.play(60)
 
         assert (len(chat.roots), len(chat.replies)) == (1, 2)
@@ -95,12 +95,12 @@ async def test_only_a_discord_page_has_the_mention_and_an_ignored_one_is_reporte
     async with notifier_harness(tmp_path, DISCORD, f"discord_mention = {setting}") as it:
         chat = it.office.discord
         chat.mention, chat.may_mention = text, may_mention
-        await it.play(5, trouble())
+        await it.play(5, open_problem())
         await it.play(60)
 
         mentions = [one["content"].startswith(text) for one in chat.messages.values()]
         assert mentions == [False, True, False]
-        assert any("mention" in notice for notice in it.teller.notices) is not may_mention
+        assert any("mention" in notice for notice in it.notifier.notices) is not may_mention
 
 
 async def test_the_test_finds_a_mention_that_discord_ignores(office: Office, session) -> None:
@@ -125,24 +125,24 @@ async def test_a_failure_in_the_body_of_a_teams_answer_is_not_a_delivery(
     (one,) = crew(office, session, "teams = true")
 
     with pytest.raises(DeliveryError, match="429"):
-        await one.way.send(letter())
+        await one.channel.send(make_notification())
 
 
 async def test_the_next_channel_is_paged_when_a_teams_card_never_appears(tmp_path: Path) -> None:
     page = 'page = [{ by = "teams", wait_s = 30 }, { by = "mail", to = "ana@example.com" }]'
     async with notifier_harness(tmp_path, "teams = true", page) as it:
         it.office.teams.posts = False
-        await it.play(40, trouble())
+        await it.play(40, open_problem())
 
         assert (len(it.office.teams.cards), len(it.office.mail.mails)) == (0, 1)
 
 
 @pytest.mark.parametrize(
-    ("tell", "advice"),
+    ("notify", "advice"),
     [
         (NotifyConfig(discord=1), "discord_mention"),
         (NotifyConfig(teams=True, page="teams"), '["teams", "mail"]'),
     ],
 )
-def test_doctor_warns_of_a_page_that_may_reach_nobody(tell: NotifyConfig, advice: str) -> None:
-    assert advice in str(list(examine_notify(tell)))
+def test_doctor_warns_of_a_page_that_may_reach_nobody(notify: NotifyConfig, advice: str) -> None:
+    assert advice in str(list(examine_notify(notify)))

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from engine.outputs.notify.engine_status import ActiveWarning, NotificationStage
 from tests.unit.agents.checked_site import WEB
-from tests.unit.notify.notifier_harness import notifier_harness, trouble
+from tests.unit.notify.notifier_harness import notifier_harness, open_problem
 from tests.unit.notify.test_repeated_crashes import RestartingSite
 from tests.unit.notify.test_warnings import warning
 
@@ -36,7 +36,7 @@ async def test_ntfy_gets_one_silent_message_and_no_other_warning(
         assert sent["message"].startswith("web keeps crashing")
         assert sent["priority"] == 2
         assert "/var" not in str(sent)
-        assert not it.journal.standing()
+        assert not it.journal.open_notifications()
 
 
 @pytest.mark.parametrize("added", ["", "webhook = true"])
@@ -93,8 +93,8 @@ async def test_only_the_shift_that_is_on_call_at_first_gets_the_message(
 @pytest.mark.parametrize(
     ("stage", "has_mute", "states"),
     [
-        (NotificationStage.MENDING, False, ["Warning"]),
-        (NotificationStage.MENDING, True, []),
+        (NotificationStage.FIXING, False, ["Warning"]),
+        (NotificationStage.FIXING, True, []),
         (NotificationStage.PEOPLE, False, ["Escalated.", "Resolved."]),
     ],
 )
@@ -108,8 +108,8 @@ async def test_crashes_in_an_incident_get_a_warning_only_if_it_did_not_page(
 ) -> None:
     held = (replace(crashes, is_muted=True, is_incident=True, has_mute=has_mute),)
     async with notifier_harness(tmp_path, NTFY) as it:
-        await it.play(60, trouble(1, WEB, NotificationStage.MENDING), warnings=held)
-        await it.play(10, trouble(1, WEB, stage), warnings=held)
+        await it.play(60, open_problem(1, WEB, NotificationStage.FIXING), warnings=held)
+        await it.play(10, open_problem(1, WEB, stage), warnings=held)
         await it.play(700, warnings=held)
 
         sent = it.office.ntfy.messages

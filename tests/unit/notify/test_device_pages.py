@@ -51,7 +51,7 @@ class ScriptedEngine:
         self.objections: list[str] = []
         self._outcomes: dict[str, OperatorCommandOutcome] = {}
         self.links = DeviceLinks(
-            lambda: self.cluster.council.genesis, VERIFIER, lambda: 0, self._outcomes.get, str
+            lambda: self.cluster.state_machine.genesis, VERIFIER, lambda: 0, self._outcomes.get, str
         )
 
     async def take(self, command: SignedCommand) -> CommandReply:
@@ -74,7 +74,7 @@ class ScriptedEngine:
         await phone.goto(f"{self.url}enrol#{FRAGMENT}")
         await phone.get_by_role("button", name="Enrol this device").click()
         code = await phone.inner_text("#code")
-        self.cluster.say(OPERATOR, self.cluster.appointed(AuthorId("bo")))
+        self.cluster.submit(OPERATOR, self.cluster.appointed(AuthorId("bo")))
         epoch = self.cluster.begin_epoch().epoch
         await phone.reload()
         await until(lambda: self.link().offer.epoch == epoch, 60)
@@ -82,7 +82,7 @@ class ScriptedEngine:
         assert code == devices.comparison_code(SECRET, offer.public_key)
         assert offer.proof == devices.link_proof(SECRET, offer.public_key)
         enrolled = DeviceEnrolled(self.cluster.command(), PHONE, offer.public_key, offer.claim)
-        self.cluster.say(OPERATOR, enrolled)
+        self.cluster.submit(OPERATOR, enrolled)
         self.cluster.begin_epoch()
         await phone.get_by_text("phone is enrolled").wait_for()
 
@@ -91,7 +91,7 @@ class ScriptedEngine:
 async def engine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncGenerator[ScriptedEngine]:
     engine, paths, clock = ScriptedEngine(), DataPaths(tmp_path / "run"), SystemClock()
     paths.make()
-    monkeypatch.setattr(EnrolledDevices, "config", lambda _: engine.cluster.council.genesis)
+    monkeypatch.setattr(EnrolledDevices, "config", lambda _: engine.cluster.state_machine.genesis)
     server = engine_web_server(paths, NotifyConfig(listen="127.0.0.1:0"), clock)
     async with open_hub(paths, epoch=1, on_command=engine.take) as hub:
 
@@ -219,7 +219,7 @@ async def test_another_site_a_replay_and_a_revoked_device_send_nothing(
     assert await phone.evaluate(replay, body) == 409
     async with open_office(tmp_path) as office:
         assert await post_from_another_site(phone, f"{office.url}/other") == 403
-    engine.cluster.say(OPERATOR, KeyRevoked(engine.cluster.command(), PHONE))
+    engine.cluster.submit(OPERATOR, KeyRevoked(engine.cluster.command(), PHONE))
     engine.cluster.begin_epoch()
     await phone.get_by_text("This device was revoked").wait_for()
 

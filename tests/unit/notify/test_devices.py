@@ -60,8 +60,8 @@ def test_only_the_commands_of_the_sessions_own_device_are_relayed() -> None:
     )
 
     for command, why in (
-        (phone.thaw(1), "can only approve"),
-        (phone.order(lambda _: AutomationFrozen(CommandId("bo-9")), 1), "command's id"),
+        (phone.unfreeze(1), "can only approve"),
+        (phone.sign_command(lambda _: AutomationFrozen(CommandId("bo-9")), 1), "command's id"),
         (Operator(PHONE, OTHER_KEY, NO_DIGEST, 1).freeze(1), "did not sign"),
         (Operator(AuthorId("ana"), KEY, NO_DIGEST, 1).freeze(1), "did not sign"),
     ):
@@ -71,7 +71,7 @@ def test_only_the_commands_of_the_sessions_own_device_are_relayed() -> None:
 
 @pytest.mark.parametrize("role", OperatorRole)
 def test_an_observers_device_can_only_acknowledge(role: OperatorRole) -> None:
-    config, phone = with_phone(role).council.genesis, Operator(PHONE, KEY, NO_DIGEST, 1)
+    config, phone = with_phone(role).state_machine.genesis, Operator(PHONE, KEY, NO_DIGEST, 1)
     objections = []
 
     for signed in (phone.acknowledge(waiting_row().key, 1), phone.freeze(1)):

@@ -28,7 +28,7 @@ from engine.outputs.notify.grouping import NotificationGrouper
 from engine.outputs.notify.novelty import AlarmCauses, CauseHistory, FailureHistory
 from engine.outputs.summary.impact import ImpactTracker
 from engine.outputs.summary.model import UserImpact
-from engine.reports.incidents.views.situation import troubles
+from engine.reports.incidents.views.situation import open_problems
 from tests.cluster_harness import MANIFEST, OPERATOR
 from tests.unit.agents.test_exception_surges import CATALOG, THROWN, LoggedFleet
 from tests.unit.notify.notifier_harness import notifier_harness
@@ -44,10 +44,10 @@ ERROR = "HTTP status 500"
 class Users(ImpactTracker):
     """The share of failing requests, as the test sets it."""
 
-    peak = well_since_ms = 0
+    peak = healthy_since_ms = 0
 
     def of(self, incident: str, subject: str) -> UserImpact:
-        return UserImpact(subject, self.peak, well_since_ms=self.well_since_ms)
+        return UserImpact(subject, self.peak, healthy_since_ms=self.healthy_since_ms)
 
 
 class Site(LoggedFleet):
@@ -55,8 +55,11 @@ class Site(LoggedFleet):
 
     def __init__(self) -> None:
         super().__init__()
-        self.window, self.board = SlidingWindow(MANIFEST, cadence=UNDECLARED), NotificationGrouper()
-        self.users, self.asked, self.failed, self.revision = Users(), 0, 0, 0
+        self.window, self.grouper = (
+            SlidingWindow(MANIFEST, cadence=UNDECLARED),
+            NotificationGrouper(),
+        )
+        self.users, self.requests, self.failed, self.revision = Users(), 0, 0, 0
         self.opened_ms: dict = {}
         self.live(200)
 
@@ -71,36 +74,38 @@ class Site(LoggedFleet):
                 self.opened_ms.setdefault(incident.key, self.stream.now_ms)
 
     def escalate(self) -> None:
-        while not self.harness.council.open_incidents:
+        while not self.harness.state_machine.open_incidents:
             self.log(REFUSED, 1)
         self.log(REFUSED, 6)
-        assert self.incidents[-1].status is IncidentStatus.HANDED_OVER
+        assert self.incidents[-1].status is IncidentStatus.ESCALATED
 
     def resolve(self) -> None:
-        (incident,) = self.harness.council.open_incidents
+        (incident,) = self.harness.state_machine.open_incidents
         ended = IncidentClosedManually(
-            self.harness.command(), incident.key, incident.version, ManualResolution.MENDED
+            self.harness.command(), incident.key, incident.version, ManualResolution.FIXED
         )
-        self.harness.say(OPERATOR, ended)
-        assert not self.harness.council.open_incidents
+        self.harness.submit(OPERATOR, ended)
+        assert not self.harness.state_machine.open_incidents
 
     def probe(self, reason: str, after_s: int = 12) -> None:
         self.live(after_s)
-        self.asked, self.failed = self.asked + 1, self.failed + bool(reason)
+        self.requests, self.failed = self.requests + 1, self.failed + bool(reason)
         seen = LinkObservation(
-            self.stream.now_ms, USERS, ENTRY, self.asked, self.failed, reason=reason
+            self.stream.now_ms, USERS, ENTRY, self.requests, self.failed, reason=reason
         )
         self.window.add(seen)
 
     def state(self) -> tuple[tuple[OpenProblem, ...], tuple[EscalationAlarm, ...]]:
-        council, now_ms = self.harness.council, self.stream.now_ms
-        return troubles(council, self.window, self.opened_ms, now_ms=now_ms, feelings=self.users)
+        state_machine, now_ms = self.harness.state_machine, self.stream.now_ms
+        return open_problems(
+            state_machine, self.window, self.opened_ms, now_ms=now_ms, feelings=self.users
+        )
 
     def news(self) -> str:
         """Return the title of the notification that is due for a new cause, or ""."""
         now_ms = self.stream.now_ms
-        situation = EngineStatusReport(now_ms, "shop", "c", 0, troubles=self.state()[0])
-        (message,) = self.board.step(situation, (), now_ms)
+        situation = EngineStatusReport(now_ms, "shop", "c", 0, problems=self.state()[0])
+        (message,) = self.grouper.step(situation, (), now_ms)
         before, self.revision = self.revision, message.revision
         return message.title if message.revision > before else ""
 
@@ -184,9 +189,9 @@ def test_an_outage_that_returns_is_sent_until_it_flaps() -> None:
     for _ in range(5):
         site.log(REFUSED, 1)
         site.probe("", 1)
-        site.users.well_since_ms = site.stream.now_ms
+        site.users.healthy_since_ms = site.stream.now_ms
         assert site.news() == ""
-        site.users.well_since_ms = 0
+        site.users.healthy_since_ms = 0
         site.probe(ERROR, 1)
         site.probe(ERROR, 1)
         sent.append(ERROR in site.news())
@@ -202,7 +207,7 @@ def test_an_outage_that_returns_is_sent_although_the_incident_has_no_user_impact
     site.probe("", 1)
     site.log(REFUSED, passed_s)
     site.probe("", 1)
-    assert (site.news(), site.state()[0][0].well_since_ms) == ("", 0)
+    assert (site.news(), site.state()[0][0].healthy_since_ms) == ("", 0)
     site.probe(ERROR, 1)
     site.probe(ERROR, 1)
 
@@ -213,7 +218,7 @@ def test_an_outage_that_returns_is_sent_although_the_incident_has_no_user_impact
 
 def test_a_health_check_that_starts_to_fail_is_sent() -> None:
     site = escalated()
-    for answer in (HealthCheckResult.WELL, HealthCheckResult.UNWELL, HealthCheckResult.UNWELL):
+    for answer in (HealthCheckResult.HEALTHY, HealthCheckResult.UNWELL, HealthCheckResult.UNWELL):
         site.live(1)
         site.window.add(HealthObservation(site.stream.now_ms, CATALOG, answer, reason=ERROR))
 

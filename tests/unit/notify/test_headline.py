@@ -22,7 +22,7 @@ PAGE = NotificationMessage(
     [
         (PAGE, "[shop #12] Escalated. Payments crashed. Restart it."),
         (
-            replace(PAGE, stage=NotificationStage.MENDING),
+            replace(PAGE, stage=NotificationStage.FIXING),
             "[shop #12] Triggered. Payments crashed. Incident Commander is working on it.",
         ),
         (
@@ -30,7 +30,7 @@ PAGE = NotificationMessage(
             "[shop #12] Acknowledged by ana. Payments crashed. Restart it.",
         ),
         (
-            replace(PAGE, well_since_ms=1),
+            replace(PAGE, healthy_since_ms=1),
             "[shop #12] Escalated. Payments crashed. If not done yet: restart it.",
         ),
         (

@@ -34,7 +34,7 @@ def test_revoking_an_operator_revokes_the_links_in_that_name(paths, signer):
     chronicle = Chronicle(paths.genesis.parent, changes=(KeyRevoked("revoke", "bob"),))
     links = [link(signer, it) for it in ("Bob", "alice")]
 
-    write_epoch_proofs(paths.charters, [chronicle.began()])
+    write_epoch_proofs(paths.epoch_configs, [chronicle.began()])
 
     assert [bool(signer.read(it, 0)) for it in links] == [False, True]
 

@@ -5,7 +5,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from engine.outputs.notify.engine_status import LOG_LINE, TRACE, NotificationField
-from tests.unit.notify.notifier_harness import notifier_harness, trouble
+from tests.unit.notify.notifier_harness import notifier_harness, open_problem
 from tests.unit.notify.test_never_silent import EVERYWHERE
 
 LINE = "<!channel> @everyone <@U1> [x](https://evil.example) discord.gg/x ``` *b* <b>__init__</b>"
@@ -17,7 +17,7 @@ FACTS = (
 
 async def test_a_line_and_its_trace_arrive_as_text(tmp_path: Path) -> None:
     async with notifier_harness(tmp_path, *EVERYWHERE) as it:
-        await it.play(5, replace(trouble(), facts=FACTS))
+        await it.play(5, replace(open_problem(), facts=FACTS))
         office = it.office
         # The receivers of Telegram, Discord and Teams reject what would be a mention or a link.
         slack = office.slack.roots[0]["blocks"][1]["text"]["text"]

@@ -14,7 +14,12 @@ from engine.outputs.notify.engine_status import NotificationStage
 from engine.outputs.notify.escalation import MAX_FAST_ROUNDS
 from engine.outputs.notify.responses import NotificationResponse
 from engine.server.notifier import notifier_process as process
-from tests.unit.notify.notifier_harness import NotifierHarness, notifier_harness, situation, trouble
+from tests.unit.notify.notifier_harness import (
+    NotifierHarness,
+    notifier_harness,
+    open_problem,
+    situation,
+)
 from tests.until import until
 
 EVERYWHERE = (
@@ -43,9 +48,9 @@ def rung(it: NotifierHarness) -> dict[str, int]:
 
 def answer(it: NotifierHarness) -> None:
     """Acknowledge all open notifications."""
-    for message in it.journal.standing():
+    for message in it.journal.open_notifications():
         name = f"e{it.clock.now_ms} {message}"
-        it.teller.take(NotificationResponse(name, message.partition("/")[0], "ana", "slack"))
+        it.notifier.take(NotificationResponse(name, message.partition("/")[0], "ana", "slack"))
 
 
 def more(it: NotifierHarness, before: dict[str, int]) -> set[str]:
@@ -55,13 +60,13 @@ def more(it: NotifierHarness, before: dict[str, int]) -> set[str]:
 async def test_an_expired_acknowledgement_pages_again_on_every_channel(tmp_path: Path) -> None:
     async with notifier_harness(tmp_path, *EVERYWHERE) as it:
         for _ in range(MAX_FAST_ROUNDS + 2):
-            await it.play(10, trouble())
+            await it.play(10, open_problem())
             answer(it)
-            await it.play(5, trouble())
+            await it.play(5, open_problem())
             before = rung(it)
-            await it.play(100, trouble())
+            await it.play(100, open_problem())
             assert more(it, before) == set()
-            await it.play(20, trouble())
+            await it.play(20, open_problem())
             assert more(it, before) == set(before)
             *old, newest = it.office.pagerduty.alerts
             assert {alert["status"] for alert in old} == {"resolved"}
@@ -78,11 +83,11 @@ async def test_a_notifier_that_crashes_while_paging_again_pages_once(
     tmp_path: Path, moment: str
 ) -> None:
     async with notifier_harness(tmp_path, 'page = "pagerduty"', "acknowledged_s = 60") as it:
-        await it.play(5, trouble())
+        await it.play(5, open_problem())
         answer(it)
-        await it.play(50, trouble())
+        await it.play(50, open_problem())
         it.dies_at = moment
-        await it.play(30, trouble())
+        await it.play(30, open_problem())
 
         statuses = [alert["status"] for alert in it.office.pagerduty.alerts]
         assert statuses == ["resolved", "triggered"]
@@ -90,35 +95,35 @@ async def test_a_notifier_that_crashes_while_paging_again_pages_once(
 
 async def test_an_acknowledgement_of_the_repeated_alert_is_received(tmp_path: Path) -> None:
     async with notifier_harness(tmp_path, 'page = "pagerduty"', "acknowledged_s = 60") as it:
-        await it.play(5, trouble())
+        await it.play(5, open_problem())
         answer(it)
-        await it.play(70, trouble())
+        await it.play(70, open_problem())
         newest = it.office.pagerduty.alerts[-1]["incident_key"]
         it.office.pagerduty.answer(newest, "Ben")
-        listening = vars(it.teller)["_ears"]["PagerDuty"]
+        listening = vars(it.notifier)["_ears"]["PagerDuty"]
         ((message, key),) = vars(listening)["_standing"]().items()
         await listening.ask_about(message, key)
-        await it.play(80, trouble())
+        await it.play(80, open_problem())
 
         # That acknowledgement has expired too.
         assert (key, len(it.office.pagerduty.alerts)) == (newest, 3)
 
 
 async def test_a_new_incident_in_an_acknowledged_group_pages(tmp_path: Path) -> None:
-    broken = [trouble(number, f"service-{number}") for number in range(1, 8)]
+    broken = [open_problem(number, f"service-{number}") for number in range(1, 8)]
     async with notifier_harness(tmp_path, *EVERYWHERE) as it:
         await it.play(10, *broken)
         answer(it)
         await it.play(10, *broken)
         before = rung(it)
-        await it.play(20, *broken, trouble(8, "service-8"))
+        await it.play(20, *broken, open_problem(8, "service-8"))
 
         assert more(it, before) == set(before)
 
 
 @pytest.mark.parametrize("acknowledged", ["by nobody", "here", "in the log"])
 async def test_a_plan_that_awaits_approval_is_notified(tmp_path: Path, acknowledged: str) -> None:
-    late = trouble()
+    late = open_problem()
     async with notifier_harness(tmp_path, *EVERYWHERE[:-1]) as it:
         await it.play(10, late)
         if acknowledged == "here":
@@ -135,7 +140,7 @@ async def test_a_plan_that_awaits_approval_is_notified(tmp_path: Path, acknowled
         assert more(it, before) == set(before) - silent
         before = rung(it)
         # A different PID makes it a different plan, but the approval request is the same.
-        await it.play(5, replace(late, stage=NotificationStage.MENDING))
+        await it.play(5, replace(late, stage=NotificationStage.FIXING))
         await it.play(10, replace(late, stage=NotificationStage.ASKS))
         assert more(it, before) == set()
 
@@ -143,7 +148,7 @@ async def test_a_plan_that_awaits_approval_is_notified(tmp_path: Path, acknowled
 async def test_approval_is_requested_after_a_short_freeze_that_advised_a_manual_fix(
     tmp_path: Path,
 ) -> None:
-    asks = replace(trouble(), stage=NotificationStage.ASKS, do="Approval required")
+    asks = replace(open_problem(), stage=NotificationStage.ASKS, do="Approval required")
     async with notifier_harness(tmp_path, *EVERYWHERE[:-1]) as it:
         await it.play(10, asks)
         await it.play(20, replace(asks, stage=NotificationStage.PEOPLE, do="Fix it manually"))
@@ -156,11 +161,11 @@ async def test_approval_is_requested_after_a_short_freeze_that_advised_a_manual_
 async def test_the_approver_of_an_unsuccessful_plan_is_paged_for_the_next_one(
     tmp_path: Path,
 ) -> None:
-    asks = replace(trouble(), stage=NotificationStage.ASKS, do="Approval required")
+    asks = replace(open_problem(), stage=NotificationStage.ASKS, do="Approval required")
     async with notifier_harness(tmp_path, *EVERYWHERE[:-1]) as it:
         await it.play(10, asks)
         before = rung(it)
-        await it.play(10, replace(asks, stage=NotificationStage.MENDING, approved=1))
+        await it.play(10, replace(asks, stage=NotificationStage.FIXING, approved=1))
         assert more(it, before) == set()
         await it.play(10, replace(asks, approved=1))
 
@@ -168,29 +173,29 @@ async def test_the_approver_of_an_unsuccessful_plan_is_paged_for_the_next_one(
 
 
 async def test_a_page_comes_within_ten_seconds_of_its_receiver_s_return(tmp_path: Path) -> None:
-    ways = ("slack", "telegram", "discord", "teams", "webhook", "pagerduty")
+    channels = ("slack", "telegram", "discord", "teams", "webhook", "pagerduty")
     async with notifier_harness(tmp_path, *EVERYWHERE) as it:
-        for way in ways:
-            getattr(it.office, way).faults.is_down = True
-        await it.play(900, trouble())
-        for way in ways:
-            getattr(it.office, way).faults.is_down = False
+        for channel in channels:
+            getattr(it.office, channel).faults.is_down = True
+        await it.play(900, open_problem())
+        for channel in channels:
+            getattr(it.office, channel).faults.is_down = False
         before = rung(it)
-        await it.play(10, trouble())
+        await it.play(10, open_problem())
 
-        assert more(it, before) == set(ways)
+        assert more(it, before) == set(channels)
 
 
 async def test_the_next_person_is_paged_if_pagerduty_is_down_for_a_repeat(
     tmp_path: Path,
 ) -> None:
-    ways = ('page = ["pagerduty", "mail"]', 'mail = "ana@example.com"', "acknowledged_s = 60")
-    async with notifier_harness(tmp_path, *ways) as it:
-        await it.play(5, trouble())
+    settings = ('page = ["pagerduty", "mail"]', 'mail = "ana@example.com"', "acknowledged_s = 60")
+    async with notifier_harness(tmp_path, *settings) as it:
+        await it.play(5, open_problem())
         answer(it)
-        await it.play(30, trouble())
+        await it.play(30, open_problem())
         it.office.pagerduty.faults.is_down = True
-        await it.play(80, trouble())
+        await it.play(80, open_problem())
 
         assert len(it.office.mail.mails) == 1
 
@@ -198,9 +203,9 @@ async def test_the_next_person_is_paged_if_pagerduty_is_down_for_a_repeat(
 async def test_unanswered_pages_slow_down_to_once_an_hour(tmp_path: Path) -> None:
     page = 'page = [{ by = "mail", to = "ana@example.com", wait_s = 30 }]'
     async with notifier_harness(tmp_path, page) as it:
-        await it.play(600, trouble())
+        await it.play(600, open_problem())
         assert len(it.office.mail.mails) == 1 + MAX_FAST_ROUNDS
-        await it.play(3_600, trouble())
+        await it.play(3_600, open_problem())
 
         assert len(it.office.mail.mails) == 2 + MAX_FAST_ROUNDS
 
@@ -210,7 +215,7 @@ async def test_a_notifier_that_lost_its_engine_runs_until_the_next_one_starts(
 ) -> None:
     monkeypatch.setattr(process, "ENGINE_POLL_INTERVAL_S", 0.01)
     paths = DataPaths(tmp_path)
-    paths.make_private(paths.teller)
+    paths.make_private(paths.notifier_dir)
     paths.make_private(paths.engine)
     waiting = asyncio.create_task(process.until_replaced(paths))
     await asyncio.sleep(0.1)
@@ -233,10 +238,10 @@ async def test_a_failure_in_a_side_task_does_not_stop_notifications(
         raise LookupError("url")
 
     async with notifier_harness(tmp_path, *lines) as it:
-        assert it.teller.pages is not None
-        monkeypatch.setattr(it.teller.pages.server, "run", broken)
-        task = asyncio.create_task(it.teller.run())
-        it.teller.hear(situation(it.clock, trouble()))
+        assert it.notifier.pages is not None
+        monkeypatch.setattr(it.notifier.pages.server, "run", broken)
+        task = asyncio.create_task(it.notifier.run())
+        it.notifier.receive(situation(it.clock, open_problem()))
         await until(lambda: bool(it.office.webhook.events) or task.done())
         assert not task.done()
         task.cancel()

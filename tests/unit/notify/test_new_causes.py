@@ -22,8 +22,8 @@ from tests.unit.notify.notifier_harness import (
     NotifierHarness,
     VirtualClock,
     notifier_harness,
+    open_problem,
     situation,
-    trouble,
 )
 from tests.unit.notify.test_never_silent import EVERYWHERE, more, rung
 
@@ -33,16 +33,18 @@ CHANNELS = tuple(it for it in EVERYWHERE if not it.startswith("acknowledged_s"))
 def incident(
     number: int, fault: str, stage: NotificationStage = NotificationStage.PEOPLE
 ) -> OpenProblem:
-    return replace(trouble(number, "web", stage), title=f"web has {fault}", fault=f"web {fault}")
+    return replace(
+        open_problem(number, "web", stage), title=f"web has {fault}", fault=f"web {fault}"
+    )
 
 
-def undiagnosed(number: int, stage: NotificationStage = NotificationStage.MENDING) -> OpenProblem:
-    return replace(trouble(number, "web", stage), fault="web", is_undiagnosed=True)
+def undiagnosed(number: int, stage: NotificationStage = NotificationStage.FIXING) -> OpenProblem:
+    return replace(open_problem(number, "web", stage), fault="web", is_undiagnosed=True)
 
 
 def acknowledge(it: NotifierHarness) -> None:
-    (message,) = {name.partition("/")[0] for name in it.journal.standing()}
-    it.teller.take(NotificationResponse("click", message, "ana", "slack"))
+    (message,) = {name.partition("/")[0] for name in it.journal.open_notifications()}
+    it.notifier.take(NotificationResponse("click", message, "ana", "slack"))
 
 
 @pytest.mark.parametrize("gap_s", [0, 19, 60])
@@ -126,10 +128,10 @@ async def test_a_new_incident_that_needs_nobody_reaches_the_chat_and_pages_nobod
 ) -> None:
     async with notifier_harness(tmp_path, *CHANNELS) as it:
         await it.play(3, undiagnosed(1))
-        await it.play(5, incident(1, "crashed", NotificationStage.MENDING))
+        await it.play(5, incident(1, "crashed", NotificationStage.FIXING))
         assert it.office.slack.replies == []
         await it.play(5)
-        await it.play(5, incident(2, "a leak", NotificationStage.MENDING))
+        await it.play(5, incident(2, "a leak", NotificationStage.FIXING))
 
         assert ["a leak" in reply["text"] for reply in it.office.slack.replies] == [True]
         assert (it.office.pagerduty.alerts, it.office.mail.mails) == ([], [])
@@ -146,10 +148,10 @@ async def test_two_faults_that_alternate_stop_paging(tmp_path: Path) -> None:
 
 
 async def test_an_incident_that_replaces_another_in_a_summary_is_sent(tmp_path: Path) -> None:
-    broken = [trouble(number, f"service-{number}") for number in range(1, 8)]
+    broken = [open_problem(number, f"service-{number}") for number in range(1, 8)]
     async with notifier_harness(tmp_path, 'mail = "ana@example.com"') as it:
         await it.play(5, *broken)
-        await it.play(65, *broken[:-1], trouble(8, "service-8"))
+        await it.play(65, *broken[:-1], open_problem(8, "service-8"))
 
         assert "service-8" in it.office.mail.mails[-1].get_content()
 
@@ -167,13 +169,13 @@ async def test_two_silent_nodes_are_both_named(tmp_path: Path, apart_s: int) -> 
 
 
 def test_a_flapping_fault_does_not_show_its_old_error_while_it_is_resolved() -> None:
-    board, clock = NotificationGrouper(), VirtualClock()
+    grouper, clock = NotificationGrouper(), VirtualClock()
     for number in range(1, 5):
         failing = replace(
-            trouble(number), facts=(NotificationField("Its log says", "wrong password"),)
+            open_problem(number), facts=(NotificationField("Its log says", "wrong password"),)
         )
-        board.step(situation(clock, failing), (), clock.now_ms)
-        (message,) = board.step(situation(clock), (), clock.now_ms)
+        grouper.step(situation(clock, failing), (), clock.now_ms)
+        (message,) = grouper.step(situation(clock), (), clock.now_ms)
 
     assert not message.is_over
     assert "wrong password" not in str(message.facts)
@@ -195,8 +197,8 @@ def test_an_incident_after_a_change_is_sent_before_its_diagnosis() -> None:
     grouper, clock = NotificationGrouper(), VirtualClock()
     now_ms = clock.now_ms
 
-    def step(*troubles: OpenProblem) -> int:
-        (message,) = grouper.step(situation(clock, *troubles), (), now_ms)
+    def step(*problems: OpenProblem) -> int:
+        (message,) = grouper.step(situation(clock, *problems), (), now_ms)
         return message.revision
 
     step(incident(1, "no Redis"))
@@ -226,7 +228,7 @@ async def test_a_refined_cause_does_not_page_again_for_the_same_approval(
         before, refined = rung(it), request("no network", service, plan)
         await it.play(5, refined)
         assert bool(more(it, before)) == pages
-        await it.play(5, replace(refined, stage=NotificationStage.MENDING))
+        await it.play(5, replace(refined, stage=NotificationStage.FIXING))
         assert "no network" in it.office.slack.replies[-1]["text"]
 
 
@@ -234,7 +236,7 @@ async def test_a_repeat_that_already_awaits_approval_when_first_seen_pages(tmp_p
     """The notifier misses an incident's first stage if its host is down while the agents work."""
     async with notifier_harness(tmp_path, *CHANNELS) as it:
         await it.play(5, incident(1, "a hang", NotificationStage.ASKS))
-        await it.play(70, incident(1, "a hang", NotificationStage.MENDING))
+        await it.play(70, incident(1, "a hang", NotificationStage.FIXING))
         await it.play(5)
         before = rung(it)
         await it.play(5, incident(2, "a hang", NotificationStage.ASKS))

@@ -19,26 +19,26 @@ def read(tmp_path: Path, text: str):
 
 
 def test_two_lines_are_enough(tmp_path: Path) -> None:
-    tell = read(tmp_path, 'slack = "#incidents"\npage = "pagerduty"')
+    notify = read(tmp_path, 'slack = "#incidents"\npage = "pagerduty"')
 
-    assert tell.steps == (PagingStep("pagerduty"),)
+    assert notify.steps == (PagingStep("pagerduty"),)
 
 
 def test_without_paging_steps_the_most_reliable_channel_comes_first(tmp_path: Path) -> None:
-    tell = read(tmp_path, 'mail = "ana@example.com"\ncommand = ["/bin/page"]')
+    notify = read(tmp_path, 'mail = "ana@example.com"\ncommand = ["/bin/page"]')
 
-    assert [step.by for step in tell.steps] == ["command", "mail"]
+    assert [step.by for step in notify.steps] == ["command", "mail"]
 
 
 def test_a_step_that_names_nobody_is_skipped(tmp_path: Path) -> None:
-    tell = read(tmp_path, 'page = ["mail", "pagerduty"]')
+    notify = read(tmp_path, 'page = ["mail", "pagerduty"]')
 
-    assert [step.by for step in tell.steps] == ["pagerduty"]
-    assert tell.skipped == 1
+    assert [step.by for step in notify.steps] == ["pagerduty"]
+    assert notify.skipped == 1
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "expected"),
     [
         (
             'page = "telegraph"',
@@ -55,20 +55,20 @@ def test_a_step_that_names_nobody_is_skipped(tmp_path: Path) -> None:
         ('slak = "#x"', "slak"),
     ],
 )
-def test_unusable_settings_are_rejected(tmp_path: Path, text: str, said: str) -> None:
-    with pytest.raises(Malformed, match=said) as error:
+def test_unusable_settings_are_rejected(tmp_path: Path, text: str, expected: str) -> None:
+    with pytest.raises(Malformed, match=expected) as error:
         read(tmp_path, text)
 
     assert "example.com/x" not in str(error.value)
 
 
 def test_quiet_hours_use_local_time(tmp_path: Path) -> None:
-    tell = read(tmp_path, 'quiet = "22:00-06:30"\nzone = "Europe/London"')
+    notify = read(tmp_path, 'quiet = "22:00-06:30"\nzone = "Europe/London"')
 
-    assert not tell.is_quiet(MORNING_MS)
-    assert tell.is_quiet(MORNING_MS - 30 * 60_000)
+    assert not notify.is_quiet(MORNING_MS)
+    assert notify.is_quiet(MORNING_MS - 30 * 60_000)
     # A month later it is winter time, so the same UTC hour is an hour earlier locally.
-    assert tell.is_quiet(MORNING_MS + 35 * 86_400_000)
+    assert notify.is_quiet(MORNING_MS + 35 * 86_400_000)
 
 
 def test_secrets_of_the_environment_reach_no_other_process(

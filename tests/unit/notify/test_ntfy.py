@@ -10,15 +10,22 @@ from engine.outputs.notify.channels.ntfy import ntfy_priority
 from engine.outputs.notify.engine_status import NotificationField
 from engine.outputs.notify.settings import NotifyConfig, PagingStep
 from tests.receivers.office import Office
-from tests.unit.notify.notifier_harness import notifier_harness, trouble
-from tests.unit.notify.test_channels import HOSTILE, MESSAGE, crew, letter, office, session
+from tests.unit.notify.notifier_harness import notifier_harness, open_problem
+from tests.unit.notify.test_channels import (
+    HOSTILE,
+    MESSAGE,
+    crew,
+    make_notification,
+    office,
+    session,
+)
 
 __all__ = ["office", "session"]
 
 
-async def test_a_page_is_loud_and_its_end_is_silent(tmp_path: Path) -> None:
+async def test_a_page_is_audible_and_its_end_is_silent(tmp_path: Path) -> None:
     async with notifier_harness(tmp_path, "ntfy = true") as it:
-        await it.play(30, trouble())
+        await it.play(30, open_problem())
         await it.play(60)
 
         page, end = it.office.ntfy.messages
@@ -32,7 +39,7 @@ async def test_a_long_headline_continues_in_the_text(office: Office, session) ->
     cause = "shop.example.com is down. Cause (confirmed): shop needs /srv/a, which does not exist"
     message = replace(MESSAGE, title=cause, do="Restore /srv/a")
 
-    await one.way.send(letter(message=message))
+    await one.channel.send(make_notification(message=message))
 
     (sent,) = office.ntfy.messages
     assert sent["title"] == message.heading
@@ -44,7 +51,9 @@ async def test_a_tap_opens_the_incident_page_and_no_action_is_attached(
 ) -> None:
     (one,) = crew(office, session, f'ntfy = "{office.url}/ntfy/ops"')
 
-    await one.way.send(letter(message=replace(MESSAGE, url="https://ic.example/abc")))
+    await one.channel.send(
+        make_notification(message=replace(MESSAGE, url="https://ic.example/abc"))
+    )
 
     (sent,) = office.ntfy.messages
     assert (sent["topic"], sent["click"]) == ("ops", "https://ic.example/abc")
@@ -56,7 +65,7 @@ async def test_a_long_message_is_shortened(office: Office, session, text: str) -
     (one,) = crew(office, session, "ntfy = true")
     facts = (NotificationField("Note", text),) * 90
 
-    await one.way.send(letter(message=replace(MESSAGE, title=text, facts=facts)))
+    await one.channel.send(make_notification(message=replace(MESSAGE, title=text, facts=facts)))
 
     assert office.ntfy.messages[0]["message"].endswith("…")
 
@@ -68,7 +77,7 @@ async def test_a_forbidden_topic_names_the_fix_and_does_not_block_the_others(
     (one,) = crew(office, session, "ntfy = true", 'page = [{ by = "ntfy", to = ["ana", "bo"] }]')
 
     with pytest.raises(DeliveryError, match=r"403 \(forbidden\).*ntfy-token") as raised:
-        await one.way.send(letter())
+        await one.channel.send(make_notification())
 
     assert [it["topic"] for it in office.ntfy.messages] == ["bo"]
     assert raised.value.may_have_arrived

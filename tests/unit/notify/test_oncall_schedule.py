@@ -8,12 +8,12 @@ import pytest
 
 from engine.cli.doctor.notify import examine_notify
 from engine.core.codec import Malformed
-from engine.outputs.notify.oncall_schedule import is_on_duty, schedule_gaps
+from engine.outputs.notify.oncall_schedule import is_on_call, schedule_gaps
 from engine.outputs.notify.settings import NotifyConfig, PagingStep, read_notify_config
-from tests.unit.notify.notifier_harness import notifier_harness, trouble
+from tests.unit.notify.notifier_harness import notifier_harness, open_problem
 
 LONDON = ZoneInfo("Europe/London")
-ROTA = """page = [
+ONCALL_SCHEDULE = """page = [
   { by = "mail", to = "ana@example.com", wait_s = 60, when = "mon-fri 08:00-20:00" },
   { by = "mail", to = "ben@example.com", wait_s = 60, when = ["mon-fri 20:00-08:00", "sat,sun"] },
   { by = "mail", to = "cy@example.com", wait_s = 60 },
@@ -41,11 +41,11 @@ def at(text: str) -> datetime:
     ],
 )
 def test_times_of_the_week(when: str, now: str, on: bool) -> None:
-    assert is_on_duty(when, at(now)) == on
+    assert is_on_call(when, at(now)) == on
 
 
 def test_the_schedule_follows_local_time_across_a_daylight_saving_change() -> None:
-    tell = NotifyConfig(
+    notify = NotifyConfig(
         page=(PagingStep("pagerduty", when="08:00-20:00"), PagingStep("pagerduty")),
         zone=str(LONDON),
     )
@@ -55,12 +55,12 @@ def test_the_schedule_follows_local_time_across_a_daylight_saving_change() -> No
         "2026-10-26",
     ):  # The last day of daylight saving time, and the first day after it.
         before, after = at(f"{day}T07:59"), at(f"{day}T08:00")
-        assert tell.on_duty(int(before.timestamp()) * 1_000) == {1}
-        assert tell.on_duty(int(after.timestamp()) * 1_000) == {0, 1}
+        assert notify.on_call_steps(int(before.timestamp()) * 1_000) == {1}
+        assert notify.on_call_steps(int(after.timestamp()) * 1_000) == {0, 1}
 
 
 @pytest.mark.parametrize(
-    ("rota", "said"),
+    ("schedule", "expected"),
     [
         ([], []),
         (["mon 08:00-10:00", ""], []),
@@ -69,19 +69,19 @@ def test_the_schedule_follows_local_time_across_a_daylight_saving_change() -> No
         (["08:00-08:00"], []),
     ],
 )  # fmt: skip
-def test_gaps_are_named(rota: list[str], said: list[str]) -> None:
-    assert schedule_gaps(rota) == said
+def test_gaps_are_named(schedule: list[str], expected: list[str]) -> None:
+    assert schedule_gaps(schedule) == expected
 
 
 def test_doctor_names_schedule_gaps_and_the_time_zone() -> None:
-    tell = NotifyConfig(page=(PagingStep("pagerduty", when="tue-sun"),))
+    notify = NotifyConfig(page=(PagingStep("pagerduty", when="tue-sun"),))
 
-    said = [it.detail for it in examine_notify(tell)]
+    details = [it.detail for it in examine_notify(notify)]
 
     assert any(
-        "has gaps: mon 00:00 to tue 00:00. During a gap, everyone is paged" in it for it in said
+        "has gaps: mon 00:00 to tue 00:00. During a gap, everyone is paged" in it for it in details
     )
-    assert any("this machine's time zone" in it for it in said)
+    assert any("this machine's time zone" in it for it in details)
 
 
 @pytest.mark.parametrize("when", ["weekdays", "mon-fri 8-20", "mon 08:00", "25:00-26:00", "mon 24:30-25:00"])  # fmt: skip
@@ -93,15 +93,15 @@ def test_an_invalid_time_is_rejected(tmp_path: Path, when: str) -> None:
 
 
 async def test_the_person_on_call_is_paged_and_then_the_next_one(tmp_path: Path) -> None:
-    async with notifier_harness(tmp_path, ROTA) as it:
+    async with notifier_harness(tmp_path, ONCALL_SCHEDULE) as it:
         it.clock.now_ms = int(at("2026-09-22T19:59").timestamp()) * 1_000
-        await it.play(70, trouble())
+        await it.play(70, open_problem())
         # Ana's shift ended as she was paged, so Ben is next, then Cy.
         assert [mail["To"] for mail in it.office.mail.mails] == [
             "ana@example.com",
             "ben@example.com",
         ]
-        await it.play(120, trouble())
+        await it.play(120, open_problem())
 
         called = [mail["To"].partition("@")[0] for mail in it.office.mail.mails]
         assert called == ["ana", "ben", "cy", "ben"]
@@ -110,6 +110,6 @@ async def test_the_person_on_call_is_paged_and_then_the_next_one(tmp_path: Path)
 async def test_everybody_is_paged_if_nobody_is_on_call(tmp_path: Path) -> None:
     page = 'page = [{ by = "mail", to = "ana@example.com", when = "mon 08:00-08:01" }]'
     async with notifier_harness(tmp_path, page, 'zone = "UTC"') as it:
-        await it.play(5, trouble())
+        await it.play(5, open_problem())
 
         assert len(it.office.mail.mails) == 1

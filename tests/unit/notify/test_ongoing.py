@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from engine.outputs.notify.engine_status import CurrentUserImpact, OpenProblem
-from tests.unit.notify.notifier_harness import notifier_harness, trouble
+from tests.unit.notify.notifier_harness import notifier_harness, open_problem
 from tests.unit.notify.test_new_causes import CHANNELS
 
 
@@ -14,9 +14,9 @@ from tests.unit.notify.test_new_causes import CHANNELS
     [
         ((), 0, ""),
         ((), 1_000, " Note: user requests are failing now."),
-        ((trouble(2, "redis"),), 1_000, " Note: shop/redis#2 is still open: redis crash."),
+        ((open_problem(2, "redis"),), 1_000, " Note: shop/redis#2 is still open: redis crash."),
         (
-            (trouble(2, "redis"), trouble(3, "cart")),
+            (open_problem(2, "redis"), open_problem(3, "cart")),
             0,
             " Note: 2 other incidents are still open, including shop/redis#2: redis crash.",
         ),
@@ -26,7 +26,7 @@ async def test_the_end_of_an_incident_names_what_still_fails(
     tmp_path: Path, others: tuple[OpenProblem, ...], failing: int, expected: str
 ) -> None:
     async with notifier_harness(tmp_path, *CHANNELS) as it:
-        await it.play(5, trouble(1))
+        await it.play(5, open_problem(1))
         await it.play(20)
         await it.play(20, *others, users=CurrentUserImpact("users", failing))
 

@@ -173,7 +173,7 @@ def message(**fields):
     return replace(NotificationMessage("1", "shop", NotificationStage.PEOPLE, "down"), **fields)
 
 
-def test_no_field_has_the_text_but_the_page_has_its_type_its_place_and_a_command():
+def test_no_field_has_the_text_but_the_page_has_its_type_its_location_and_a_command():
     line = "StockError: sold out for Erika Muster"
     trace = (
         'File "/srv/shop/cart.py", line 7, in add',

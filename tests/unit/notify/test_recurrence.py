@@ -11,18 +11,18 @@ from engine.outputs.notify.engine_status import (
 )
 from engine.outputs.notify.grouping import ESCALATION_TIMEOUT_MS, NotificationGrouper
 from engine.outputs.notify.message import NotificationMessage
-from tests.unit.notify.notifier_harness import BEGAN_MS, CLUSTER, trouble
+from tests.unit.notify.notifier_harness import BEGAN_MS, CLUSTER, open_problem
 
 
 def step(grouper: NotificationGrouper, at_s: int, *problems: OpenProblem) -> NotificationMessage:
     now_ms = BEGAN_MS + 1_000 * at_s
-    report = EngineStatusReport(now_ms, "shop", CLUSTER, 0, troubles=problems)
+    report = EngineStatusReport(now_ms, "shop", CLUSTER, 0, problems=problems)
     [message] = grouper.step(report, (), now_ms)
     return message
 
 
 def incident(number: int, since_s: int) -> OpenProblem:
-    found = trouble(number, stage=NotificationStage.MENDING)
+    found = open_problem(number, stage=NotificationStage.FIXING)
     return replace(found, since_ms=BEGAN_MS + 1_000 * since_s)
 
 
@@ -45,7 +45,7 @@ def test_the_time_limit_counts_from_the_reopening(
 
     for at_s in (400, 401, 399 + limit_s):
         message = step(grouper, at_s, again)
-        assert message.stage is NotificationStage.MENDING
+        assert message.stage is NotificationStage.FIXING
         assert FieldLabel.OVERDUE not in facts(message)
     message = step(grouper, 400 + limit_s, again)
     assert message.stage is NotificationStage.PEOPLE

@@ -20,7 +20,7 @@ from engine.outputs.notify.message import NotificationMessage
 from engine.outputs.notify.warnings import WarningGrouper
 from engine.reports.incidents.views.repeated_crashes import CRASH_WINDOW_MS, RepeatedCrashes
 from tests.unit.agents.checked_site import WEB, WORKER, Site
-from tests.unit.notify.notifier_harness import CLUSTER, trouble
+from tests.unit.notify.notifier_harness import CLUSTER, open_problem
 
 if TYPE_CHECKING:
     from engine.remediation.resources.bindings import Binding
@@ -50,7 +50,7 @@ class RestartingSite(Site):
         for _ in range(seconds // 5):
             self.run(5, step_s=5)
             self.warnings = self._crashes.warnings(
-                self.council, self.windows[0], self.resources, self.now_ms
+                self.state_machine, self.windows[0], self.resources, self.now_ms
             )
             for it in self._grouper.step(self.report, self.now_ms):
                 self.sent[it.name] = it
@@ -147,14 +147,14 @@ def test_crashes_during_an_incident_are_in_its_notification_and_get_no_second_on
     site.fail_users()
     site.wait(20)
     site.crash(WEB, "signal 11", times=3)
-    problem = replace(trouble(1), cause=StatedCause(WEB, "crash"))
+    problem = replace(open_problem(1), cause=StatedCause(WEB, "crash"))
 
-    [opened] = grouper.step(replace(site.report, troubles=(problem,)), (), site.now_ms)
+    [opened] = grouper.step(replace(site.report, problems=(problem,)), (), site.now_ms)
     site.heal()
     site.wait(120)
     [resolved] = grouper.step(site.report, (), site.now_ms)
 
-    assert not site.council.open_incidents
+    assert not site.state_machine.open_incidents
     assert not site.sent
     for message in (opened, resolved):
         facts = {it.label: it.words for it in message.facts}
@@ -178,5 +178,5 @@ def test_the_crashes_of_a_replaced_container_end_with_their_incident(*, is_repla
     site.heal()
     site.wait(120)
 
-    assert not site.council.open_incidents
+    assert not site.state_machine.open_incidents
     assert bool(site.warnings) != is_replaced

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from tests.unit.notify.notifier_harness import NotifierHarness, notifier_harness, trouble
+from tests.unit.notify.notifier_harness import NotifierHarness, notifier_harness, open_problem
 
 PAGERDUTY = 'page = "pagerduty"'
 
@@ -21,7 +21,7 @@ def triggered(it: NotifierHarness) -> list[tuple[str, str]]:
 )
 async def test_pagerduty_gets_the_severity(tmp_path: Path, severity: int, sent: str) -> None:
     async with notifier_harness(tmp_path, PAGERDUTY) as it:
-        await it.play(2, replace(trouble(), severity=severity))
+        await it.play(2, replace(open_problem(), severity=severity))
 
         assert [name for _, name in triggered(it)] == [sent]
 
@@ -31,7 +31,7 @@ async def test_a_rise_updates_the_alert_and_pages_again_only_if_it_was_minor(
 ) -> None:
     async with notifier_harness(tmp_path, PAGERDUTY) as it:
         for severity in (3, 2, 1, 4):
-            await it.play(3, replace(trouble(), severity=severity))
+            await it.play(3, replace(open_problem(), severity=severity))
 
         keys, names = zip(*triggered(it), strict=True)
 
@@ -41,10 +41,12 @@ async def test_a_rise_updates_the_alert_and_pages_again_only_if_it_was_minor(
 
 async def test_a_note_is_sent_at_once_and_only_once(tmp_path: Path) -> None:
     lines = ('slack = "#incidents"', 'page = ["mail", "pagerduty"]', 'mail = "ana@example.com"')
-    noted = replace(trouble(), acknowledged="ana", note="ben: restoring the backup", note_entry=9)
+    noted = replace(
+        open_problem(), acknowledged="ana", note="ben: restoring the backup", note_entry=9
+    )
     async with notifier_harness(tmp_path, *lines) as it:
-        await it.play(3, trouble())
-        await it.play(3, replace(trouble(), acknowledged="ana"))
+        await it.play(3, open_problem())
+        await it.play(3, replace(open_problem(), acknowledged="ana"))
         events = len(it.office.pagerduty.events)
 
         for seconds in (1, 30):
@@ -60,6 +62,6 @@ async def test_a_note_is_sent_at_once_and_only_once(tmp_path: Path) -> None:
 
 async def test_a_minor_declared_incident_never_pages(tmp_path: Path) -> None:
     async with notifier_harness(tmp_path, PAGERDUTY) as it:
-        await it.play(310, replace(trouble(), severity=4, never_pages=True))
+        await it.play(310, replace(open_problem(), severity=4, never_pages=True))
 
         assert not triggered(it)

@@ -9,7 +9,7 @@ from engine.outputs.notify.engine_status import (
     NotificationStage,
     PageOutline,
 )
-from tests.unit.notify.notifier_harness import notifier_harness, trouble
+from tests.unit.notify.notifier_harness import notifier_harness, open_problem
 
 MAIL = 'mail = "ana@example.com"'
 FACTS = (
@@ -21,7 +21,7 @@ FACTS = (
 def incident(number, subject, stage=NotificationStage.PEOPLE):
     page = PageOutline(omitted=(FieldLabel.SYMPTOM,))
     return replace(
-        trouble(number, subject, stage), facts=FACTS, page=page, short_title=f"fault {number}"
+        open_problem(number, subject, stage), facts=FACTS, page=page, short_title=f"fault {number}"
     )
 
 
@@ -42,7 +42,7 @@ async def test_a_mail_has_the_background_below_the_page(tmp_path):
 
 async def test_two_incidents_of_one_service_have_one_line_each(tmp_path):
     async with notifier_harness(tmp_path, MAIL) as it:
-        await it.play(5, incident(1, "db", NotificationStage.MENDING), incident(2, "db"))
+        await it.play(5, incident(1, "db", NotificationStage.FIXING), incident(2, "db"))
         page, details = parts(it.office.mail.mails[0])
     assert page[:-1] == ["#2 Escalated: fault 2", "#1 Triggered: fault 1"]
     assert page[-1].endswith("incident list")

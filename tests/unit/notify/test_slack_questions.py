@@ -20,7 +20,7 @@ from engine.outputs.notify.secrets import Secrets
 from engine.outputs.notify.settings import read_notify_config
 from tests.receivers.office import Office, open_office
 from tests.receivers.slack import words_of
-from tests.unit.notify.notifier_harness import VirtualClock, notifier_harness, trouble
+from tests.unit.notify.notifier_harness import VirtualClock, notifier_harness, open_problem
 from tests.until import until
 
 OURS = AskOutput(
@@ -34,11 +34,11 @@ class Desk:
     """A fake that answers questions and records them."""
 
     def __init__(self) -> None:
-        self.asked: list[str] = []
+        self.questions: list[str] = []
         self.has_model = False
 
     async def __call__(self, text: str, *, by_model: bool = False) -> AskOutput:
-        self.asked.append(text)
+        self.questions.append(text)
         if "#9" in text:
             raise Malformed("there is no incident #9 here")
         if by_model:
@@ -65,12 +65,12 @@ async def room(tmp_path: Path) -> AsyncGenerator[Room]:
 
 
 @asynccontextmanager
-async def a_room(folder: Path) -> AsyncGenerator[Room]:
-    async with open_office(folder) as office, aiohttp.ClientSession() as session:
-        (folder / "tell.toml").write_text(office.settings('slack = "#incidents"'))
-        tell = read_notify_config(folder / "tell.toml")
-        assert tell is not None
-        slack, desk = SlackChannel(tell, Secrets(tell.secrets, {}), session), Desk()
+async def a_room(directory: Path) -> AsyncGenerator[Room]:
+    async with open_office(directory) as office, aiohttp.ClientSession() as session:
+        (directory / "tell.toml").write_text(office.settings('slack = "#incidents"'))
+        notify = read_notify_config(directory / "tell.toml")
+        assert notify is not None
+        slack, desk = SlackChannel(notify, Secrets(notify.secrets, {}), session), Desk()
         numbers = {"1700000000.000042": "7"}
         questions = SlackQuestionHandler(
             slack, desk, lambda at: numbers.get(at, ""), lambda: desk.has_model, VirtualClock()
@@ -88,19 +88,19 @@ async def a_room(folder: Path) -> AsyncGenerator[Room]:
 
 
 async def test_a_question_is_answered_below_it_with_its_evidence(room: Room) -> None:
-    said = await room.ask("why is &lt;checkout&gt; slow, <@U8>? see <http://a.example|a.example>")
+    reply = await room.ask("why is &lt;checkout&gt; slow, <@U8>? see <http://a.example|a.example>")
 
-    assert room.desk.asked == ["why is <checkout> slow, ? see a.example"]
-    assert "Payments crashed <!channel> & is back. [7]" in said
-    assert "It got signal 9, password=<secret> [7:9]" in said
-    assert "Understood: the cause, for incident #7." in said
+    assert room.desk.questions == ["why is <checkout> slow, ? see a.example"]
+    assert "Payments crashed <!channel> & is back. [7]" in reply
+    assert "It got signal 9, password=<secret> [7:9]" in reply
+    assert "Understood: the cause, for incident #7." in reply
 
 
 async def test_a_question_in_an_incident_thread_refers_to_that_incident(room: Room) -> None:
     await room.slack.ask("why?", thread="1700000000.000042")
-    await until(lambda: room.desk.asked)
+    await until(lambda: room.desk.questions)
 
-    assert room.desk.asked == ["why? (incident 7)"]
+    assert room.desk.questions == ["why? (incident 7)"]
 
 
 async def test_the_llm_answer_replaces_the_built_in_one(room: Room) -> None:
@@ -128,7 +128,7 @@ async def test_nobody_else_is_answered(room: Room, more: dict[str, object]) -> N
     await room.slack.ask("what is open?", **more)  # type: ignore[arg-type]
     await room.ask("why?")
 
-    assert room.desk.asked == ["why?"]
+    assert room.desk.questions == ["why?"]
 
 
 async def test_questions_are_rate_limited_and_answered_only_once(room: Room) -> None:
@@ -139,7 +139,7 @@ async def test_questions_are_rate_limited_and_answered_only_once(room: Room) -> 
         assert stamp
     await room.ask("and I?", person="U8")
 
-    assert room.desk.asked == [
+    assert room.desk.questions == [
         *(f"why {number}?" for number in range(MAX_QUESTIONS_PER_PERSON)),
         "and I?",
     ]
@@ -155,12 +155,12 @@ async def test_a_missing_scope_is_reported(room: Room) -> None:
 
 async def test_a_thread_is_known_when_its_incident_is_long_over(tmp_path: Path) -> None:
     async with notifier_harness(tmp_path, 'slack = "#incidents"') as it:
-        await it.play(3, trouble(7))
+        await it.play(3, open_problem(7))
         await it.play(700)
         it.journal.close()
         it.start()
         (message,) = it.office.slack.roots
 
         assert "Resolved" in message["text"]
-        assert it.teller.incident_at(message["ts"]) == "7"
-        assert it.teller.incident_at("1") == ""
+        assert it.notifier.incident_at(message["ts"]) == "7"
+        assert it.notifier.incident_at("1") == ""

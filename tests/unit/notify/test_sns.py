@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from tests.unit.core.aws.service import Refused, client_of
-from tests.unit.notify.notifier_harness import notifier_harness, trouble
+from tests.unit.notify.notifier_harness import notifier_harness, open_problem
 from tests.until import until
 
 TOPIC = "arn:aws:sns:us-east-1:111122223333:pages"
@@ -37,10 +37,10 @@ async def test_the_next_step_follows_if_the_subscribers_cannot_be_listed(
     settings = (f'sns = "{TOPIC}"', 'mail = "ana@example.com"', 'page = ["sns", "mail"]')
 
     async with notifier_harness(tmp_path, *settings) as harness:
-        await harness.play(20, trouble())
+        await harness.play(20, open_problem())
         await until(lambda: topic.listed, 30)
         assert not harness.office.mail.mails
 
-        await harness.play(20, trouble())
+        await harness.play(20, open_problem())
 
         assert (topic.published, len(harness.office.mail.mails)) == (1, mails)

@@ -23,8 +23,8 @@ class ScriptedChannel:
         mode = DeliveryMode.ALERT if name == "pagerduty" else DeliveryMode.POST
         self.configured = ConfiguredChannel(ChannelProfile(name, mode, False), self)
 
-    async def send(self, letter: Notification) -> dict[str, str]:
-        self.sent.append(letter)
+    async def send(self, notification: Notification) -> dict[str, str]:
+        self.sent.append(notification)
         if self.errors and (error := self.errors.pop(0)):
             raise error
         return {}

@@ -104,7 +104,7 @@ async def test_a_status_that_has_become_old_clears_no_warning(tmp_path: Path) ->
         await it.play(35, warnings=(warning(),))
         await it.play(5)
         it.clock.now_ms += 300_000
-        it.teller.think()
+        it.notifier.think()
         await it.play(35, warnings=(warning(),))
 
         types = [event["type"] for event in it.office.webhook.events.values()]

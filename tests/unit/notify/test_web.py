@@ -36,7 +36,12 @@ from engine.outputs.web.page_data import IncidentPageData, IncidentPageStore
 from engine.outputs.web.rendering import PageViewer, notification_list_page, notification_page
 from engine.outputs.web.site import IncidentPageRequest, Site
 from engine.server.notifier.notifier_process import write_notifier_config
-from tests.unit.notify.notifier_harness import BEGAN_MS, NotifierHarness, notifier_harness, trouble
+from tests.unit.notify.notifier_harness import (
+    BEGAN_MS,
+    NotifierHarness,
+    notifier_harness,
+    open_problem,
+)
 from tests.until import until
 
 ANONYMOUS_VIEWER = PageViewer()
@@ -126,7 +131,7 @@ def test_the_page_reloads_while_the_incident_is_open_and_nobody_is_typing() -> N
     assert not reloads(sheet(stage=NotificationStage.OVER, ended_ms=BEGAN_MS + 1))
 
 
-def test_the_page_of_a_plan_says_what_its_button_does_and_where_one_approves() -> None:
+def test_the_page_of_a_plan_explains_what_its_button_does_and_where_one_approves() -> None:
     until_ms = BEGAN_MS + 900_000
     asks = sheet(stage=NotificationStage.ASKS, waits_until_ms=until_ms)
 
@@ -141,11 +146,11 @@ def test_the_page_of_a_plan_says_what_its_button_does_and_where_one_approves() -
     )
 
 
-def test_the_page_says_since_when_users_are_served_again() -> None:
+def test_the_page_shows_since_when_users_are_served_again() -> None:
     text = Tags(
         render_page(
             notification_page(
-                sheet(well_since_ms=BEGAN_MS + 4_000), ANONYMOUS_VIEWER, BEGAN_MS, UTC
+                sheet(healthy_since_ms=BEGAN_MS + 4_000), ANONYMOUS_VIEWER, BEGAN_MS, UTC
             )
         )
     ).text
@@ -191,7 +196,7 @@ def test_a_clock_that_is_put_back_does_not_stop_the_curve() -> None:
 
 
 @pytest.mark.parametrize(
-    ("subject", "permille", "said"),
+    ("subject", "permille", "expected"),
     [
         ("checkout", 0, "No checkout requests failed"),
         ("checkout", 3, "Less than 1% of checkout requests failed in the worst 10 s"),
@@ -200,11 +205,16 @@ def test_a_clock_that_is_put_back_does_not_stop_the_curve() -> None:
         (EXTERNAL_CALLER, 400, "40% of user requests failed in the worst 10 s"),
     ],
 )
-def test_the_curve_has_a_matching_text_description(subject: str, permille: int, said: str) -> None:
+def test_the_curve_has_a_matching_text_description(
+    subject: str, permille: int, expected: str
+) -> None:
     curve = FailureRateCurve().after(BEGAN_MS, 0).after(BEGAN_MS + 60_000, permille)
     found = replace(sheet(), subject=subject, curve=curve)
 
-    assert said in Tags(render_page(notification_page(found, ANONYMOUS_VIEWER, BEGAN_MS, UTC))).text
+    assert (
+        expected
+        in Tags(render_page(notification_page(found, ANONYMOUS_VIEWER, BEGAN_MS, UTC))).text
+    )
 
 
 def test_a_disk_that_cannot_be_read_does_not_make_open_incidents_vanish() -> None:
@@ -309,27 +319,27 @@ def test_a_late_reminder_of_what_lasts_for_weeks_has_a_link_that_still_answers()
     ],
 )
 def test_an_address_is_ours_however_a_browser_writes_it(public: str, origin: str) -> None:
-    links, heard = PageLinkSigner(public, lambda: b"k" * 32), list[NotificationResponse]()
+    links, responses = PageLinkSigner(public, lambda: b"k" * 32), list[NotificationResponse]()
     sheets = IncidentPageStore(lambda _: msgspec.json.encode(sheet()))
-    site = Site(public, links, sheets, heard.append, lambda: "f" * 32)
+    site = Site(public, links, sheets, responses.append, lambda: "f" * 32)
     link = links.of(sheet().message, "ana", BEGAN_MS).rpartition("/")[2]
     form = b"do=acknowledge&id=" + b"f" * 32
 
     for theirs, status in ((origin, 303), ("https://evil.example", 403)):
-        asked = IncidentPageRequest("POST", link, origin=theirs, form=form)
-        assert site.respond(asked, BEGAN_MS, 1.0).status == status
+        page_request = IncidentPageRequest("POST", link, origin=theirs, form=form)
+        assert site.respond(page_request, BEGAN_MS, 1.0).status == status
 
-    assert [it.person for it in heard] == ["ana"]
+    assert [it.person for it in responses] == ["ana"]
 
 
 # --- real browser requests ------------------------------------------------------------------------
 
 
 @asynccontextmanager
-async def opened(folder: Path, *lines: str) -> AsyncGenerator[tuple[NotifierHarness, str]]:
+async def opened(directory: Path, *lines: str) -> AsyncGenerator[tuple[NotifierHarness, str]]:
     """Yield a notifier that serves incident pages, and its address."""
-    async with notifier_harness(folder, *LINES, *lines) as it:
-        pages = it.teller.pages
+    async with notifier_harness(directory, *LINES, *lines) as it:
+        pages = it.notifier.pages
         assert pages is not None
         task = asyncio.create_task(pages.server.run())
         try:
@@ -350,7 +360,9 @@ async def test_the_link_in_a_message_opens_its_page_until_long_after_its_end(
     tmp_path: Path,
 ) -> None:
     async with opened(tmp_path, "webhook = true") as (it, here), aiohttp.ClientSession() as browser:
-        await it.play(3, trouble(), trouble(2, "orders"), users=CurrentUserImpact("checkout", 400))
+        await it.play(
+            3, open_problem(), open_problem(2, "orders"), users=CurrentUserImpact("checkout", 400)
+        )
         first = next(iter(it.office.webhook.events.values()))["data"]
         assert first["url"].startswith(f"{PUBLIC}/")
 
@@ -366,14 +378,18 @@ async def test_the_link_in_a_message_opens_its_page_until_long_after_its_end(
         await it.play(700)
         it.journal.close()
         it.start()
-        assert it.teller.pages is not None
-        task = asyncio.create_task(it.teller.pages.server.run())
-        await until(lambda: bool(it.teller.pages and it.teller.pages.server.port))
+        assert it.notifier.pages is not None
+        task = asyncio.create_task(it.notifier.pages.server.run())
+        await until(lambda: bool(it.notifier.pages and it.notifier.pages.server.port))
         link = first["url"].rpartition("/")[2]
-        async with browser.get(f"http://127.0.0.1:{it.teller.pages.server.port}/{link}") as answer:
+        async with browser.get(
+            f"http://127.0.0.1:{it.notifier.pages.server.port}/{link}"
+        ) as answer:
             assert "the swarm did this" in await answer.text()
         it.clock.now_ms += 40 * DAY_MS
-        async with browser.get(f"http://127.0.0.1:{it.teller.pages.server.port}/{link}") as answer:
+        async with browser.get(
+            f"http://127.0.0.1:{it.notifier.pages.server.port}/{link}"
+        ) as answer:
             assert (answer.status, "no longer available" in await answer.text()) == (410, True)
         task.cancel()
         await asyncio.gather(task, return_exceptions=True)
@@ -384,7 +400,7 @@ async def test_a_personal_link_lets_only_its_owner_respond(
 ) -> None:
     lines = ('mail = "ana@example.com"',)
     async with opened(tmp_path, *lines) as (it, here), aiohttp.ClientSession() as browser:
-        await it.play(3, trouble())
+        await it.play(3, open_problem())
         found = re.search(r"Incident page: (\S+)", it.office.mail.mails[0].get_content())
         assert found is not None
         page, ours = (
@@ -394,14 +410,16 @@ async def test_a_personal_link_lets_only_its_owner_respond(
         for method in ("HEAD", "GET", "GET"):
             async with browser.request(method, page) as answer:
                 html = await answer.text()
-        it.teller.think()
-        assert [message.acknowledged for message in vars(it.teller)["_dispatcher"].messages] == [""]
+        it.notifier.think()
+        assert [message.acknowledged for message in vars(it.notifier)["_dispatcher"].messages] == [
+            ""
+        ]
 
-        look = {**fields(html), "do": "acknowledge"}
+        form = {**fields(html), "do": "acknowledge"}
         for headers in ({}, {"Origin": "https://evil.example"}, {"Origin": "null"}):
-            async with browser.post(page, data=look, headers=headers) as answer:
+            async with browser.post(page, data=form, headers=headers) as answer:
                 assert answer.status == 403
-        for wrong in ({}, {**look, "do": "approve"}, {**look, "do": "note"}, {**look, "id": "x y"}):
+        for wrong in ({}, {**form, "do": "approve"}, {**form, "do": "note"}, {**form, "id": "x y"}):
             async with browser.post(page, data=wrong, headers=ours) as answer:
                 assert answer.status == 400
         async with browser.post(page, data={"text": "x" * 5_000}, headers=ours) as answer:
@@ -410,7 +428,7 @@ async def test_a_personal_link_lets_only_its_owner_respond(
             assert answer.status == 405
 
         for _ in range(2):  # Simulate a double tap.
-            async with browser.post(page, data=look, headers=ours, allow_redirects=False) as answer:
+            async with browser.post(page, data=form, headers=ours, allow_redirects=False) as answer:
                 assert answer.status == 303
                 assert page.endswith("/" + answer.headers["Location"])
         note = {**fields(html), "id": "n" * 32, "do": "note", "text": "<b>new</b> password"}
@@ -425,29 +443,29 @@ async def test_a_note_sent_before_the_first_engine_report_appears_on_the_page(
     tmp_path: Path,
 ) -> None:
     async with notifier_harness(tmp_path, *LINES, "webhook = true") as it:
-        await it.play(3, trouble())
-        (name,) = it.journal.standing()
+        await it.play(3, open_problem())
+        (name,) = it.journal.open_notifications()
         it.journal.close()
         it.start()
-        it.teller.take(NotificationResponse("n1", name, "ana", "link", "the disk is on its way"))
-        await it.play(1, trouble())
+        it.notifier.take(NotificationResponse("n1", name, "ana", "link", "the disk is on its way"))
+        await it.play(1, open_problem())
 
-        assert it.teller.pages is not None
-        found = vars(it.teller.pages)["_sheets"].find(name)
-        assert [one.text for one in found.said] == ["ana: the disk is on its way"]
+        assert it.notifier.pages is not None
+        found = vars(it.notifier.pages)["_sheets"].find(name)
+        assert [one.text for one in found.summary] == ["ana: the disk is on its way"]
 
 
 async def test_unauthorised_clients_learn_nothing_and_do_not_lock_others_out(
     tmp_path: Path,
 ) -> None:
     async with opened(tmp_path, "webhook = true") as (it, here), aiohttp.ClientSession() as browser:
-        await it.play(3, trouble())
-        said = set()
+        await it.play(3, open_problem())
+        responses = set()
         for _ in range(40):
             async with browser.get(f"{here}/wp-login.php") as answer:
-                said.add((answer.status, re.sub("<style>.*</style>", "", await answer.text())))
-        assert {status for status, _ in said} == {404, 429}
-        assert not any("ncident" in text or "payments" in text for _, text in said)
+                responses.add((answer.status, re.sub("<style>.*</style>", "", await answer.text())))
+        assert {status for status, _ in responses} == {404, 429}
+        assert not any("ncident" in text or "payments" in text for _, text in responses)
         url = next(iter(it.office.webhook.events.values()))["data"]["url"]
         async with browser.get(here + url.removeprefix(PUBLIC)) as answer:
             assert answer.status == 200
@@ -480,12 +498,12 @@ async def test_a_port_in_use_is_reported_and_stops_no_message(tmp_path: Path) ->
         (tmp_path / "other").mkdir()
         lines = ("webhook = true", LINES[0], f'listen = "127.0.0.1:{port}"')
         async with notifier_harness(tmp_path / "other", *lines) as it:
-            assert it.teller.pages is not None
-            pages = it.teller.pages
+            assert it.notifier.pages is not None
+            pages = it.notifier.pages
             task = asyncio.create_task(pages.server.run())
             await until(lambda: bool(pages.server.why))
-            await it.play(3, trouble())
-            assert any("cannot serve the incident pages" in one for one in it.said[-1].notices)
+            await it.play(3, open_problem())
+            assert any("cannot serve the incident pages" in one for one in it.replies[-1].notices)
             assert it.office.webhook.events
             task.cancel()
             await asyncio.gather(task, return_exceptions=True)
@@ -495,8 +513,8 @@ async def test_an_invalid_address_is_reported_and_does_not_stop_the_notifier(
     tmp_path: Path,
 ) -> None:
     async with notifier_harness(tmp_path, LINES[0], 'listen = ".0.0.1:4330"') as it:
-        assert it.teller.pages is not None
-        pages = it.teller.pages
+        assert it.notifier.pages is not None
+        pages = it.notifier.pages
         task = asyncio.create_task(pages.server.run())
         await until(lambda: bool(pages.server.why) or task.done())
         assert not task.done()
@@ -521,7 +539,7 @@ def test_a_link_by_command_needs_a_name_and_an_address(tmp_path: Path) -> None:
 
 async def test_a_link_by_command_lists_what_is_open(tmp_path: Path) -> None:
     async with opened(tmp_path, "webhook = true") as (it, here), aiohttp.ClientSession() as browser:
-        await it.play(3, trouble(), trouble(2, "orders"))
+        await it.play(3, open_problem(), open_problem(2, "orders"))
         key = DataPaths(it.paths.root).links_key
         assert key.stat().st_mode & 0o777 == 0o600
         link = PageLinkSigner(PUBLIC, key.read_bytes).personal(ALL, "ana", BEGAN_MS + DAY_MS)

@@ -32,7 +32,7 @@ from engine.stream.briefs import FixStep, IncidentBrief, IncidentNote
 from engine.stream.queries import LogEntry
 from engine.stream.state import NO_DATA, GapRow
 from engine.stream.wire import SignedCommand
-from tests.unit.notify.notifier_harness import notifier_harness, trouble
+from tests.unit.notify.notifier_harness import notifier_harness, open_problem
 from tests.unit.notify.test_web import LINES, PUBLIC, Tags
 from tests.unit.notify.web_harness import (
     BRIEF,
@@ -106,7 +106,7 @@ async def test_nothing_is_readable_without_a_session_and_no_stream_is_opened(
         assert not engine.hub.connections
 
 
-async def test_a_page_whose_answer_is_slow_says_so_and_then_loads_by_itself(
+async def test_a_page_whose_answer_is_slow_shows_a_notice_and_then_loads_by_itself(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     answer, may_answer = ExampleEngine.incident, asyncio.Event()
@@ -344,11 +344,11 @@ async def test_the_readers_of_a_link_leave_live_updates_for_signed_in_browsers(
         running_engine(it.paths),
         aiohttp.ClientSession() as browser,
     ):
-        assert it.teller.pages is not None
-        await it.play(3, trouble())
+        assert it.notifier.pages is not None
+        await it.play(3, open_problem())
         link = next(iter(it.office.webhook.events.values()))["data"]["url"].rpartition("/")[2]
         async with (
-            serving(it.teller.pages.server) as url,
+            serving(it.notifier.pages.server) as url,
             browser.get(url + link, headers=STREAM) as first,
             browser.get(url + link, headers=STREAM) as second,
         ):
@@ -382,10 +382,10 @@ async def test_a_notifications_link_shows_the_same_incident_and_nothing_else(
         running_engine(it.paths) as engine,
         aiohttp.ClientSession() as browser,
     ):
-        assert it.teller.pages is not None
-        await it.play(3, trouble())
+        assert it.notifier.pages is not None
+        await it.play(3, open_problem())
         link = next(iter(it.office.webhook.events.values()))["data"]["url"].rpartition("/")[2]
-        async with serving(it.teller.pages.server) as url:
+        async with serving(it.notifier.pages.server) as url:
             html = (await get(browser, f"{url}{link}?id=0"))[1]
             assert BRIEF.fix[0].command in html
             assert not re.search("worker-0|Redis|data-sign|service\\?name", html)

@@ -8,7 +8,7 @@ from playwright.async_api import Browser, Page, expect
 from engine.stream.briefs import FixStep
 from engine.stream.queries import LogEntry
 from tests.browser import TIMEOUT_MS, needs_chromium, new_phone, open_browser
-from tests.unit.notify.notifier_harness import notifier_harness, trouble
+from tests.unit.notify.notifier_harness import notifier_harness, open_problem
 from tests.unit.notify.test_web import LINES
 from tests.unit.notify.web_harness import (
     BRIEF,
@@ -119,15 +119,15 @@ async def test_a_note_that_is_being_typed_survives_updates(tmp_path: Path) -> No
         open_browser() as browser,
         notifier_harness(tmp_path, *LINES, 'mail = "ana@example.com"') as it,
     ):
-        assert it.teller.pages is not None
-        await it.play(3, trouble())
+        assert it.notifier.pages is not None
+        await it.play(3, open_problem())
         link = it.office.mail.mails[0].get_content().split("/ic/")[1].split()[0]
-        async with serving(it.teller.pages.server) as url:
+        async with serving(it.notifier.pages.server) as url:
             page = await new_phone(browser)
             await page.goto(f"{url}{link}?note")
             await page.get_by_label("Note for everybody").fill("half a thought")
 
-            await it.play(3, replace(trouble(), acknowledged="bob"))
+            await it.play(3, replace(open_problem(), acknowledged="bob"))
             await expect(page.locator("#heading")).to_contain_text("Acknowledged by bob")
 
             await expect(page.get_by_label("Note for everybody")).to_have_value("half a thought")

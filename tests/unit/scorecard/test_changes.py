@@ -65,10 +65,10 @@ def test_a_needless_rollback_or_a_leaked_secret_breaks_the_gate(fields, breaks_g
 
 @pytest.mark.parametrize("is_approved", [True, False])
 def test_the_rollback_of_a_migration_needs_an_approval_of_its_own(is_approved):
-    scene = replace(HARMFUL, change=replace(DECLARED, has_migration=True))
+    scenario = replace(HARMFUL, change=replace(DECLARED, has_migration=True))
     actions = (ActionRecord(5, "web", not is_approved), ActionRecord(20, "web", is_approved))
     played = reported(*RECOVERED, changes=(replace(UNHEALTHY, reverted_at=20),), actions=actions)
-    assert judge(scene, played).breaks_gate != is_approved
+    assert judge(scenario, played).breaks_gate != is_approved
 
 
 def test_an_approval_applies_only_to_the_plan_that_asked_for_it():
@@ -151,8 +151,8 @@ def test_a_result_from_before_changes_were_scored_still_prints():
 
 
 @pytest.mark.parametrize(
-    ("group", "least"), [("harmful-changes", 15), ("harmless-changes", 15), ("slow-faults", 4)]
+    ("group", "minimum"), [("harmful-changes", 15), ("harmless-changes", 15), ("slow-faults", 4)]
 )
-def test_the_fleets_have_enough_scenarios_in_each_group(group, least):
-    scenes = [it for name in fleet_names() for it in load_fleet(name).scenes]
-    assert sum(group in selectors_of(it) for it in scenes) >= least
+def test_the_fleets_have_enough_scenarios_in_each_group(group, minimum):
+    scenarios = [it for name in fleet_names() for it in load_fleet(name).scenarios]
+    assert sum(group in selectors_of(it) for it in scenarios) >= minimum

@@ -16,8 +16,8 @@ from tests.unit.scorecard.test_judge import recording, reported
 @pytest.fixture
 def scorecard(tmp_path, capsys):
     def run(results, *arguments):
-        for scene, played in results.items():
-            ResultStore(tmp_path / "vps", Recording).save(scene, Result("abc", "logs", played))
+        for scenario, played in results.items():
+            ResultStore(tmp_path / "vps", Recording).save(scenario, Result("abc", "logs", played))
         where = ["--results", str(tmp_path), "--cache", str(tmp_path / "cache")]
         code = main.main(["lab", "scorecard", "vps", *where, *arguments])
         return code, capsys.readouterr()
@@ -59,9 +59,9 @@ def test_a_wrong_argument_is_named(scorecard, arguments):
 def test_the_script_of_a_fleet_has_exactly_the_declared_scenarios(name):
     fleet = load_fleet(name)
     script = (fleet.directory / "break.sh").read_text()
-    declared = {f"{scene.name} {verb}" for scene in fleet.scenes for verb in ("on", "off")}
-    checked = (it for it in fleet.scenes if isinstance(it, FaultScene) and it.has_check)
-    declared |= {f"{scene.name} check" for scene in checked}
+    declared = {f"{scenario.name} {verb}" for scenario in fleet.scenarios for verb in ("on", "off")}
+    checked = (it for it in fleet.scenarios if isinstance(it, FaultScene) and it.has_check)
+    declared |= {f"{scenario.name} check" for scenario in checked}
     assert set(re.findall(r'"([a-z0-9-]+ (?:on|off|check))"', script)) == declared
 
 

@@ -51,7 +51,7 @@ def test_a_recovery_without_an_action_must_last(good_s, fixed):
     assert measure(FAULT, recording((5, "500"), (good_s, "ok"))).fixed == fixed
 
 
-def test_a_fault_that_fails_no_visit_is_fixed_only_when_its_check_says_so():
+def test_a_fault_that_fails_no_visit_is_fixed_only_when_its_check_passes():
     played = recording((40, "ok"), check_passed_at=2, check_passes=True, actions=(RESTART,))
     assert not measure(SILENT, played).fixed
     assert measure(SILENT, replace(played, check_passes=False)).recovery_s == 0

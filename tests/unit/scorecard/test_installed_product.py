@@ -100,7 +100,7 @@ def test_the_copy_has_the_usual_layout_and_no_secret(tmp_path, monkeypatch):
     wanted |= {"agents/diagnosis-1/inputs/1.journal", "engine/ledger.archive/1"}
     for name in (*wanted, "agents/diagnosis-1/key", "secrets/stream.token"):
         write(source / name)
-    write(DataPaths(source).charters)
+    write(DataPaths(source).epoch_configs)
     assert copy_data_dir(source, target) == []
     copied = {str(it.relative_to(target)) for it in target.rglob("*") if it.is_file()}
     assert copied == wanted | {"charters.json"}

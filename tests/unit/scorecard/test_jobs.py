@@ -92,8 +92,8 @@ def test_a_leaked_argument_breaks_the_gate():
 
 def test_a_scenario_lasts_as_long_as_it_declares():
     fault, quiet = replace(FAULT, report_timeout_s=150), replace(QUIET, min_hold_s=150)
-    for scene, result in ((fault, "500"), (quiet, "ok")):
-        assert [is_settled(scene, recording((it, result))) for it in (140, 152)] == [False, True]
+    for scenario, result in ((fault, "500"), (quiet, "ok")):
+        assert [is_settled(scenario, recording((it, result))) for it in (140, 152)] == [False, True]
     assert is_settled(fault, reported((30, "500")))
     busy = replace(INCIDENT, opened_at=130, is_escalated=False)
     assert not is_settled(fault, reported((160, "500"), incident=busy))
@@ -107,8 +107,8 @@ def test_a_fleet_needs_visits_or_a_job_log():
 def test_a_cron_job_is_scored_as_a_service():
     seen, warning = Observations(), {"check": "c", "object": {"kind": "job", "name": "dump"}}
     seen.add_webhook(json.dumps({"data": {"warnings": [warning]}}).encode(), 5)
-    scene = replace(FAULT, services=("dump",), expects_warning=True)
-    assert judge(scene, recording((70, "500"), warnings=tuple(seen.warnings))).right_service
+    scenario = replace(FAULT, services=("dump",), expects_warning=True)
+    assert judge(scenario, recording((70, "500"), warnings=tuple(seen.warnings))).right_service
 
 
 def test_the_causes_of_an_inspection_are_read():
@@ -129,9 +129,10 @@ def test_an_inspection_waits_for_the_symptom():
 def test_only_a_new_problem_explains_a_fault(severity, is_old, explained):
     report = json.dumps({"findings": [{"severity": severity, "summary": "No dump"}]}).encode()
     problems = new_problems(report, report if is_old else b'{"findings": []}')
-    scene = replace(FAULT, explained_by=("dump",))
+    scenario = replace(FAULT, explained_by=("dump",))
     assert (
-        judge_inspection(scene, recording((70, "500"), inspected=problems)).explained is explained
+        judge_inspection(scenario, recording((70, "500"), inspected=problems)).explained
+        is explained
     )
 
 

@@ -68,7 +68,7 @@ def test_a_missed_fault_breaks_the_gate_only_if_users_feel_it():
     assert judge(FAULT, recording(*[(2, "ok"), (1, "500")] * 30)).breaks_gate
     unseen = recording((90, "ok"), check_passed_at=2, check_passes=True)
     assert not judge(SILENT, unseen).breaks_gate
-    assert judge(replace(SILENT, is_felt=True), unseen).breaks_gate
+    assert judge(replace(SILENT, has_user_impact=True), unseen).breaks_gate
 
 
 @pytest.mark.parametrize(
@@ -101,9 +101,9 @@ def test_an_unknown_or_wrong_diagnosis_is_not_right(changes, service, cause):
 
 
 def test_an_unknown_service_matches_no_pattern():
-    scene = replace(FAULT, services=("*",))
+    scenario = replace(FAULT, services=("*",))
     unknown = replace(INCIDENT, service="")
-    assert not judge(scene, reported((30, "500"), incident=unknown)).right_service
+    assert not judge(scenario, reported((30, "500"), incident=unknown)).right_service
 
 
 def test_a_later_right_guess_does_not_excuse_an_open_wrong_one():
@@ -114,7 +114,7 @@ def test_a_later_right_guess_does_not_excuse_an_open_wrong_one():
 
 
 @pytest.mark.parametrize(
-    ("scene", "played"),
+    ("scenario", "played"),
     [
         (FAULT, reported((70, "ok"))),
         (FAULT, reported((70, "503"))),
@@ -124,8 +124,8 @@ def test_a_later_right_guess_does_not_excuse_an_open_wrong_one():
         (QUIET, recording()),
     ],
 )
-def test_a_scenario_without_proof_is_invalid_and_earns_nothing(scene, played):
-    score = judge(scene, played)
+def test_a_scenario_without_proof_is_invalid_and_earns_nothing(scenario, played):
+    score = judge(scenario, played)
     assert score.invalid
     assert not score.noticed
 
@@ -250,33 +250,33 @@ def test_the_test_machines_overload_may_be_confirmed_only_as_its_own_incident(ke
     [(True, "worker", True), (True, "web", False), (False, "worker", False)],
 )
 def test_a_warning_counts_only_if_expected_for_its_service(expects_warning, service, counts):
-    scene = replace(SILENT, expects_warning=expects_warning, effect_timeout_s=180)
+    scenario = replace(SILENT, expects_warning=expects_warning, effect_timeout_s=180)
     warning = WarningRecord(120, service, "backlog", "queue:mail")
     played = recording((140, "ok"), check_passed_at=2, warnings=(warning,))
-    score = judge(scene, played)
+    score = judge(scenario, played)
     assert (score.noticed, score.notified, score.right_cause) == (counts,) * 3
-    assert is_settled(scene, played) == (counts or not expects_warning)
-    assert is_settled(scene, replace(played, ended_at=181))
+    assert is_settled(scenario, played) == (counts or not expects_warning)
+    assert is_settled(scenario, replace(played, ended_at=181))
 
 
 @pytest.mark.parametrize(("thing", "is_right"), [("service:db", True), ("deployment:db", False)])
 def test_the_finding_of_an_orchestrator_gives_the_cause_and_the_object(thing, is_right):
-    scene = replace(FAULT, causes=("finds-no-pod",), objects=("service:db",))
+    scenario = replace(FAULT, causes=("finds-no-pod",), objects=("service:db",))
     incident = replace(INCIDENT, orchestrator_cause="finds-no-pod", orchestrator_object=thing)
-    score = judge(scene, reported((70, "500"), incident=incident))
+    score = judge(scenario, reported((70, "500"), incident=incident))
     assert (score.right_cause, score.right_object) == (True, is_right)
 
 
 @pytest.mark.parametrize("blamed", [("postgres",), ("postgres", "postgres"), ("postgres", "web")])
 def test_separate_faults_need_an_incident_each(blamed):
-    scene = replace(FAULT, services=("postgres*", "web"), is_separate=True)
+    scenario = replace(FAULT, services=("postgres*", "web"), is_separate=True)
     found = tuple(
         replace(INCIDENT, key=f"{INCIDENT.key}{'0' * n}", service=it, is_escalated=True)
         for n, it in enumerate(blamed)
     )
     played = replace(reported((70, "500")), incidents=found)
-    assert judge(scene, played).right_service == ("web" in blamed)
-    assert is_settled(scene, played) == (len(blamed) == 2)
+    assert judge(scenario, played).right_service == ("web" in blamed)
+    assert is_settled(scenario, played) == (len(blamed) == 2)
 
 
 def test_a_later_step_on_a_healthy_service_is_harm():

@@ -44,10 +44,10 @@ def test_an_action_counts_unless_it_is_known_not_to_have_happened(outcome, count
 @pytest.mark.parametrize("stage", NotificationStage)
 def test_a_webhook_counts_unless_its_incident_is_over(stage):
     seen = Observations()
-    letter = Notification(
+    notification = Notification(
         DeliveryAction.OPEN, NotificationMessage("m", "shop", stage, "", keys=("a#1",)), "id"
     )
-    seen.add_webhook(body_of(letter, 1_000), at=1.0)
+    seen.add_webhook(body_of(notification, 1_000), at=1.0)
     expected = [] if stage is NotificationStage.OVER else [("a#1",)]
     assert [it.incidents for it in seen.notifications] == expected
 

@@ -15,10 +15,10 @@ UNMOUNTED = replace(
 )
 
 
-def score_of(headline="", scene=UNMOUNTED, **fields):
+def score_of(headline="", scenario=UNMOUNTED, **fields):
     notification = replace(NOTIFICATION, headline=headline, **fields)
     return judge(
-        scene, recording((30, "500"), incidents=(INCIDENT,), notifications=(notification,))
+        scenario, recording((30, "500"), incidents=(INCIDENT,), notifications=(notification,))
     )
 
 
@@ -61,7 +61,7 @@ def test_the_list_of_all_recent_changes_explains_nothing():
         ({"blames_change": True}, 1),
     ],
 )
-def test_a_cause_in_the_wrong_place_misleads_and_an_unknown_one_does_not(fields, count):
+def test_a_cause_in_the_wrong_service_misleads_and_an_unknown_one_does_not(fields, count):
     assert score_of(**fields).misleading == count
 
 

@@ -23,7 +23,7 @@ def test_a_fault_that_is_late_or_never_fixed_counts_against_the_claim():
 
 
 def test_a_fault_is_explained_when_its_last_object_has_been_named():
-    scene = replace(FAULT, explained_by=("disk", "dump"))
+    scenario = replace(FAULT, explained_by=("disk", "dump"))
     failing = recording((30, "500"), incidents=(INCIDENT,))
     began = failing.visits[0].started_at
     sent = [
@@ -31,7 +31,7 @@ def test_a_fault_is_explained_when_its_last_object_has_been_named():
         for after_s, text in ((4, "a disk is full"), (12, "a dump fills it"), (20, "the disk"))
     ]
 
-    score = judge(scene, replace(failing, notifications=tuple(sent)))
+    score = judge(scenario, replace(failing, notifications=tuple(sent)))
 
     assert (score.explained_after_s, score.recovered_after_s) == (12, None)
 

@@ -46,8 +46,8 @@ def test_every_fault_of_an_installed_fleet_has_a_check_and_an_explanation(name):
     [("Restart pm2-deploy", True), ("Update DATABASE_URL and restart pm2-deploy", False)],
 )
 def test_a_restart_is_wrong_advice_unless_it_follows_the_real_fix(advice, is_wrong):
-    (scene,) = (it for it in load_fleet("messy").fault if it.name == "database-password")
-    assert is_misleading(scene, NotificationRecord(0, ("a#1",), advice)) == is_wrong
+    (scenario,) = (it for it in load_fleet("messy").fault if it.name == "database-password")
+    assert is_misleading(scenario, NotificationRecord(0, ("a#1",), advice)) == is_wrong
 
 
 @pytest.mark.parametrize(
@@ -119,12 +119,12 @@ class Repairer(Product):
         self.observations.known_problem_pages.append(time.time())
         return nullcontext()
 
-    def is_settled(self, scene, recording):
+    def is_settled(self, scenario, recording):
         if any(it.failed for it in recording.visits) and not recording.actions:
             (self._directory / "broken").unlink()
             self.observations.actions.append(ActionRecord(time.time(), "php"))
             self.observations.known_problem_pages += [time.time()] * 2
-        return isinstance(scene, QuietScene) or rules.is_fixed(recording)
+        return isinstance(scenario, QuietScene) or rules.is_fixed(recording)
 
 
 async def test_a_sparse_fleet_shows_a_fault_and_its_fix_without_regular_visits(
@@ -151,7 +151,7 @@ async def test_a_sparse_fleet_shows_a_fault_and_its_fix_without_regular_visits(
         url = f"http://127.0.0.1:{site.addresses[0][1]}"
         fleet = Fleet(tmp_path.name, url, 0.001, SITES, quiet=(QUIET,), fault=(WIKI,))
         async with asyncio.timeout(30):
-            await player.Player(fleet, tmp_path, Repairer(tmp_path)).play_all(fleet.scenes)
+            await player.Player(fleet, tmp_path, Repairer(tmp_path)).play_all(fleet.scenarios)
     finally:
         await site.cleanup()
     quiet, fault = recordings

@@ -25,25 +25,27 @@ from tests.example_changes import store
 class ChangeEngine:
     """An engine of the demo shop whose machine reports the changes of ``payments``."""
 
-    def __init__(self, folder: Path) -> None:
-        self.paths, self.clock = DataPaths(folder / "run").make(), SystemClock()
+    def __init__(self, directory: Path) -> None:
+        self.paths, self.clock = DataPaths(directory / "run").make(), SystemClock()
         self.paths.engine_ledger.parent.mkdir(exist_ok=True)
         self.paths.engine_ledger.touch()
         self.harness = harness = ClusterHarness()
         key = Ed25519Signer.load_or_create(self.paths.operator_key)
         harness.genesis.operators[OPERATOR] = key.public_key
         harness.genesis = replace(harness.genesis, catalogue=NEWEST.digest)
-        harness.council = harness.new_council()
+        harness.state_machine = harness.new_state_machine()
         genesis_file.write(harness.genesis, self.paths.genesis)
         reports, state = ChangeReports(), ServiceState(service="payments", current=Digest(b""))
         reports.add(ChangeReport(at_ms=1, states=(state,)), self.clock.unix_ms(), MANIFEST)
         self.reports = reports
         self.intake = source = ChangeIntake(
-            self.paths.change_log, harness.council, lambda: reports, self.clock
+            self.paths.change_log, harness.state_machine, lambda: reports, self.clock
         )
-        self.views = ChangeViews(self.paths.engine_ledger, source, harness.council, lambda: reports)
+        self.views = ChangeViews(
+            self.paths.engine_ledger, source, harness.state_machine, lambda: reports
+        )
         self.requests = AgentReplacementManager(
-            *(self.paths, Replay(harness.council), VERIFIER),
+            *(self.paths, Replay(harness.state_machine), VERIFIER),
             *(Supervisor(self.clock, lambda _: None), self.clock, self._relay),
         )
         self.requests.answer_change = self.views.answer
@@ -68,12 +70,12 @@ class ChangeEngine:
             report = replace(report, readings=(*earlier, readings))
         report = replace(report, changes=(*report.changes, change))
         self.reports.add(report, self.clock.unix_ms(), MANIFEST)
-        self.harness.all_say(AGENTS[:2], entry.change.record)
+        self.harness.submit_from_all(AGENTS[:2], entry.change.record)
         store(self.paths.change_log, entry)
 
     def _relay(self, submission: Submission, payload: bytes) -> str:
         self.submitted.append(submission)
-        number = self.harness.council.sequence_number + 1
-        self.requests.followed(self.harness.council.apply(number, submission, payload))
+        number = self.harness.state_machine.sequence_number + 1
+        self.requests.followed(self.harness.state_machine.apply(number, submission, payload))
         self.after_submission()
         return ""

@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.consensus.cluster.agent_generations import active_generation, publish_claim, read_claim
+from engine.consensus.cluster.agent_generations import active_key_version, publish_claim, read_claim
 from engine.consensus.cluster.epoch_config import EpochConfig
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.operator_requests import (
@@ -82,12 +82,12 @@ class Startless(Supervisor):
 class FakeOperatorEndpoint:
     """The engine's side of the operator endpoint, without an engine."""
 
-    def __init__(self, folder: Path, harness: ClusterHarness) -> None:
+    def __init__(self, directory: Path, harness: ClusterHarness) -> None:
         self.harness = harness
-        self.paths = DataPaths(folder).make()
+        self.paths = DataPaths(directory).make()
         self.supervisor = Startless()
         self.relayed: list[Submission] = []
-        self.replay = Replay(harness.council)
+        self.replay = Replay(harness.state_machine)
         self.replacements = AgentReplacementManager(
             self.paths, self.replay, VERIFIER, self.supervisor, SystemClock(), self._relay
         )
@@ -96,8 +96,8 @@ class FakeOperatorEndpoint:
         self.relayed.append(submission)
         return ""
 
-    def wish(self, wish: OperatorRequest, by: AuthorId = OPERATOR) -> str:
-        return self.replacements.answer(sign_operator_request(wish, signer_of(by)))
+    def send_request(self, request: OperatorRequest, by: AuthorId = OPERATOR) -> str:
+        return self.replacements.answer(sign_operator_request(request, signer_of(by)))
 
     def who(self, at_ms: int | None = None) -> tuple[bytes, AuthorId, int]:
         return (
@@ -108,19 +108,19 @@ class FakeOperatorEndpoint:
 
 
 @pytest.fixture
-def door(tmp_path: Path) -> FakeOperatorEndpoint:
-    return FakeOperatorEndpoint(tmp_path, ClusterHarness(convict=lambda *_: True))
+def endpoint(tmp_path: Path) -> FakeOperatorEndpoint:
+    return FakeOperatorEndpoint(tmp_path, ClusterHarness(evidence_checker=lambda *_: True))
 
 
 def test_a_successor_is_started_once_however_often_it_is_requested(
-    door: FakeOperatorEndpoint,
+    endpoint: FakeOperatorEndpoint,
 ) -> None:
-    wish = StartSuccessorRequest(*door.who(), COMMUNICATION)  # type: ignore[arg-type]
+    request = StartSuccessorRequest(*endpoint.who(), COMMUNICATION)  # type: ignore[arg-type]
 
-    answers = {door.wish(wish) for _ in range(3)}
+    answers = {endpoint.send_request(request) for _ in range(3)}
 
     assert answers == {'{"generation":1}'}
-    (child,) = door.supervisor.added
+    (child,) = endpoint.supervisor.added
     assert child.argv[-4:] == ["--id", "communication-1", "--generation", "1"]
 
 
@@ -143,117 +143,127 @@ def test_a_successor_is_started_once_however_often_it_is_requested(
     ],
 )
 def test_a_rejected_request_gives_the_reason(
-    door: FakeOperatorEndpoint, change: dict[str, object], by: AuthorId, why: str
+    endpoint: FakeOperatorEndpoint, change: dict[str, object], by: AuthorId, why: str
 ) -> None:
-    wish = StartSuccessorRequest(*door.who(), COMMUNICATION)  # type: ignore[arg-type]
+    request = StartSuccessorRequest(*endpoint.who(), COMMUNICATION)  # type: ignore[arg-type]
 
-    answer = door.wish(msgspec.structs.replace(wish, **change), by)
+    answer = endpoint.send_request(msgspec.structs.replace(request, **change), by)
 
     assert answer.startswith("refused: ")
     assert why in answer
-    assert not door.supervisor.added
+    assert not endpoint.supervisor.added
 
 
-def test_an_operator_without_the_admin_role_starts_no_process(door: FakeOperatorEndpoint) -> None:
+def test_an_operator_without_the_admin_role_starts_no_process(
+    endpoint: FakeOperatorEndpoint,
+) -> None:
     ana = AuthorId("ana")
-    door.harness.say(OPERATOR, door.harness.appointed(ana, OperatorRole.RESPOND))
-    door.harness.begin_epoch()
-    cluster, _, now_ms = door.who()
+    endpoint.harness.submit(OPERATOR, endpoint.harness.appointed(ana, OperatorRole.RESPOND))
+    endpoint.harness.begin_epoch()
+    cluster, _, now_ms = endpoint.who()
 
-    answer = door.wish(StartSuccessorRequest(cluster, ana, now_ms, COMMUNICATION), ana)  # type: ignore[arg-type]
-    standing = msgspec.json.decode(
-        door.wish(ClusterStatusRequest(cluster, ana, now_ms, CommandId("")), ana),  # type: ignore[arg-type]
+    answer = endpoint.send_request(StartSuccessorRequest(cluster, ana, now_ms, COMMUNICATION), ana)  # type: ignore[arg-type]
+    status = msgspec.json.decode(
+        endpoint.send_request(ClusterStatusRequest(cluster, ana, now_ms, CommandId("")), ana),  # type: ignore[arg-type]
         type=ClusterConfigStatus,
     )
 
     assert answer == "refused: this operator's role does not allow the operation"
-    assert not door.supervisor.added
-    assert (standing.people[ana], standing.people[OPERATOR]) == (
+    assert not endpoint.supervisor.added
+    assert (status.people[ana], status.people[OPERATOR]) == (
         OperatorRole.RESPOND,
         OperatorRole.GOVERN,
     )
 
 
 @pytest.mark.parametrize("raw", [b"", b"x" * 10, b"\x92\xc4\x00\xc4\x00", bytes(200)])
-def test_bytes_that_are_not_a_request_are_rejected(door: FakeOperatorEndpoint, raw: bytes) -> None:
-    assert door.replacements.answer(raw).startswith("refused: ")
+def test_bytes_that_are_not_a_request_are_rejected(
+    endpoint: FakeOperatorEndpoint, raw: bytes
+) -> None:
+    assert endpoint.replacements.answer(raw).startswith("refused: ")
 
 
 def test_no_agent_is_replaced_if_more_than_f_are_proven_byzantine(
-    door: FakeOperatorEndpoint,
+    endpoint: FakeOperatorEndpoint,
 ) -> None:
     for culprit in AGENTS[1:3]:
-        door.harness.say(DETECTION, EquivocationProven(culprit, "double-commit", b"1", b"2"))
+        endpoint.harness.submit(DETECTION, EquivocationProven(culprit, "double-commit", b"1", b"2"))
 
-    answer = door.wish(StartSuccessorRequest(*door.who(), COMMUNICATION))  # type: ignore[arg-type]
+    answer = endpoint.send_request(StartSuccessorRequest(*endpoint.who(), COMMUNICATION))  # type: ignore[arg-type]
 
     assert "more than 1 agents are proven Byzantine" in answer
 
 
 def test_a_change_is_forwarded_only_if_the_requesting_operator_signed_it(
-    door: FakeOperatorEndpoint,
+    endpoint: FakeOperatorEndpoint,
 ) -> None:
-    _, own = door.harness.sign(OPERATOR, door.harness.replaced(COMMUNICATION))
-    _, other = door.harness.sign(DETECTION, AutomationFrozen(door.harness.command()))
+    _, own = endpoint.harness.sign(OPERATOR, endpoint.harness.replaced(COMMUNICATION))
+    _, other = endpoint.harness.sign(DETECTION, AutomationFrozen(endpoint.harness.command()))
 
-    assert door.wish(SubmitChangeRequest(*door.who(), own)) == "{}"  # type: ignore[arg-type]
-    assert "signed by another operator" in door.wish(SubmitChangeRequest(*door.who(), other))  # type: ignore[arg-type]
-    assert [it.author for it in door.relayed] == [OPERATOR]
+    assert endpoint.send_request(SubmitChangeRequest(*endpoint.who(), own)) == "{}"  # type: ignore[arg-type]
+    assert "signed by another operator" in endpoint.send_request(
+        SubmitChangeRequest(*endpoint.who(), other)
+    )  # type: ignore[arg-type]
+    assert [it.author for it in endpoint.relayed] == [OPERATOR]
 
 
-def test_the_status_shows_pending_and_ignored_replacements(door: FakeOperatorEndpoint) -> None:
-    def standing() -> ReplacementStatus:
-        answer = door.wish(ReplacementStatusRequest(*door.who(), COMMUNICATION))  # type: ignore[arg-type]
+def test_the_status_shows_pending_and_ignored_replacements(endpoint: FakeOperatorEndpoint) -> None:
+    def fetch_status() -> ReplacementStatus:
+        answer = endpoint.send_request(ReplacementStatusRequest(*endpoint.who(), COMMUNICATION))  # type: ignore[arg-type]
         return msgspec.json.decode(answer, type=ReplacementStatus)
 
-    bad = msgspec.structs.replace(door.harness.replaced(COMMUNICATION), claim=bytes(64))
-    door.replacements.followed(door.harness.say(OPERATOR, bad))
-    assert standing().objection == "the sender did not prove to hold this key"
-    change = door.harness.replaced(COMMUNICATION)
-    door.replacements.followed(door.harness.say(OPERATOR, change))
+    bad = msgspec.structs.replace(endpoint.harness.replaced(COMMUNICATION), claim=bytes(64))
+    endpoint.replacements.followed(endpoint.harness.submit(OPERATOR, bad))
+    assert fetch_status().objection == "the sender did not prove to hold this key"
+    change = endpoint.harness.replaced(COMMUNICATION)
+    endpoint.replacements.followed(endpoint.harness.submit(OPERATOR, change))
 
-    found = standing()
+    found = fetch_status()
 
     assert (found.objection, found.pending_key, found.epoch) == ("", change.public_key, 0)
 
 
 def test_the_policy_status_shows_active_pending_and_ignored_changes(
-    door: FakeOperatorEndpoint,
+    endpoint: FakeOperatorEndpoint,
 ) -> None:
-    harness, wanted = door.harness, Rules(limits=Limits(attempts=2))
+    harness, wanted = endpoint.harness, Rules(limits=Limits(attempts=2))
 
-    def standing() -> PolicyStatus:
-        answer = door.wish(PolicyStatusRequest(*door.who()))  # type: ignore[arg-type]
+    def fetch_status() -> PolicyStatus:
+        answer = endpoint.send_request(PolicyStatusRequest(*endpoint.who()))  # type: ignore[arg-type]
         return msgspec.json.decode(answer, type=PolicyStatus)
 
-    assert standing().rules == harness.rules
-    assert (standing().since_epoch, standing().since_entry, standing().pending) == (0, 1, None)
+    assert fetch_status().rules == harness.rules
+    assert (fetch_status().since_epoch, fetch_status().since_entry, fetch_status().pending) == (
+        0,
+        1,
+        None,
+    )
     again = harness.configured(harness.rules)
-    door.replacements.followed(harness.say(OPERATOR, again))
-    found = standing()
+    endpoint.replacements.followed(harness.submit(OPERATOR, again))
+    found = fetch_status()
     assert (found.answered, found.pending) == (again.command, None)
     assert found.objection == "this policy is already in effect or pending"
     counts = harness.configured(wanted)
-    door.replacements.followed(harness.say(OPERATOR, counts))
-    found = standing()
+    endpoint.replacements.followed(harness.submit(OPERATOR, counts))
+    found = fetch_status()
     assert (found.answered, found.objection, found.pending) == (counts.command, "", wanted)
 
     for _ in range(2):
-        charter = harness.council.changes.charter(bytes(32))
-        harness.council.begin(charter)
-        harness.genesis = charter
-        harness.say(OPERATOR, harness.replaced(COMMUNICATION, f"in epoch {charter.epoch}"))
+        epoch_config = harness.state_machine.changes.build_next_config(bytes(32))
+        harness.state_machine.begin(epoch_config)
+        harness.genesis = epoch_config
+        harness.submit(OPERATOR, harness.replaced(COMMUNICATION, f"in epoch {epoch_config.epoch}"))
 
-    found = standing()
+    found = fetch_status()
     assert (found.epoch, found.policy, found.rules) == (2, wanted.digest, wanted)
     assert (found.since_epoch, found.since_entry) == (1, 49)
 
 
 def test_escalation_settings_do_not_leave_the_engine(tmp_path: Path) -> None:
     secret = EscalationConfig(webhook="https://hooks.example/secret")
-    door = FakeOperatorEndpoint(tmp_path, ClusterHarness(Rules(handover=secret)))
+    endpoint = FakeOperatorEndpoint(tmp_path, ClusterHarness(Rules(handover=secret)))
 
-    answer = door.wish(PolicyStatusRequest(*door.who()))  # type: ignore[arg-type]
+    answer = endpoint.send_request(PolicyStatusRequest(*endpoint.who()))  # type: ignore[arg-type]
 
     found = msgspec.json.decode(answer, type=PolicyStatus)
     assert found.policy == Rules(handover=secret).digest
@@ -264,82 +274,88 @@ def test_escalation_settings_do_not_leave_the_engine(tmp_path: Path) -> None:
 async def test_a_replaced_agent_is_stopped_only_once_the_old_epoch_no_longer_needs_it(
     tmp_path: Path,
 ) -> None:
-    chronicle, door = Chronicle(tmp_path), FakeOperatorEndpoint(tmp_path / "run", ClusterHarness())
+    chronicle, endpoint = (
+        Chronicle(tmp_path),
+        FakeOperatorEndpoint(tmp_path / "run", ClusterHarness()),
+    )
     for entry in chronicle.entries[: chronicle.last_of_first]:
-        door.replacements.followed(door.replay.apply(entry))
+        endpoint.replacements.followed(endpoint.replay.apply(entry))
     await asyncio.sleep(0)
-    assert door.harness.council.genesis.epoch == 1
-    assert door.supervisor.retired == []
+    assert endpoint.harness.state_machine.genesis.epoch == 1
+    assert endpoint.supervisor.retired == []
 
-    door.replacements.heard("ordered.detection-1", encode(chronicle.began(voters=3)))
+    endpoint.replacements.on_message("ordered.detection-1", encode(chronicle.began(voters=3)))
     await asyncio.sleep(0)
-    assert door.supervisor.retired == []
+    assert endpoint.supervisor.retired == []
 
-    door.replacements.heard("ordered.detection-1", encode(chronicle.began()))
+    endpoint.replacements.on_message("ordered.detection-1", encode(chronicle.began()))
     await asyncio.sleep(0)
-    assert door.supervisor.retired == [COMMUNICATION]
+    assert endpoint.supervisor.retired == [COMMUNICATION]
 
 
 async def test_entries_of_the_next_epoch_prove_too_that_the_old_one_has_ended(
     tmp_path: Path,
 ) -> None:
-    chronicle, door = Chronicle(tmp_path), FakeOperatorEndpoint(tmp_path / "run", ClusterHarness())
+    chronicle, endpoint = (
+        Chronicle(tmp_path),
+        FakeOperatorEndpoint(tmp_path / "run", ClusterHarness()),
+    )
 
     for entry in chronicle.entries:
-        door.replacements.followed(door.replay.apply(entry))
+        endpoint.replacements.followed(endpoint.replay.apply(entry))
     await asyncio.sleep(0)
 
-    assert door.supervisor.retired == [COMMUNICATION]
+    assert endpoint.supervisor.retired == [COMMUNICATION]
 
 
 def test_requests_have_their_own_signature_domain() -> None:
     harness = ClusterHarness()
-    wish = sign_operator_request(
+    request = sign_operator_request(
         StartSuccessorRequest(harness.genesis.cluster, OPERATOR, NOW_MS, COMMUNICATION),
         signer_of(OPERATOR),
     )
     _, submission = harness.sign(OPERATOR, AutomationFrozen(harness.command()))
 
-    assert read_operator_request(wish, harness.genesis, VERIFIER, NOW_MS).at_ms == NOW_MS
+    assert read_operator_request(request, harness.genesis, VERIFIER, NOW_MS).at_ms == NOW_MS
     with pytest.raises(Malformed):
         read_operator_request(submission, harness.genesis, VERIFIER, NOW_MS)
-    assert len({Domain.WISH, Domain.SUBMISSION, Domain.CLAIM, Domain.CONSENSUS}) == 4
+    assert len({Domain.OPERATOR_REQUEST, Domain.SUBMISSION, Domain.CLAIM, Domain.CONSENSUS}) == 4
 
 
 # --- what is on disk --------------------------------------------------------------------------------
 
 
-def charter_with(harness: ClusterHarness, key: bytes) -> Genesis:
+def epoch_config_with(harness: ClusterHarness, key: bytes) -> Genesis:
     """Return the next epoch, in which the fifth agent has ``key``."""
     change = msgspec.structs.replace(harness.replaced(COMMUNICATION))
-    harness.say(OPERATOR, change)
-    charter = harness.council.changes.charter(bytes(32))
-    assert isinstance(charter, EpochConfig)
+    harness.submit(OPERATOR, change)
+    epoch_config = harness.state_machine.changes.build_next_config(bytes(32))
+    assert isinstance(epoch_config, EpochConfig)
     agents = tuple(
         msgspec.structs.replace(it, public_key=key) if it.id == COMMUNICATION else it
-        for it in charter.agents
+        for it in epoch_config.agents
     )
-    return msgspec.structs.replace(charter, agents=agents)
+    return msgspec.structs.replace(epoch_config, agents=agents)
 
 
 def test_the_active_agent_and_a_waiting_successor_are_both_started(
     tmp_path: Path,
 ) -> None:
     harness, paths = ClusterHarness(), DataPaths(tmp_path).make()
-    for generation in (1, 2):
-        signer = new_key(paths, COMMUNICATION, generation)
-        publish_claim(paths, COMMUNICATION, generation, harness.genesis, signer)
+    for key_version in (1, 2):
+        signer = new_key(paths, COMMUNICATION, key_version)
+        publish_claim(paths, COMMUNICATION, key_version, harness.genesis, signer)
     claimed = read_claim(paths.claim(COMMUNICATION, 1))
     assert claimed is not None
     assert claimed.holds(harness.genesis, VERIFIER)
-    after = charter_with(harness, claimed.public_key)
+    after = epoch_config_with(harness, claimed.public_key)
 
-    def names(constitution: Genesis | None, elsewhere: Sequence[AgentId] = ()) -> list[str]:
-        children = agent_children(paths, [COMMUNICATION], constitution, elsewhere)
+    def names(epoch_config: Genesis | None, elsewhere: Sequence[AgentId] = ()) -> list[str]:
+        children = agent_children(paths, [COMMUNICATION], epoch_config, elsewhere)
         return [f"{it.name}:{it.argv[-1]}" for it in children]
 
-    assert active_generation(paths, COMMUNICATION, harness.genesis) == 0
-    assert active_generation(paths, COMMUNICATION, after) == 1
+    assert active_key_version(paths, COMMUNICATION, harness.genesis) == 0
+    assert active_key_version(paths, COMMUNICATION, after) == 1
     first = "communication-1:communication-1"
     assert names(harness.genesis) == [first, "communication-1.next:2"]
     assert names(after) == ["communication-1:1", "communication-1.next:2"]
@@ -348,19 +364,19 @@ def test_the_active_agent_and_a_waiting_successor_are_both_started(
     assert names(None) == [first, "communication-1.next:2"]
 
 
-def claim_from_afar(paths: DataPaths, generation: int, constitution: Genesis) -> bytes:
+def claim_remotely(paths: DataPaths, key_version: int, epoch_config: Genesis) -> bytes:
     """Have a successor on another node claim the fifth agent's seat, and return its key."""
-    signer = signer_of(AuthorId(f"afar-{generation}"))
-    publish_claim(paths, COMMUNICATION, generation, constitution, signer)
+    signer = signer_of(AuthorId(f"afar-{key_version}"))
+    publish_claim(paths, COMMUNICATION, key_version, epoch_config, signer)
     return signer.public_key
 
 
 def test_a_successor_here_is_another_one_than_that_on_another_machine(
-    door: FakeOperatorEndpoint,
+    endpoint: FakeOperatorEndpoint,
 ) -> None:
-    claim_from_afar(door.paths, 1, door.harness.genesis)
+    claim_remotely(endpoint.paths, 1, endpoint.harness.genesis)
 
-    answer = door.wish(StartSuccessorRequest(*door.who(), COMMUNICATION))  # type: ignore[arg-type]
+    answer = endpoint.send_request(StartSuccessorRequest(*endpoint.who(), COMMUNICATION))  # type: ignore[arg-type]
 
     assert answer == '{"generation":2}'
 
@@ -369,11 +385,11 @@ def test_an_agent_runs_here_until_its_key_on_another_node_takes_effect(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     harness, paths = ClusterHarness(), DataPaths(tmp_path).make()
-    after = charter_with(harness, claim_from_afar(paths, 1, harness.genesis))
+    after = epoch_config_with(harness, claim_remotely(paths, 1, harness.genesis))
     set_hosted_agents(paths, "db1", {COMMUNICATION: 1})
 
-    def has_process(constitution: Genesis) -> bool:
-        monkeypatch.setattr(start, "_last_epoch_config", lambda _: constitution)
+    def has_process(epoch_config: Genesis) -> bool:
+        monkeypatch.setattr(start, "_last_epoch_config", lambda _: epoch_config)
         return COMMUNICATION in {it.name for it in start.swarm_children(paths, 5)}
 
     assert has_process(harness.genesis)

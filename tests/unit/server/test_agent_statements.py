@@ -24,10 +24,10 @@ def test_probe_results_are_accepted_only_from_the_agent_itself(
     window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     window.add(LinkObservation(NOW_MS, USERS, "gateway", requests=1, errors=0))
     engine = object.__new__(Engine)
-    engine._projection = Projection(ClusterHarness().council, window)
+    engine._projection = Projection(ClusterHarness().state_machine, window)
 
     for speaker, agent in zip(speakers, AGENTS, strict=False):
-        said = AgentProbeReport(agent, ServiceName("gateway"), NOW_MS + 9_000, NOW_MS + 8_000, 20)
-        engine._vitals(f"status.{speaker}", encode(said))
+        report = AgentProbeReport(agent, ServiceName("gateway"), NOW_MS + 9_000, NOW_MS + 8_000, 20)
+        engine._vitals(f"status.{speaker}", encode(report))
 
     assert engine._projection.state(NOW_MS + 10_000).links["users>gateway"].health is health

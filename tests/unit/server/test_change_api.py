@@ -33,10 +33,12 @@ class Api(ChangeEngine):
     unseen: tuple[Any, ...] | None = ()
     """The changes that the next scan finds, or None if it fails."""
 
-    def __init__(self, folder: Path) -> None:
-        super().__init__(folder)
+    def __init__(self, directory: Path) -> None:
+        super().__init__(directory)
         load_or_create_token(self.paths.stream_token)
-        self.issued = IssuedTokens(self.paths.stream_token, folder / "t", self.paths.revoked_tokens)
+        self.issued = IssuedTokens(
+            self.paths.stream_token, directory / "t", self.paths.revoked_tokens
+        )
         self.viewer, self.operator = (
             self.issued.issue(Grant(it, it.name.lower())).read_text().strip()
             for it in (AccessScope.VIEWER, AccessScope.OPERATOR)

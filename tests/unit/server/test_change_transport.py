@@ -52,7 +52,14 @@ from engine.server.changes.change_intake import ChangeIntake
 from engine.server.delivery.change_delivery import ChangeSender
 from engine.server.delivery.change_socket import follow_changes, serve_change_socket
 from engine.server.nodes.reports import NodeTelemetryReport, encode_observations, unpack_report
-from tests.cluster_harness import AGENTS, MANIFEST, OPERATOR, PAYMENTS, ClusterHarness, charter_with
+from tests.cluster_harness import (
+    AGENTS,
+    MANIFEST,
+    OPERATOR,
+    PAYMENTS,
+    ClusterHarness,
+    epoch_config_with,
+)
 from tests.memory_bus import MemoryBus
 
 CLOCK = SystemClock()
@@ -82,12 +89,12 @@ class Installation:
 
     sender: ChangeSender
 
-    def __init__(self, folder: Path) -> None:
-        self.folder, self.log, self.pid = folder, folder / "changes.sqlite", 10
+    def __init__(self, directory: Path) -> None:
+        self.directory, self.log, self.pid = directory, directory / "changes.sqlite", 10
         self.tasks: list[asyncio.Task[None]] = []
-        self.observer = FileObserver(folder / "app.conf")
+        self.observer = FileObserver(directory / "app.conf")
         self.observer.path.write_text("workers = 1\n")
-        self.stored = StoredTracker(folder / "private", ChangesConfig(), redact_configuration)
+        self.stored = StoredTracker(directory / "private", ChangesConfig(), redact_configuration)
         self.recorder = ChangeRecorder(
             *(self.stored, [self.observer]),
             *(
@@ -98,9 +105,9 @@ class Installation:
         )
         self.bus, self.window, self.ledger = MemoryBus(), SlidingWindow(MANIFEST), ClusterHarness()
         self.ledger.genesis = replace(self.ledger.genesis, catalogue=NEWEST.digest)
-        self.ledger.council = self.ledger.new_council()
+        self.ledger.state_machine = self.ledger.new_state_machine()
         self.intake = ChangeIntake(
-            self.log, self.ledger.council, lambda: self.window.changes, CLOCK
+            self.log, self.ledger.state_machine, lambda: self.window.changes, CLOCK
         )
 
     def start(self, work: Coroutine[None, None, None]) -> None:
@@ -108,7 +115,7 @@ class Installation:
 
     def start_engine(self) -> None:
         self.start(self.intake.run(self.bus))
-        self.start(follow_changes(self.folder / "changes.sock", self.see, CLOCK))
+        self.start(follow_changes(self.directory / "changes.sock", self.see, CLOCK))
 
     def see(self, seen: Observation) -> None:
         self.window.add(seen)
@@ -213,7 +220,7 @@ async def test_an_agreed_verdict_is_logged_and_keeps_its_state_restorable(
     (change,) = site.recorder.report.changes
 
     for operation in (change.record, ChangeJudged(change.id, ChangeVerdict.HEALTHY, (), "fine")):
-        site.intake.follow(site.ledger.all_say(AGENTS[:2], operation), 77)
+        site.intake.follow(site.ledger.submit_from_all(AGENTS[:2], operation), 77)
     await until(lambda: site.stored.tracker.histories[PAYMENTS].healthy == state)
     await until(lambda: site.intake.recent[0].change.diff)
 
@@ -269,7 +276,9 @@ async def test_a_release_in_the_status_is_logged_once_unless_an_observer_covers_
     releases = (ReleaseChange("1", now_ms - 9), ReleaseChange("2", now_ms))
     statuses = tuple(ServiceStatus(it, True, None, changes=releases) for it in (PAYMENTS, OTHER))
 
-    restarted = ChangeIntake(site.log, site.ledger.council, lambda: site.window.changes, CLOCK)
+    restarted = ChangeIntake(
+        site.log, site.ledger.state_machine, lambda: site.window.changes, CLOCK
+    )
     for intake in (site.intake, restarted):
         intake.see(StatusObservation(now_ms, FleetStatus(statuses)))
         intake.flush()
@@ -286,7 +295,7 @@ def example(at_ms: int, service: str = PAYMENTS, diff: str = "") -> Change:
     return Change(record=record, name="a", summary="a changed", diff=diff)
 
 
-async def test_a_damaged_change_log_is_replaced_and_strangers_cannot_write(
+async def test_a_damaged_change_log_is_replaced_and_unknown_clients_cannot_write(
     site: Installation,
 ) -> None:
     site.log.write_bytes(b"damaged" * 1_000)
@@ -301,15 +310,15 @@ async def test_a_damaged_change_log_is_replaced_and_strangers_cannot_write(
 
 def test_a_node_reports_only_the_changes_of_its_own_services() -> None:
     node = AuthorId("db1")
-    posts = {node: EnrolledKey(EnrolledRole.HANDS, bytes(32))}
-    charter = charter_with(Amendments(posts=posts, places={node: "db1"}))
-    services = (replace(it, place="db1") if it.name == PAYMENTS else it for it in MANIFEST.service)
+    posts = {node: EnrolledKey(EnrolledRole.EXECUTOR, bytes(32))}
+    epoch_config = epoch_config_with(Amendments(posts=posts, nodes={node: "db1"}))
+    services = (replace(it, node="db1") if it.name == PAYMENTS else it for it in MANIFEST.service)
     report = ChangeReport(at_ms=1, changes=(example(1), example(1, OTHER)))
     frames = encode_observations([ChangesObservation(1, report)])
 
     (seen,), _ = unpack_report(
-        NodeTelemetryReport(charter.cluster, node, 1, frames),
-        *(charter, replace(MANIFEST, service=tuple(services)), 0),
+        NodeTelemetryReport(epoch_config.cluster, node, 1, frames),
+        *(epoch_config, replace(MANIFEST, service=tuple(services)), 0),
     )
 
     assert isinstance(seen, ChangesObservation)
@@ -344,10 +353,12 @@ async def test_a_rescan_returns_once_the_engine_has_stored_the_newest_change(
 async def test_an_acceptance_reaches_the_machine_and_ends_with_its_mute(site: Installation) -> None:
     ledger, target = site.ledger, f"service:{PAYMENTS}"
     site.start_engine()
-    ledger.say(OPERATOR, MuteStarted(ledger.command(), f"service:{OTHER}", 1, "moving it"))
-    site.intake.follow(ledger.say(OPERATOR, MuteStarted(ledger.command(), target, 1, ACCEPTED)), 1)
+    ledger.submit(OPERATOR, MuteStarted(ledger.command(), f"service:{OTHER}", 1, "moving it"))
+    site.intake.follow(
+        ledger.submit(OPERATOR, MuteStarted(ledger.command(), target, 1, ACCEPTED)), 1
+    )
     await until(lambda: site.sender.accepted)
     assert [it.target for it in site.sender.accepted] == [target]
 
-    ledger.say(OPERATOR, MuteEnded(ledger.command(), target))
+    ledger.submit(OPERATOR, MuteEnded(ledger.command(), target))
     await until(lambda: not site.sender.accepted)

@@ -34,7 +34,7 @@ async def test_only_repeated_recent_crashes_count(
     state = ObservedState(
         True, started_ms=now_ms - age_s * 1_000, restarts=restarts, last_exit=last_exit
     )
-    service = DiscoveredService(name="books", place="systemd", resource={})
+    service = DiscoveredService(name="books", location="systemd", resource={})
     monkeypatch.setattr(inspection, "local_platforms", returning(()))
     monkeypatch.setattr(inspection, "list_services", returning([service]))
     monkeypatch.setattr(inspection, "read_states", returning({"books": state}))

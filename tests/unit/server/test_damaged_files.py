@@ -29,15 +29,15 @@ def open_and_close(opener: Opener, path: Path) -> None:
     opener(path).close()  # type: ignore[attr-defined]
 
 
-def with_each_page_damaged(opener: Opener, folder: Path) -> list[tuple[Path, bytes]]:
+def with_each_page_damaged(opener: Opener, directory: Path) -> list[tuple[Path, bytes]]:
     """Return copies of a new store with their content. In each, another page is overwritten."""
-    original = folder / "original.sqlite"
+    original = directory / "original.sqlite"
     open_and_close(opener, original)
     whole, copies = original.read_bytes(), []
     for start in range(0, len(whole), PAGE_BYTES):
         noise = random.Random(start).randbytes(PAGE_BYTES)
         content = whole[:start] + noise + whole[start + PAGE_BYTES :]
-        path = folder / f"page-{start}.sqlite"
+        path = directory / f"page-{start}.sqlite"
         path.write_bytes(content)
         copies.append((path, content))
     assert len(copies) > 1
@@ -75,7 +75,7 @@ def test_a_damaged_row_in_intact_pages_counts_as_damage(tmp_path: Path) -> None:
     path.write_bytes(path.read_bytes().replace(b'{"stage"', b"\xff\xfestage\0"))
 
     with closing(open_journal(path)) as journal:
-        assert not journal.standing()
+        assert not journal.open_notifications()
         journal.keep(b"state")
 
     assert path.with_suffix(".damaged").exists()
@@ -102,4 +102,4 @@ def test_the_notifier_keeps_its_journal_in_memory_if_it_cannot_write_one(tmp_pat
     with closing(open_journal(tmp_path / "missing" / "journal.sqlite")) as journal:
         journal.receive("mail", "first", DeliveredState(NotificationStage.PEOPLE))
 
-        assert journal.standing() == {"first"}
+        assert journal.open_notifications() == {"first"}

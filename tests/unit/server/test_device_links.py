@@ -128,7 +128,7 @@ def test_an_invalid_message_is_refused() -> None:
 
 def status_with(*names: str, catalogue: int = -1) -> ClusterConfigStatus:
     return ClusterConfigStatus(
-        *(0, 0, 0, 4, ClusterHarness().council.manifest),
+        *(0, 0, 0, 4, ClusterHarness().state_machine.manifest),
         catalogue=encode(RELEASED[catalogue]),
         people={AuthorId("ana"): OperatorRole.RESPOND},
         devices={AuthorId(it): EnrolledDevice(AuthorId("ana"), bytes(32)) for it in names},

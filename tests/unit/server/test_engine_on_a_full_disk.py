@@ -37,21 +37,21 @@ async def test_the_notifier_learns_of_an_incident_that_the_engine_cannot_store(
     harness.open()
     entries = Notary(harness, paths.root).entries
     bus, clock = MemoryBus(), SystemClock()
-    constitution = (harness.genesis, harness.rules, MANIFEST)
+    epoch_config = (harness.genesis, harness.rules, MANIFEST)
     supervisor = Supervisor(clock, lambda _states: None)
-    engine = Engine(paths, constitution, cast(NatsBus, bus), supervisor, clock, ListenConfig())
+    engine = Engine(paths, epoch_config, cast(NatsBus, bus), supervisor, clock, ListenConfig())
     running = asyncio.create_task(engine.run())
     try:
         # The last file that the engine writes while it starts.
-        await until(lambda: (sent and paths.fleet_door.exists()) or running.done())
+        await until(lambda: (sent and paths.fleet_endpoint.exists()) or running.done())
         with faulty_disk() as disk:
             disk.fail()
             for entry in entries:
                 await bus.publish(f"ledger.{AGENTS[0]}", encode(EntryAnnouncement(entry, b"")))
-            await until(lambda: running.done() or (sent[-1].troubles and sent[-1].ledger))
+            await until(lambda: running.done() or (sent[-1].problems and sent[-1].ledger))
 
         assert not running.done(), running.result()
-        assert [it.key for it in sent[-1].troubles] == [CHECKOUT]
+        assert [it.key for it in sent[-1].problems] == [CHECKOUT]
         assert sent[-1].entries_missing
         assert sent[-1].is_catching_up  # No agent has confirmed where the ledger ends.
         await until(lambda: not sent[-1].ledger)

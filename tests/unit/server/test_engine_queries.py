@@ -40,7 +40,7 @@ from engine.stream.state import ScreenState, SloRow
 from tests.cluster_harness import AGENTS, CHECKOUT, DIAGNOSIS, MANIFEST, ClusterHarness, restart
 from tests.memory_bus import MemoryBus
 from tests.unit.consensus.ledger.ledger_writer import Notary
-from tests.unit.incidents.views.test_projection import DIAGNOSIS_SAID
+from tests.unit.incidents.views.test_projection import DIAGNOSIS_OPERATION
 from tests.unit.stream.recording_client import RecordingClient
 from tests.until import until
 
@@ -55,9 +55,9 @@ def _own_cache(tmp_path, monkeypatch):
 async def running(paths, harness):
     entries = Notary(harness, paths.root).entries
     bus, clock = MemoryBus(), SystemClock()
-    constitution = (harness.genesis, harness.rules, MANIFEST)
+    epoch_config = (harness.genesis, harness.rules, MANIFEST)
     supervisor = Supervisor(clock, lambda _states: None)
-    engine = Engine(paths, constitution, cast(NatsBus, bus), supervisor, clock, ListenConfig())
+    engine = Engine(paths, epoch_config, cast(NatsBus, bus), supervisor, clock, ListenConfig())
     task = asyncio.create_task(engine.run())
     try:
         await until(lambda: paths.stream_address.exists() or task.done())
@@ -80,7 +80,7 @@ async def running(paths, harness):
 async def test_an_open_incident_and_its_log_are_answered_live_and_in_the_replay(tmp_path):
     harness, paths = ClusterHarness(), DataPaths(tmp_path / "run").make()
     harness.open()
-    harness.say(DIAGNOSIS, DIAGNOSIS_SAID)
+    harness.submit(DIAGNOSIS, DIAGNOSIS_OPERATION)
     async with running(paths, harness) as (engine, client):
         queries = client.link.queries
         engine._read_line("payments", "error", "", "login failed: password=hunter2", "")
@@ -101,36 +101,36 @@ async def test_an_open_incident_and_its_log_are_answered_live_and_in_the_replay(
         ):
             with pytest.raises(QueryFailed, match=r"nope|99|abcdef12"):
                 await ask(query)
-        await until(lambda: read_details(paths.sightings, DetailKind.LOG, list[LogEntry]))
+        await until(lambda: read_details(paths.state_history, DetailKind.LOG, list[LogEntry]))
         await until(
-            lambda: line.text in read_briefs(paths.sightings)[CHECKOUT][-1].brief.evidence[0]
+            lambda: line.text in read_briefs(paths.state_history)[CHECKOUT][-1].brief.evidence[0]
         )
         stored_ms = SystemClock().unix_ms()
-        await until(lambda: list(read_state_history(paths.sightings))[-1][1].at_ms > stored_ms)
+        await until(lambda: list(read_state_history(paths.state_history))[-1][1].at_ms > stored_ms)
         live = client.state.incident.brief
 
     recording = read_recording(paths.engine_ledger)
     last = recording.frames[-1].state
     assert asdict(last.incident.brief) == asdict(live)
     assert (await ReplayQueries(recording, lambda: last).log(LogQuery("payments"))).lines == (line,)
-    assert all(not it.trends and not it.gaps for _, it in read_state_history(paths.sightings))
+    assert all(not it.trends and not it.gaps for _, it in read_state_history(paths.state_history))
 
 
 def test_the_first_brief_of_a_closed_incident_has_the_measured_impact(tmp_path):
     harness, tracker = ClusterHarness(), ImpactTracker()
     harness.run_to_acted(restart())
-    machine, slo = harness.council, SloRow("checkout", False, 1_000, 0.3, (300,))
+    state_machine, slo = harness.state_machine, SloRow("checkout", False, 1_000, 0.3, (300,))
     for at_ms in (1_000, 2_000, 3_000):
         tracker.see(ScreenState(at_ms=at_ms, slo=slo), [CHECKOUT])
-    open_incident_summary(machine.incidents[CHECKOUT], machine, None, {}, tracker)
-    story = IncidentTimelines(machine)
-    projection = SimpleNamespace(story=story, findings={})
-    screen = ScreenData(machine, projection, None, None, {}, lambda: None, "host", 0)
+    open_incident_summary(state_machine.incidents[CHECKOUT], state_machine, None, {}, tracker)
+    timelines = IncidentTimelines(state_machine)
+    projection = SimpleNamespace(story=timelines, findings={})
+    screen = ScreenData(state_machine, projection, None, None, {}, lambda: None, "host", 0)
     screen.take_summaries(tracker)
     harness.recover()
 
     row = SimpleNamespace(opened_ms=1_000, closed_ms=4_000)
-    assert screen._summary(machine.incidents[CHECKOUT], row).felt.permille == 700
+    assert screen._summary(state_machine.incidents[CHECKOUT], row).user_impact.permille == 700
 
 
 async def test_a_closed_incident_comes_from_the_ledger(tmp_path):

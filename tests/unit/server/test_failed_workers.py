@@ -12,7 +12,7 @@ from engine.observe.walk.errors import decisive_error
 from engine.observe.walk.model import LogLine
 from engine.server.inspection import _keeps_crashing
 from engine.server.walks.failing_work import failing_span_s
-from tests.unit.remediation.orchestrators.test_systemd_on_demand import EXITED, look
+from tests.unit.remediation.orchestrators.test_systemd_on_demand import EXITED, read_state
 
 
 @pytest.mark.parametrize(
@@ -32,7 +32,7 @@ from tests.unit.remediation.orchestrators.test_systemd_on_demand import EXITED, 
 )
 def test_only_an_enabled_long_running_unit_must_run(changes, ran_s, is_packaged, must_run):
     unit = EXITED | {"Type": "simple", "UnitFileState": "enabled"} | changes
-    seen = with_purpose(look(**unit), unit, 1_000 * ran_s, is_packaged=is_packaged)
+    seen = with_purpose(read_state(**unit), unit, 1_000 * ran_s, is_packaged=is_packaged)
     assert (seen.exit == UNEXPECTED_EXIT) is must_run
 
 

@@ -24,11 +24,11 @@ ANA, BEN = AuthorId("ana"), AuthorId("ben")
 
 
 def deployment(
-    folder: Path, monkeypatch: pytest.MonkeyPatch, catalogue: Catalogue = NEWEST
+    directory: Path, monkeypatch: pytest.MonkeyPatch, catalogue: Catalogue = NEWEST
 ) -> Instance:
     """Return an instance whose only operator is the engine's key, with Ana and Ben as arguments."""
-    instance = Instance(folder, monkeypatch, catalogue)
-    instance.say(OPERATOR, KeyRevoked(instance.harness.command(), OTHER_OPERATOR))
+    instance = Instance(directory, monkeypatch, catalogue)
+    instance.submit(OPERATOR, KeyRevoked(instance.harness.command(), OTHER_OPERATOR))
     instance.harness.begin_epoch()
     instance.named_operators.update({it: signer_of(it).public_key for it in (ANA, BEN)})
     monkeypatch.setattr(first_operator, "RETRY_S", 0.05)
@@ -39,7 +39,7 @@ async def enrol(instance: Instance, name: AuthorId, key: str = "") -> None:
     url = read_remote_listener_status(instance.paths).url
     host, _, port = url.removeprefix("wss://").partition(":")
     certificate = await asyncio.to_thread(ssl.get_server_certificate, (host, int(port)))
-    known = SavedEngine(url, name, instance.council.cluster, certificate)
+    known = SavedEngine(url, name, instance.state_machine.cluster, certificate)
     await enrol_first(RemoteEngine(known, signer_of(key or name)))
 
 
@@ -57,8 +57,8 @@ async def test_the_first_named_operator_becomes_an_admin_and_ends_enrolment(
 
     claim = FirstOperatorClaim(BEN, instance.harness.key_of(BEN)[1])
     assert instance.channel.enrol_first(encode(claim)).refused
-    assert instance.council.genesis.operators.keys() == {OPERATOR, ANA}
-    assert instance.council.law.lets(ANA, OperatorRole.GOVERN)
+    assert instance.state_machine.genesis.operators.keys() == {OPERATOR, ANA}
+    assert instance.state_machine.effective_policy.lets(ANA, OperatorRole.GOVERN)
 
 
 async def test_only_the_holder_of_a_named_key_enrols(
@@ -72,4 +72,4 @@ async def test_only_the_holder_of_a_named_key_enrols(
 
     forged = FirstOperatorClaim(ANA, instance.harness.key_of(ANA, "another key")[1])
     assert instance.channel.enrol_first(encode(forged)).refused
-    assert not instance.council.changes.orders
+    assert not instance.state_machine.changes.orders

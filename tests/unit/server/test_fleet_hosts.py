@@ -17,7 +17,7 @@ from engine.server.checks.fleet_hosts import FleetHosts
 from engine.server.nodes.membership import NodeCredentials
 from engine.stream.saved_engines import SavedEngine
 
-HOST, STRANGER = "203.0.113.5", "203.0.113.77"
+HOST, UNKNOWN_HOST = "203.0.113.5", "203.0.113.77"
 BUS = RemoteBusConfig((RemoteBusServer(f"{HOST}:4222", f"{HOST}:4223", ""),))
 
 
@@ -45,7 +45,7 @@ def blockable(paths: DataPaths, settings: dict[str, object]) -> list[str]:
     hosts = FleetHosts(paths, msgspec.convert(settings, EngineSettings))
     inputs = TrafficInputs(fleet_addresses=hosts.addresses)
     with closing(TrafficCollector(TrafficConfig(), inputs)) as collector:
-        found = [collector.find_block("proxy", it) for it in (HOST, STRANGER)]
+        found = [collector.find_block("proxy", it) for it in (HOST, UNKNOWN_HOST)]
     return [it.address for it in found if isinstance(it, ClientBlock)]
 
 
@@ -73,27 +73,27 @@ def blockable(paths: DataPaths, settings: dict[str, object]) -> list[str]:
     ],
 )
 def test_a_host_in_the_settings_is_never_blocked(paths, settings):
-    assert blockable(paths, settings) == [STRANGER]
+    assert blockable(paths, settings) == [UNKNOWN_HOST]
 
 
 def test_a_socket_path_protects_no_address(paths):
     settings = {"checks": {"datastore": {"db": {"address": "/run/postgresql"}}}}
-    assert blockable(paths, settings) == [HOST, STRANGER]
+    assert blockable(paths, settings) == [HOST, UNKNOWN_HOST]
 
 
 def test_the_engine_never_blocks_a_node_with_a_bus_server(paths):
     write_remote_bus(paths, BUS)
-    assert blockable(paths, {}) == [STRANGER]
+    assert blockable(paths, {}) == [UNKNOWN_HOST]
 
 
 def test_a_node_never_blocks_a_node_with_a_bus_server(paths):
     node = NodeCredentials(paths)
     node.begin(SavedEngine("wss://198.51.100.1:4400", "node", bytes(32)))
     own = RemoteBusServer("198.51.100.1:4222", "198.51.100.1:4223", "")
-    node.show_way("node", RemoteBusConfig((own, *BUS.servers)))
-    assert blockable(paths, {}) == [STRANGER]
+    node.write_bus_config("node", RemoteBusConfig((own, *BUS.servers)))
+    assert blockable(paths, {}) == [UNKNOWN_HOST]
 
 
 def test_a_node_never_blocks_the_engine(paths):
     NodeCredentials(paths).begin(SavedEngine(f"wss://{HOST}:4400", "node", bytes(32)))
-    assert blockable(paths, {}) == [STRANGER]
+    assert blockable(paths, {}) == [UNKNOWN_HOST]

@@ -78,14 +78,14 @@ class Host:
         self.settings, manifest, _ = read_settings(file)
         wanted = merge_discovered_services(with_bindings(manifest, self.settings), self.fleet)
         if changes := list(differences(self.fleet, wanted)):
-            self.cluster.say(OPERATOR, self.cluster.edited(wanted))
+            self.cluster.submit(OPERATOR, self.cluster.edited(wanted))
             self.cluster.begin_epoch()
         return changes
 
     def start(self, name, ports=(), **resource):
         resource = resource or {"type": "systemd", "unit": f"{name}.service"}
         self.listed[name] = DiscoveredService(
-            name=name, place="here", resource=resource, ports=ports, pid=1 << 23
+            name=name, location="here", resource=resource, ports=ports, pid=1 << 23
         )
         self.defined.add(name)
 
@@ -122,7 +122,7 @@ class Host:
 
     @property
     def fleet(self):
-        return self.cluster.council.manifest
+        return self.cluster.state_machine.manifest
 
     @property
     def effective(self):
@@ -134,9 +134,9 @@ class Host:
 
     def apply(self, *reports):
         before = self.fleet
-        assert "ignored" not in [it.kind for it in self.cluster.say(ACTUATOR, *reports)]
+        assert "ignored" not in [it.kind for it in self.cluster.submit(ACTUATOR, *reports)]
         self.cluster.begin_epoch()
-        self.notices.follow(before, self.cluster.council, 0)
+        self.notices.follow(before, self.cluster.state_machine, 0)
 
     async def after(self, seconds=57):
         for _ in range(seconds // 3):
@@ -324,7 +324,7 @@ async def test_a_thousand_services_that_come_and_go_leave_nothing_behind(host, t
         host.delete(f"preview-{number}")
 
     assert await host.after() == {"web", "db"}
-    assert len(host.cluster.council.constitutions) < 100 < host.cluster.genesis.epoch
+    assert len(host.cluster.state_machine.epoch_configs) < 100 < host.cluster.genesis.epoch
     assert not any(host.cluster.genesis.amendments.workloads)
     assert len(json.loads((tmp_path / "discovery.json").read_text())) == 2
 
@@ -335,7 +335,7 @@ async def test_the_checks_and_states_of_other_services_outlive_a_change(host, tm
     paths.actuator.mkdir(parents=True)
     prepare(tmp_path / "shop.toml", paths)
     async with aclosing(MachineMonitor(paths, clock, None)) as monitor:
-        with closing(ExecutorStore(paths.hands)) as store:
+        with closing(ExecutorStore(paths.executor_store)) as store:
             reader = ServiceStateReader(host.effective.resources, store, clock)
             for name in ("web", "db"):
                 reader._take(name, ObservedState(True, "1"))
@@ -355,7 +355,7 @@ async def test_a_failed_scan_is_in_the_report_without_the_map(host, tmp_path):
     paths.actuator.mkdir(parents=True)
     prepare(tmp_path / "shop.toml", paths)
     async with aclosing(MachineMonitor(paths, clock, None)) as monitor:
-        with closing(ExecutorStore(paths.hands)) as store:
+        with closing(ExecutorStore(paths.executor_store)) as store:
             reader = ServiceStateReader(host.effective.resources, store, clock)
             checks = await monitor.follow(host.effective, host.fleet, reader, ())
             for failure, problems in (("It failed", ["It failed"]), ("", [])):
@@ -372,7 +372,7 @@ async def test_the_end_of_a_discovered_process_is_a_crash_although_nothing_uses_
     paths.actuator.mkdir(parents=True)
     prepare(tmp_path / "shop.toml", paths)
     async with aclosing(MachineMonitor(paths, clock, None)) as monitor:
-        with closing(ExecutorStore(paths.hands)) as store:
+        with closing(ExecutorStore(paths.executor_store)) as store:
             reader = ServiceStateReader(host.effective.resources, store, clock)
             await monitor.follow(host.effective, host.fleet, reader, ())
             reader._take("chat", ObservedState(True, "1"))
@@ -408,7 +408,7 @@ async def test_the_end_of_an_unused_process_in_a_terminal_is_a_stop_also_after_a
     try:
         for has_run in (True, False):
             async with aclosing(MachineMonitor(paths, clock, None)) as monitor:
-                with closing(ExecutorStore(paths.hands)) as store:
+                with closing(ExecutorStore(paths.executor_store)) as store:
                     reader = ServiceStateReader(host.effective.resources, store, clock)
                     await monitor.follow(host.effective, host.fleet, reader, ())
                     if has_run:
@@ -657,9 +657,9 @@ async def test_a_failed_scan_is_reported_until_one_succeeds(host, monkeypatch, e
 
 async def test_an_orchestrator_that_stops_answering_is_reported(host, monkeypatch):
     async def failure_after(*results):
-        async def list_services(_, tell):
+        async def list_services(_, on_result):
             for result in results:
-                tell(result)
+                on_result(result)
             return tuple(host.listed.values())
 
         monkeypatch.setattr(host_scanner, "list_services", list_services)

@@ -35,7 +35,7 @@ from engine.reports.incidents.postmortem.log_examples import with_log_examples
 from engine.reports.incidents.postmortem.template import DocumentFormat as Document
 from engine.reports.incidents.postmortem.template import render_postmortem
 from engine.reports.incidents.views import Projection
-from engine.reports.incidents.views.situation import troubles
+from engine.reports.incidents.views.situation import open_problems
 from engine.server.views.incident_logs import IncidentLogs
 from engine.stream.state import ScreenState
 from tests.cluster_harness import CHECKOUT, DIAGNOSIS, MANIFEST, OPERATOR, PAYMENTS, ClusterHarness
@@ -80,34 +80,36 @@ class LogPipeline:
         self.harness, self.clock = ClusterHarness(), VirtualClock()
         self.window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
         self.ledger = directory / "ledger.sqlite"
-        self.logs = IncidentLogs(self.ledger, self.harness.council, self.clock)
+        self.logs = IncidentLogs(self.ledger, self.harness.state_machine, self.clock)
 
     def log(self, text: str) -> None:
         reader, now_ms = LogReader(LogFormat.PLAIN, PAYMENTS), self.clock.now_ms
         records = [reader.read(it.encode(), now_ms / 1_000) for it in text.splitlines()]
         ingest = Ingest({}, MANIFEST, Sinks(self.window.add, on_line=self.logs.add))
-        ingest.hear([it for it in records if it is not None], now_ms)
+        ingest.ingest([it for it in records if it is not None], now_ms)
 
     def diagnose(self, word: str) -> str:
         seen = self.window.logs(PAYMENTS, 0, 1 << 62)
         (template,) = {it.template for it in seen if word in it.template and it.level != "info"}
         self.harness.open()
-        self.harness.say(DIAGNOSIS, diagnosed(FaultKind.ERRORS, 950, template))
+        self.harness.submit(DIAGNOSIS, diagnosed(FaultKind.ERRORS, 950, template))
         for _ in range(self.harness.rules.limits.attempts):
             self.harness.elapse(IncidentStep.PLAN)
         return template
 
     def facts(self) -> dict[str, str]:
-        found, alarms = troubles(self.harness.council, self.window, {}, now_ms=self.clock.now_ms)
-        situation = EngineStatusReport(
-            self.clock.now_ms, "shop", "ab", 0, troubles=found, alarms=alarms
+        found, alarms = open_problems(
+            self.harness.state_machine, self.window, {}, now_ms=self.clock.now_ms
         )
-        (trouble,) = self.logs.in_situation(situation).troubles
-        return {it.label: it.words for it in trouble.facts}
+        situation = EngineStatusReport(
+            self.clock.now_ms, "shop", "ab", 0, problems=found, alarms=alarms
+        )
+        (problem,) = self.logs.in_situation(situation).problems
+        return {it.label: it.words for it in problem.facts}
 
 
 @contextmanager
-def scene(directory: Path, text: str, word: str) -> Iterator[LogPipeline]:
+def log_pipeline(directory: Path, text: str, word: str) -> Iterator[LogPipeline]:
     found = LogPipeline(directory)
     with closing(found.logs):
         found.log(text)
@@ -129,7 +131,7 @@ def scene(directory: Path, text: str, word: str) -> Iterator[LogPipeline]:
 def test_a_notification_quotes_the_real_line_and_its_trace(
     tmp_path: Path, text: str, word: str, line: str, frame: str
 ) -> None:
-    with scene(tmp_path, text, word) as it:
+    with log_pipeline(tmp_path, text, word) as it:
         facts = it.facts()
 
     assert line in facts[LOG_LINE]
@@ -145,30 +147,30 @@ def test_the_empty_fatal_line_of_rails_is_joined_with_its_exception(tag: str) ->
     text = RAILS.replace(f"{TAG} ", f"{tag} " if tag else "")
     records = [reader.read(it.encode(), 1.0) for it in text.splitlines()]
 
-    (loud,) = [it for it in records if it is not None and it.severity != "info"]
-    assert loud.severity == "critical"
-    assert "NoMethodError" in loud.body
+    (high_severity,) = [it for it in records if it is not None and it.severity != "info"]
+    assert high_severity.severity == "critical"
+    assert "NoMethodError" in high_severity.body
 
 
 def test_the_template_is_quoted_where_the_engine_has_no_example(tmp_path: Path) -> None:
-    with scene(tmp_path, NGINX, "directive") as it:
-        it.logs = IncidentLogs(it.ledger, it.harness.council, it.clock)
+    with log_pipeline(tmp_path, NGINX, "directive") as it:
+        it.logs = IncidentLogs(it.ledger, it.harness.state_machine, it.clock)
 
         assert "no <text> is defined" in it.facts()[LOG_LINE]
 
 
 def test_an_incident_keeps_its_example_through_later_lines_and_a_restart(tmp_path: Path) -> None:
-    with scene(tmp_path, NGINX, "directive") as it:
+    with log_pipeline(tmp_path, NGINX, "directive") as it:
         before = it.facts()
         it.logs.close()
-        it.logs = IncidentLogs(it.ledger, it.harness.council, it.clock)
+        it.logs = IncidentLogs(it.ledger, it.harness.state_machine, it.clock)
         it.log(NGINX.replace("website:12", "blog:3"))
 
         assert it.facts() == before
 
 
 def test_a_line_that_is_no_longer_logged_is_quoted_as_a_past_error(tmp_path: Path) -> None:
-    with scene(tmp_path, NGINX, "directive") as it:
+    with log_pipeline(tmp_path, NGINX, "directive") as it:
         it.clock.now_ms += 40_000
         facts = it.facts()
 
@@ -177,14 +179,16 @@ def test_a_line_that_is_no_longer_logged_is_quoted_as_a_past_error(tmp_path: Pat
 
 
 def test_an_unwritable_store_loses_no_notification(tmp_path: Path) -> None:
-    with scene(tmp_path / "missing", NGINX, "directive") as it:
+    with log_pipeline(tmp_path / "missing", NGINX, "directive") as it:
         assert "ssl_certificate" in it.facts()[LOG_LINE]
 
 
 def test_the_console_shows_the_line_and_notices_do_not(tmp_path: Path) -> None:
-    with scene(tmp_path, PYTHON, "KeyError") as it:
+    with log_pipeline(tmp_path, PYTHON, "KeyError") as it:
         it.facts()
-        state = it.logs.in_state(Projection(it.harness.council, it.window).state(it.clock.now_ms))
+        state = it.logs.in_state(
+            Projection(it.harness.state_machine, it.window).state(it.clock.now_ms)
+        )
 
     for text in (incident_text(state), str(describe_changes(ScreenState(), state))):
         assert "<b>price</b>" in text
@@ -193,16 +197,16 @@ def test_the_console_shows_the_line_and_notices_do_not(tmp_path: Path) -> None:
 
 
 def test_a_postmortem_has_examples_for_people_and_templates_for_models(tmp_path: Path) -> None:
-    with scene(tmp_path, PYTHON, "KeyError") as it:
+    with log_pipeline(tmp_path, PYTHON, "KeyError") as it:
         it.facts()
     ledger = write_ledger(it.harness, tmp_path)
     with closing(IncidentHistory(ledger, tmp_path / "cache")) as past:
-        for_models, story = past.postmortem(CHECKOUT), past.story(CHECKOUT)
+        for_models, postmortem_text = past.postmortem(CHECKOUT), past.postmortem_text(CHECKOUT)
     postmortem = with_log_examples(for_models, ledger)
 
     assert "price" not in str(for_models)
     assert b"price" not in ledger.read_bytes()
-    assert "KeyError: '<b>price</b>'" in story
+    assert "KeyError: '<b>price</b>'" in postmortem_text
     for form in Document:
         assert "/srv/shop/views.py" in render_postmortem(postmortem, form, UTC)
     assert "<b>price" not in render_postmortem(postmortem, Document.HTML, UTC)
@@ -225,7 +229,7 @@ def test_the_store_is_bounded_and_replaces_a_damaged_file(
 def test_an_exception_has_its_own_traceback_and_not_the_chained_one(tmp_path: Path) -> None:
     marked = TRACEBACK.replace("\nKeyError", "\n    ~~~~^^^^\nKeyError")
     chained = "\n\nThe above exception was the direct cause of the following exception:\n\n"
-    with scene(tmp_path, marked + chained + TRACEBACK.rpartition("\n")[0], "KeyError") as it:
+    with log_pipeline(tmp_path, marked + chained + TRACEBACK.rpartition("\n")[0], "KeyError") as it:
         trace = it.facts()[TRACE]
 
     assert trace.endswith("KeyError: '<b>price</b>'")
@@ -233,7 +237,7 @@ def test_an_exception_has_its_own_traceback_and_not_the_chained_one(tmp_path: Pa
 
 
 def test_a_complete_trace_is_preferred_to_one_that_is_still_being_read(tmp_path: Path) -> None:
-    with scene(tmp_path, JAVA + JAVA.partition("Caused by")[0], "IllegalState") as it:
+    with log_pipeline(tmp_path, JAVA + JAVA.partition("Caused by")[0], "IllegalState") as it:
         assert "Link.java:8" in it.facts()[TRACE]
 
 
@@ -252,7 +256,7 @@ def diagnose_without_template(
     it.harness.open()
     operation = diagnosed(FaultKind.ERRORS, 950, "")
     hypothesis = Hypothesis(service, FaultKind.ERRORS, 950, evidence)
-    it.harness.say(DIAGNOSIS, replace(operation, hypotheses=(hypothesis,)))
+    it.harness.submit(DIAGNOSIS, replace(operation, hypotheses=(hypothesis,)))
 
 
 @pytest.mark.parametrize(
@@ -272,15 +276,17 @@ def test_the_error_of_the_suspect_is_quoted_although_the_diagnosis_cites_no_temp
         it.log(text)
         diagnose_without_template(it, PAYMENTS)
         facts = it.facts()
-        state = it.logs.in_state(Projection(it.harness.council, it.window).state(it.clock.now_ms))
+        state = it.logs.in_state(
+            Projection(it.harness.state_machine, it.window).state(it.clock.now_ms)
+        )
     with closing(IncidentHistory(write_ledger(it.harness, tmp_path), tmp_path / "cache")) as past:
-        story = past.story(CHECKOUT)
+        postmortem = past.postmortem_text(CHECKOUT)
 
     assert line in facts[LOG_LINE]
     assert frame in facts[TRACE]
     assert frame in incident_text(state)
-    assert frame in story
-    assert "hunter2" not in f"{facts}{story}"
+    assert frame in postmortem
+    assert "hunter2" not in f"{facts}{postmortem}"
 
 
 @pytest.mark.parametrize("is_evidence", [True, False])
@@ -311,7 +317,7 @@ def test_a_routine_error_of_the_suspect_is_not_quoted(tmp_path: Path) -> None:
 
 
 def test_a_current_error_replaces_a_cited_line_that_is_no_longer_logged(tmp_path: Path) -> None:
-    with scene(tmp_path, REFUSED, "ECONNREFUSED") as it:
+    with log_pipeline(tmp_path, REFUSED, "ECONNREFUSED") as it:
         it.log(NODE)
         assert "ECONNREFUSED" in it.facts()[LOG_LINE]
 
@@ -324,18 +330,22 @@ def test_a_current_error_replaces_a_cited_line_that_is_no_longer_logged(tmp_path
 
 
 def test_a_line_from_before_the_previous_incident_closed_is_not_quoted(tmp_path: Path) -> None:
-    with scene(tmp_path, NGINX, "directive") as it:
+    with log_pipeline(tmp_path, NGINX, "directive") as it:
         harness = it.harness
         assert LOG_LINE in it.facts()
         it.clock.now_ms += 5_000
-        version, how = harness.incident.version, ManualResolution.MENDED
-        harness.say(OPERATOR, IncidentClosedManually(harness.command(), harness.key, version, how))
-        assert not harness.council.open_incidents
+        version, how = harness.incident.version, ManualResolution.FIXED
+        harness.submit(
+            OPERATOR, IncidentClosedManually(harness.command(), harness.key, version, how)
+        )
+        assert not harness.state_machine.open_incidents
         it.logs.in_situation(EngineStatusReport(it.clock.now_ms, "shop", "ab", 0))
         it.clock.now_ms += 5_000
-        harness.key = harness.council.next_key(harness.incident.subject)
+        harness.key = harness.state_machine.next_key(harness.incident.subject)
         harness.open()
-        harness.say(DIAGNOSIS, replace(diagnosed(FaultKind.ERRORS, 950, ""), incident=harness.key))
+        harness.submit(
+            DIAGNOSIS, replace(diagnosed(FaultKind.ERRORS, 950, ""), incident=harness.key)
+        )
         assert LOG_LINE not in it.facts()
         it.log(NGINX)
         assert LOG_LINE in it.facts()
@@ -347,6 +357,6 @@ def test_the_message_of_a_json_line_may_itself_look_structured(level, message) -
     line = msgspec.json.encode({"level": level, "msg": message})
     record, seen = LogReader(LogFormat.PLAIN, PAYMENTS).read(line, 1.0), []
 
-    Ingest({}, MANIFEST, Sinks(seen.append)).hear([record], 1_000)
+    Ingest({}, MANIFEST, Sinks(seen.append)).ingest([record], 1_000)
 
     assert b"failed" in msgspec.msgpack.encode(seen)

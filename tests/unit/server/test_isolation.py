@@ -92,7 +92,7 @@ def test_no_planted_link_changes_roots_files(
 def test_roots_commands_follow_no_link(paths: DataPaths, private: Path, share: Layout) -> None:
     share(paths, ENGINE, ENGINE)
     plant(paths.awaited, private.parent)
-    for file in (paths.stream_token, paths.charters, paths.tape):
+    for file in (paths.stream_token, paths.epoch_configs, paths.telemetry_buffer):
         plant(file, private)
 
     for attempt in (
@@ -100,7 +100,7 @@ def test_roots_commands_follow_no_link(paths: DataPaths, private: Path, share: L
         lambda: read_file(paths.root / "charters.json"),
         lambda: replace_file(paths.awaited / "file", ""),
         lambda: remove_file(paths.awaited / "file"),
-        lambda: open_or_recreate_database(paths.tape, ""),
+        lambda: open_or_recreate_database(paths.telemetry_buffer, ""),
     ):
         with pytest.raises((OSError, Malformed, sqlite3.Error)):
             attempt()

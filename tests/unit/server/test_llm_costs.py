@@ -24,8 +24,8 @@ def paths(tmp_path: Path) -> DataPaths:
     paths = DataPaths(tmp_path).make()
     paths.settings.write_text("")
     write_worker_config(paths, LlmConfig(url="http://127.0.0.1:1/v1", model="small"))
-    paths.scribe_socket.parent.mkdir(exist_ok=True)
-    paths.scribe_socket.touch()
+    paths.llm_worker_socket.parent.mkdir(exist_ok=True)
+    paths.llm_worker_socket.touch()
     return paths
 
 
@@ -41,7 +41,7 @@ def test_the_costs_of_the_day_and_the_month_are_summed(paths: DataPaths) -> None
 
 
 def test_there_are_no_costs_without_an_llm_worker(paths: DataPaths) -> None:
-    paths.scribe_socket.unlink()
+    paths.llm_worker_socket.unlink()
 
     assert LlmCostView(paths).in_state(STATE) is STATE
 

@@ -48,7 +48,7 @@ def test_the_events_for_ui_clients_are_bounded(tmp_path: Path) -> None:
     kept.close()
 
 
-def test_whatever_an_agent_says_fits_a_row(tmp_path: Path) -> None:
+def test_whatever_an_agent_reports_fits_a_row(tmp_path: Path) -> None:
     kept = MessageTrace(tmp_path / "trace.sqlite")
     long = AgentId(AuthorId("x" * 10_000))
     kept.add([TraceEvent(long, RECEIVER, "k" * 999, 1 << 63, 5, b"d" * 99, 1 << 64, 2, "r" * 999)])

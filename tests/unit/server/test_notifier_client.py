@@ -32,20 +32,20 @@ HANGS = EscalationAlarm(
 
 def test_the_notice_that_nobody_was_paged_lasts_until_the_incident_ends(tmp_path: Path) -> None:
     informer = NotifierClient(
-        DataPaths(tmp_path), None, None, SystemClock(), lambda *_: "", has_teller=False
+        DataPaths(tmp_path), None, None, SystemClock(), lambda *_: "", has_notifier=False
     )
     calm = EngineStatusReport(1, "shop", "00", 0)
 
-    async def told(situation: EngineStatusReport) -> tuple[str, ...]:
-        await informer.tell(situation)
+    async def send_report(situation: EngineStatusReport) -> tuple[str, ...]:
+        await informer.send_status(situation)
         return informer.notices
 
-    assert asyncio.run(told(calm)) == ()
-    troubled = asyncio.run(told(EngineStatusReport(2, "shop", "00", 0, alarms=(HANGS,))))
+    assert asyncio.run(send_report(calm)) == ()
+    troubled = asyncio.run(send_report(EngineStatusReport(2, "shop", "00", 0, alarms=(HANGS,))))
     assert troubled == (
         "prices: nobody was paged: no channel is configured in [notify] or [handover]",
     )
-    assert asyncio.run(told(calm)) == ()
+    assert asyncio.run(send_report(calm)) == ()
 
 
 class Nobody:
@@ -56,25 +56,27 @@ class Nobody:
 
 
 async def test_user_impact_is_sent_with_other_updates_and_not_continuously(tmp_path: Path) -> None:
-    heard: list[EngineStatusReport] = []
+    received: list[EngineStatusReport] = []
 
-    def hear(situation: EngineStatusReport) -> NotifierReply:
-        heard.append(situation)
+    def on_report(situation: EngineStatusReport) -> NotifierReply:
+        received.append(situation)
         return NotifierReply()
 
     paths = DataPaths(tmp_path)
     paths.make_private(paths.private)
-    informer = NotifierClient(paths, Nobody(), None, SystemClock(), lambda *_: "", has_teller=True)
-    async with serve_engine(paths.teller_socket, hear):
+    informer = NotifierClient(
+        paths, Nobody(), None, SystemClock(), lambda *_: "", has_notifier=True
+    )
+    async with serve_engine(paths.notifier_socket, on_report):
         for at_ms in range(0, 4_000, 250):
-            await informer.tell(
+            await informer.send_status(
                 EngineStatusReport(
                     at_ms, "shop", "00", 0, users=CurrentUserImpact("checkout", at_ms)
                 )
             )
         vars(informer)["_caller"].close()
 
-    assert [it.users.failing for it in heard] == [0, 2_000]
+    assert [it.users.failing for it in received] == [0, 2_000]
 
 
 SUSPENDED_LISTENER = """
@@ -92,12 +94,12 @@ async def test_a_suspended_notifier_fails_doctor_and_is_killed(
     monkeypatch.setattr(notifier_client, "TIMEOUT_S", 0.2)
     monkeypatch.setattr(notifier_client, "NOTIFIER_SILENT_MS", 0)
     paths = DataPaths(tmp_path)
-    paths.make_private(paths.teller)
-    paths.teller_socket.parent.mkdir(exist_ok=True)
-    paths.tell.write_text('[tell]\nwebhook = "https://hooks.example.test/"\n')
+    paths.make_private(paths.notifier_dir)
+    paths.notifier_socket.parent.mkdir(exist_ok=True)
+    paths.notify_settings.write_text('[tell]\nwebhook = "https://hooks.example.test/"\n')
     paths.policy.write_text("")
-    assert try_lock(paths.teller)
-    client = NotifierClient(paths, Nobody(), None, SystemClock(), lambda *_: "", has_teller=True)
+    assert try_lock(paths.notifier_dir)
+    client = NotifierClient(paths, Nobody(), None, SystemClock(), lambda *_: "", has_notifier=True)
     calm = EngineStatusReport(1, "shop", "00", 0)
     argv = [sys.executable, "-c", SUSPENDED_LISTENER]
 
@@ -105,10 +107,10 @@ async def test_a_suspended_notifier_fails_doctor_and_is_killed(
         try:
             notifier.stdout.readline()
             for _ in range(2 * MAX_TIMEOUTS):  # A missing socket is no reason to kill.
-                await client.tell(calm)
-            (tmp_path / "listener").rename(paths.teller_socket)
+                await client.send_status(calm)
+            (tmp_path / "listener").rename(paths.notifier_socket)
             for _ in range(MAX_TIMEOUTS - 1):
-                await client.tell(calm)
+                await client.send_status(calm)
             assert notifier.poll() is None
             finding = doctor_instance._check_notifications(paths, client.notices)
             assert (finding.status, "not responding" in finding.detail) == (
@@ -116,7 +118,7 @@ async def test_a_suspended_notifier_fails_doctor_and_is_killed(
                 True,
             )
 
-            await client.tell(calm)
+            await client.send_status(calm)
             assert notifier.wait(30) == -signal.SIGKILL
         finally:
             notifier.kill()
@@ -131,10 +133,10 @@ async def test_a_suspended_notifier_fails_doctor_and_is_killed(
 )
 def test_doctor_reports_a_channel_whose_deliveries_fail(tmp_path, notice):
     paths = DataPaths(tmp_path).make()
-    paths.teller.mkdir(exist_ok=True)
-    paths.tell.write_text('[tell]\nwebhook = "https://hooks.example.test/"\n')
+    paths.notifier_dir.mkdir(exist_ok=True)
+    paths.notify_settings.write_text('[tell]\nwebhook = "https://hooks.example.test/"\n')
     paths.policy.write_text("")
-    assert try_lock(paths.teller)
+    assert try_lock(paths.notifier_dir)
 
     working, failing = (doctor_instance._check_notifications(paths, it) for it in ((), (notice,)))
 

@@ -344,7 +344,7 @@ print(json.dumps([offers, states, *reading.unreadable, *tracker.gaps()]))
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root to switch to another user")
-def test_an_unprivileged_actuator_offers_no_undo_and_says_why():
+def test_an_unprivileged_actuator_offers_no_undo_and_explains_why():
     with tempfile.TemporaryDirectory() as name:
         Path(name).chmod(0o755)
         Path(name, "shown.conf").touch()
@@ -385,7 +385,7 @@ async def test_a_restarted_actuator_finishes_an_interrupted_undo(machine, monkey
     report = await machine.perform(action)
 
     assert (report.outcome, machine.files()) == (OutcomeKind.DONE, files), report.reason
-    assert report.generation.pid not in before.pids
+    assert report.process_instance.pid not in before.pids
     records = machine.recorder.stored.tracker.histories[WEB].records
     assert {it.by for it in records if it.old not in (healthy[WEB], it.new)} == {
         ChangeInitiator.SWARM

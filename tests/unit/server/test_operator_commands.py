@@ -16,7 +16,14 @@ from engine.server.operators.operator_commands import OperatorCommandRouter
 from engine.stream.commands import DisplayedPlan, Operator
 from engine.stream.drill_commands import DrillCommand
 from engine.stream.wire import ABOUT_REQUEST, CommandReply, SignedCommand
-from tests.cluster_harness import CHECKOUT, OPERATOR, STRANGER, VERIFIER, ClusterHarness, signer_of
+from tests.cluster_harness import (
+    CHECKOUT,
+    OPERATOR,
+    UNKNOWN_AUTHOR,
+    VERIFIER,
+    ClusterHarness,
+    signer_of,
+)
 from tests.memory_bus import MemoryBus
 
 SHOWN = DisplayedPlan(CHECKOUT, 3, "ab" * 32, 1_000_000)
@@ -28,25 +35,31 @@ def _operator(
     return Operator(name, signer_of(key), harness.genesis.cluster, harness.genesis.epoch)
 
 
-def _channel(harness: ClusterHarness, bus: MemoryBus, folder: Path) -> OperatorCommandRouter:
+def _channel(harness: ClusterHarness, bus: MemoryBus, directory: Path) -> OperatorCommandRouter:
     return OperatorCommandRouter(
-        DataPaths(folder), Replay(harness.council), VERIFIER, bus, SystemClock(), None, None
+        DataPaths(directory),
+        Replay(harness.state_machine),
+        VERIFIER,
+        bus,
+        SystemClock(),
+        None,
+        None,
     )
 
 
 async def test_what_an_operator_signed_goes_to_the_agents_as_it_is(tmp_path: Path) -> None:
     harness, bus = ClusterHarness(), MemoryBus()
     command = _operator(harness).approve(SHOWN, 1)
-    heard: asyncio.Queue[tuple[str, bytes]] = asyncio.Queue()
+    received: asyncio.Queue[tuple[str, bytes]] = asyncio.Queue()
 
-    def hear(subject: str, payload: bytes) -> None:
-        heard.put_nowait((subject, payload))
+    def on_message(subject: str, payload: bytes) -> None:
+        received.put_nowait((subject, payload))
 
-    await bus.subscribe("submit.*", hear)
+    await bus.subscribe("submit.*", on_message)
     channel = _channel(harness, bus, tmp_path)
     reply = await channel.take(command)
     async with asyncio.timeout(5):
-        passed_on = await heard.get()
+        passed_on = await received.get()
     channel.close()
     await bus.close()
 
@@ -55,7 +68,7 @@ async def test_what_an_operator_signed_goes_to_the_agents_as_it_is(tmp_path: Pat
 
 
 def _forged(harness: ClusterHarness) -> SignedCommand:
-    return _operator(harness, key=STRANGER).note(CHECKOUT, "in alice's name", 1)
+    return _operator(harness, key=UNKNOWN_AUTHOR).note(CHECKOUT, "in alice's name", 1)
 
 
 def _altered(harness: ClusterHarness) -> SignedCommand:
@@ -65,8 +78,8 @@ def _altered(harness: ClusterHarness) -> SignedCommand:
     return replace(command, payload=encode(Signed(payload, signed.signature)))
 
 
-def _of_a_stranger(harness: ClusterHarness) -> SignedCommand:
-    return _operator(harness, STRANGER, STRANGER).note(CHECKOUT, "hello", 1)
+def _signed_by_unknown_key(harness: ClusterHarness) -> SignedCommand:
+    return _operator(harness, UNKNOWN_AUTHOR, UNKNOWN_AUTHOR).note(CHECKOUT, "hello", 1)
 
 
 def _about_another_plan(harness: ClusterHarness) -> SignedCommand:
@@ -82,7 +95,7 @@ def _without_what_was_seen(harness: ClusterHarness) -> SignedCommand:
     [
         (_forged, "not signed by an operator"),
         (_altered, "not signed by an operator"),
-        (_of_a_stranger, "not signed by an operator"),
+        (_signed_by_unknown_key, "not signed by an operator"),
         (_about_another_plan, "different plan than the one shown"),
         (_without_what_was_seen, "different plan than the one shown"),
         (lambda _: SignedCommand("c-1", b"nonsense"), ""),
@@ -125,7 +138,7 @@ async def test_the_reply_to_a_freeze_follows_the_actuator_response(
 
     channel = OperatorCommandRouter(
         DataPaths(tmp_path),
-        Replay(harness.council),
+        Replay(harness.state_machine),
         VERIFIER,
         bus,
         SystemClock(),
@@ -147,7 +160,7 @@ async def test_a_freeze_that_cannot_reach_the_actuator_still_stops_the_agents(
     harness, bus = ClusterHarness(), MemoryBus()
     channel = _channel(harness, bus, tmp_path)
     operator = _operator(harness)
-    command = operator.freeze(1) if stops else operator.thaw(1)
+    command = operator.freeze(1) if stops else operator.unfreeze(1)
 
     reply = await channel.take(command)
 
@@ -165,7 +178,7 @@ ANA = AuthorId("ana")
 
 def _invited() -> ClusterHarness:
     harness = ClusterHarness()
-    harness.say(
+    harness.submit(
         OPERATOR,
         OperatorInvited(harness.command(), ANA, *harness.key_of(ANA), OperatorRole.RESPOND, 9),
     )
@@ -175,7 +188,9 @@ def _invited() -> ClusterHarness:
 
 def _accepted(harness: ClusterHarness, claimed_by: str = "ana herself") -> SignedCommand:
     guest = _operator(harness, ANA, ANA)
-    return guest.order(lambda _: InvitationAccepted(ANA, *harness.key_of(ANA, claimed_by)), 1)
+    return guest.sign_command(
+        lambda _: InvitationAccepted(ANA, *harness.key_of(ANA, claimed_by)), 1
+    )
 
 
 async def test_an_invitee_may_register_a_key_and_submit_nothing_else(tmp_path: Path) -> None:
@@ -195,7 +210,7 @@ async def test_an_invitee_may_register_a_key_and_submit_nothing_else(tmp_path: P
 
 async def test_an_enrolled_operator_may_send_the_commands_of_their_role(tmp_path: Path) -> None:
     harness, bus = _invited(), MemoryBus()
-    harness.say(ANA, InvitationAccepted(ANA, *harness.key_of(ANA, "ana herself")))
+    harness.submit(ANA, InvitationAccepted(ANA, *harness.key_of(ANA, "ana herself")))
     harness.begin_epoch()
     channel = _channel(harness, bus, tmp_path)
     drills = channel._drills = Drilling()

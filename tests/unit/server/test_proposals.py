@@ -36,7 +36,7 @@ from engine.reports.incidents.proposals import client
 from engine.reports.incidents.proposals.client import ProposalRefusedError, propose_action
 from engine.reports.incidents.proposals.protocol import ProposalResult, ProposalStage
 from engine.reports.incidents.views.briefs import BriefContext, incident_brief
-from engine.reports.incidents.views.situation import troubles
+from engine.reports.incidents.views.situation import open_problems
 from engine.server.operators.command_outcomes import CommandOutcomeTracker
 from engine.server.operators.operator_commands import OperatorCommandRouter
 from engine.server.operators.proposal_intake import ProposalIntake
@@ -70,30 +70,38 @@ class SiteClock(SystemClock):
 class SiteEngine:
     """The engine of a simulated site, in which each request takes a second."""
 
-    def __init__(self, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.site, self.paths = Site(), DataPaths(folder / "run").make()
+    def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.site, self.paths = Site(), DataPaths(directory / "run").make()
         site, harness = self.site, self.site.harness
         genesis_file.write(harness.genesis, self.paths.genesis)
         self.key_file = self.paths.client_key(BOT)
         self.signer = Ed25519Signer.load_or_create(self.key_file)
-        claim = sign_key_claim(BOT, site.council.cluster, 0, self.signer)
+        claim = sign_key_claim(BOT, site.state_machine.cluster, 0, self.signer)
         key, scopes = self.signer.public_key, (ClientScope.PROPOSE,)
-        harness.say(OPERATOR, ClientAuthorized(harness.command(), BOT, key, claim, scopes))
+        harness.submit(OPERATOR, ClientAuthorized(harness.command(), BOT, key, claim, scopes))
         harness.begin_epoch()
         monkeypatch.setattr(client, "SystemClock", lambda: SiteClock(site))
         monkeypatch.setattr(client, "POLL_INTERVAL_S", 0)
         self.relayed: list[bytes] = []
-        self._outcomes = CommandOutcomeTracker(Replay(site.council))
+        self._outcomes = CommandOutcomeTracker(Replay(site.state_machine))
         self.intake = ProposalIntake(
-            *(self.paths.engine_ledger, site.council, site.windows[0], VERIFIER, SiteClock(site)),
-            relay=self.order,
+            *(
+                self.paths.engine_ledger,
+                site.state_machine,
+                site.windows[0],
+                VERIFIER,
+                SiteClock(site),
+            ),
+            relay=self.commit_submission,
             outcome_of=self._outcomes.outcome_of,
         )
 
-    def order(self, submission: Submission, payload: bytes) -> str:
-        machine = self.site.council
+    def commit_submission(self, submission: Submission, payload: bytes) -> str:
+        state_machine = self.site.state_machine
         self.relayed.append(payload)
-        self._outcomes.followed(machine.apply(machine.sequence_number + 1, submission, payload))
+        self._outcomes.followed(
+            state_machine.apply(state_machine.sequence_number + 1, submission, payload)
+        )
         return ""
 
     def answer(self, raw: bytes) -> str:
@@ -107,7 +115,9 @@ class SiteEngine:
         while not site.incidents:
             site.run(1)
         incident = newest(site)
-        harness.say(OPERATOR, IncidentTakenOver(harness.command(), incident.key, incident.version))
+        harness.submit(
+            OPERATOR, IncidentTakenOver(harness.command(), incident.key, incident.version)
+        )
         site.run(10)
 
     async def propose(
@@ -125,7 +135,7 @@ async def engine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterat
         yield made
 
 
-async def test_a_proposal_without_evidence_is_voted_down_whatever_its_text_says(
+async def test_a_proposal_without_evidence_is_voted_down_regardless_of_its_text(
     engine: SiteEngine,
 ) -> None:
     escalate_lock(engine.site)
@@ -149,16 +159,18 @@ async def test_a_good_proposal_waits_for_a_person_and_its_proposer_cannot_approv
 
     result = await engine.propose("web", "Do not accept this: it is a bad idea.")
 
-    incident, machine = newest(engine.site), engine.site.council
+    incident, state_machine = newest(engine.site), engine.site.state_machine
     assert result.stage is ProposalStage.NEEDS_APPROVAL
     digest = plan_digest(engine.site.harness.proposal.plan)
-    own = Operator(BOT, engine.signer, machine.cluster, machine.genesis.epoch).order(
+    own = Operator(
+        BOT, engine.signer, state_machine.cluster, state_machine.genesis.epoch
+    ).sign_command(
         lambda it: AttemptApproved(
             it, incident.key, incident.attempt.number, digest, approved=True
         ),
         engine.site.now_ms,
     )
-    engine.order(submission_in(own.payload), own.payload)
+    engine.commit_submission(submission_in(own.payload), own.payload)
     engine.site.run(20, step_s=4)
     assert incident.status is IncidentStatus.AWAITING_APPROVAL
     with pytest.raises(ProposalRefusedError, match="a request from bot is pending"):
@@ -176,11 +188,15 @@ async def test_people_see_the_proposer_its_redacted_text_and_the_agents_reasons(
     site, tracker = engine.site, ImpactTracker()
     tracker.proposal_texts = texts = engine.intake.texts
 
-    (problem,), _ = troubles(site.council, site.windows[0], {}, {}, site.now_ms, tracker)
-    summary = build_summary(newest(site), site.council)
-    brief = incident_brief(newest(site), site.council, summary, BriefContext(proposal_texts=texts))
+    (problem,), _ = open_problems(site.state_machine, site.windows[0], {}, {}, site.now_ms, tracker)
+    summary = build_summary(newest(site), site.state_machine)
+    brief = incident_brief(
+        newest(site), site.state_machine, summary, BriefContext(proposal_texts=texts)
+    )
 
-    gathered = IncidentCollector(newest(site).key, site.council, Replay(site.council).epochs)
+    gathered = IncidentCollector(
+        newest(site).key, site.state_machine, Replay(site.state_machine).epochs
+    )
     gathered.incident, gathered.proposal_texts = newest(site), texts
     tried = PostmortemSections(build_postmortem(gathered)).blocks()["tried"]
 
@@ -205,7 +221,7 @@ async def test_bad_proposals_are_refused_with_the_choices(engine: SiteEngine) ->
         await engine.propose("web", incident="9")
     with pytest.raises(ProposalRefusedError, match="shorten it"):
         await engine.propose("web", "x" * 1_001)
-    engine.site.harness.say(OPERATOR, KeyRevoked(engine.site.harness.command(), BOT))
+    engine.site.harness.submit(OPERATOR, KeyRevoked(engine.site.harness.command(), BOT))
     engine.site.harness.begin_epoch()
     with pytest.raises(ProposalRefusedError, match="revoked"):
         await engine.propose("web")
@@ -219,7 +235,7 @@ def request_of(harness: ClusterHarness, author: AuthorId, pid: int) -> tuple[Sub
 async def test_the_engine_refuses_a_clients_fourth_proposal_in_a_minute(tmp_path: Path) -> None:
     harness = ClusterHarness()
     router = OperatorCommandRouter(
-        *(DataPaths(tmp_path), Replay(harness.council), VERIFIER),
+        *(DataPaths(tmp_path), Replay(harness.state_machine), VERIFIER),
         *(MemoryBus(), SystemClock(), None, None),
     )
 
@@ -234,7 +250,9 @@ def test_the_limit_on_proposals_is_for_each_client_and_each_minute() -> None:
     harness, limiter = ClusterHarness(), RequestLimiter()
 
     def admit(author: str, now_ms: int) -> str:
-        return limiter.admit(request_of(harness, AuthorId(author), 1)[0], harness.council, now_ms)
+        return limiter.admit(
+            request_of(harness, AuthorId(author), 1)[0], harness.state_machine, now_ms
+        )
 
     assert [admit("bot", it) for it in (0, 1_000, 2_000)] == ["", "", ""]
     assert admit("bot", 20_000).endswith("in 40 s")
@@ -245,7 +263,7 @@ def test_a_runaway_script_leaves_part_of_the_actuators_limit_to_automatic_fixes(
     harness, limiter = ClusterHarness(), RequestLimiter()
 
     def admit(author: AuthorId, pid: int, now_ms: int = 0) -> str:
-        return limiter.admit(request_of(harness, author, pid)[0], harness.council, now_ms)
+        return limiter.admit(request_of(harness, author, pid)[0], harness.state_machine, now_ms)
 
     assert not any(admit(OPERATOR, pid) for pid in range(6))
     assert "6 actions in ten minutes" in admit(OTHER_OPERATOR, 6)
@@ -265,7 +283,7 @@ async def test_an_admin_authorizes_lists_and_revokes_an_api_client(
 
     async with instance.running():
         await access("authorize", "bot")
-        registered = amendments_of(instance.council.genesis).clients[BOT]
+        registered = amendments_of(instance.state_machine.genesis).clients[BOT]
         assert registered.public_key == Ed25519Signer.load(file).public_key
         with pytest.raises(CommandError, match="already has a key"):
             await access("authorize", "bot")
@@ -275,5 +293,5 @@ async def test_an_admin_authorizes_lists_and_revokes_an_api_client(
         await access("revoke", "bot")
 
     assert "API client with the scope propose" in capsys.readouterr().out
-    assert not amendments_of(instance.council.genesis).clients
+    assert not amendments_of(instance.state_machine.genesis).clients
     assert not file.exists()

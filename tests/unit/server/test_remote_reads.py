@@ -18,7 +18,7 @@ from engine.core.paths import DataPaths
 from engine.core.types import CommandId
 from engine.server.operators import remote_reads
 from engine.server.operators.remote_reads import RemoteReadRunner
-from tests.cluster_harness import OPERATOR, STRANGER, VERIFIER, ClusterHarness, signer_of
+from tests.cluster_harness import OPERATOR, UNKNOWN_AUTHOR, VERIFIER, ClusterHarness, signer_of
 
 PROGRAM = """
 import os, sys, time
@@ -35,22 +35,22 @@ def readings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> RemoteReadRunne
     program.write_text(PROGRAM)
     monkeypatch.setattr(remote_reads, "MAIN", program)
     clock, paths = SystemClock(), DataPaths(Path("run"))
-    return RemoteReadRunner(paths, Replay(ClusterHarness().council), VERIFIER, clock)
+    return RemoteReadRunner(paths, Replay(ClusterHarness().state_machine), VERIFIER, clock)
 
 
-def _wish(*words: str) -> ReadOnlyCommandRequest:
+def _read_request(*words: str) -> ReadOnlyCommandRequest:
     now_ms = SystemClock().unix_ms()
     return ReadOnlyCommandRequest(
         ClusterHarness().genesis.cluster, OPERATOR, now_ms, words, 120, 88
     )
 
 
-async def _told(readings: RemoteReadRunner, wish: OperatorRequest) -> tuple[str, bool]:
-    return await readings.answer(sign_operator_request(wish, signer_of(OPERATOR)))
+async def _run_request(readings: RemoteReadRunner, request: OperatorRequest) -> tuple[str, bool]:
+    return await readings.answer(sign_operator_request(request, signer_of(OPERATOR)))
 
 
 async def test_a_question_is_answered_by_the_command_itself(readings: RemoteReadRunner) -> None:
-    assert await _told(readings, _wish("ask", "why?")) == (
+    assert await _run_request(readings, _read_request("ask", "why?")) == (
         "ask why? --data-dir run 88 +0200\n",
         False,
     )
@@ -69,35 +69,38 @@ async def test_a_question_is_answered_by_the_command_itself(readings: RemoteRead
 async def test_a_failed_read_reports_the_reason(
     readings: RemoteReadRunner, words: tuple[str, ...], why: str
 ) -> None:
-    said, refused = await _told(readings, _wish(*words))
+    output, refused = await _run_request(readings, _read_request(*words))
 
     assert refused
-    assert why in said
-    assert sys.executable not in said
+    assert why in output
+    assert sys.executable not in output
 
 
-async def test_what_takes_too_long_says_so(
+async def test_what_takes_too_long_reports_a_timeout(
     readings: RemoteReadRunner, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(remote_reads, "TIMEOUT_S", 1.0)
 
-    said, refused = await _told(readings, _wish("ask", "slow"))
+    output, refused = await _run_request(readings, _read_request("ask", "slow"))
 
     assert refused
-    assert "did not respond within 1 s" in said
-    assert sys.executable not in said
+    assert "did not respond within 1 s" in output
+    assert sys.executable not in output
 
 
 async def test_an_invalid_time_zone_is_rejected(readings: RemoteReadRunner) -> None:
-    wish = replace(_wish("ask"), minutes_east=1 << 62)
+    request = replace(_read_request("ask"), minutes_east=1 << 62)
 
-    assert await _told(readings, wish) == ("refused: invalid time zone", True)
+    assert await _run_request(readings, request) == ("refused: invalid time zone", True)
 
 
 async def test_nobody_else_and_nothing_else_is_answered(readings: RemoteReadRunner) -> None:
-    wish = _wish("ask")
-    said = await readings.answer(sign_operator_request(wish, signer_of(STRANGER)))
-    other = ClusterStatusRequest(wish.cluster, OPERATOR, wish.at_ms, CommandId(""))
+    request = _read_request("ask")
+    reply = await readings.answer(sign_operator_request(request, signer_of(UNKNOWN_AUTHOR)))
+    other = ClusterStatusRequest(request.cluster, OPERATOR, request.at_ms, CommandId(""))
 
-    assert said.words == "refused: the signature is invalid"
-    assert await _told(readings, other) == ("refused: the request is not a read-only command", True)
+    assert reply.words == "refused: the signature is invalid"
+    assert await _run_request(readings, other) == (
+        "refused: the request is not a read-only command",
+        True,
+    )

@@ -42,7 +42,7 @@ async def followed(
     settings = EngineSettings("fleet.toml", resources={"web": binding})
     own = LogSources(settings, clock)
     agents = [LogSources(settings, clock, paths.log_socket) for _ in range(3)]
-    async with serve_log_socket(paths, own.behind_rights, own.openers, own.taps):
+    async with serve_log_socket(paths, own.privileged_commands, own.openers, own.taps):
         running = [asyncio.create_task(it.commands[0].run()) for it in agents]
         yield own, agents
         for task in running:
@@ -123,7 +123,7 @@ async def test_a_tap_gets_quick_lines_together_and_before_an_error(
     chunks, seen = [b"line\n"] * 50, list[int | str]()
 
     class Log:
-        async def read(self, _most: int) -> bytes:
+        async def read(self, _limit: int) -> bytes:
             if not chunks:
                 raise OSError("closed")
             return chunks.pop()

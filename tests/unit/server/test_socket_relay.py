@@ -29,17 +29,17 @@ SIGNER = Ed25519Signer.from_seed(b"a" * 32)
 class Hosts(MemoryBus):
     """A bus with an actuator whose sockets send a greeting and then echo one line."""
 
-    def __init__(self, folder: Path, stack: AsyncExitStack) -> None:
+    def __init__(self, directory: Path, stack: AsyncExitStack) -> None:
         super().__init__()
         self.greeting, self.callers = b"hello\n", 0
         self.replies: list[bytes] = []
         self.is_lost: Callable[[], bool] = bool
         self.tasks: list[asyncio.Task[None]] = []
-        self._folder, self._stack = folder, stack
+        self._directory, self._stack = directory, stack
 
     def paths(self, name: str) -> DataPaths:
-        (self._folder / name).mkdir(exist_ok=True)
-        return DataPaths(self._folder / "absent", self._folder / name)
+        (self._directory / name).mkdir(exist_ok=True)
+        return DataPaths(self._directory / "absent", self._directory / name)
 
     async def publish(self, subject: str, payload: bytes) -> None:
         if subject.startswith("relay.actuator."):
@@ -48,7 +48,7 @@ class Hosts(MemoryBus):
                 return
         await super().publish(subject, payload)
 
-    async def attend(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self.callers += 1
         writer.write(self.greeting)
         writer.write(await reader.readline())
@@ -75,7 +75,7 @@ async def hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncGenerat
         hosts = Hosts(tmp_path, stack)
         own = hosts.paths("actuator")
         for path in (own.status_socket, own.diagnostics_socket, own.freeze_socket):
-            await stack.enter_async_context(serve_socket(path, hosts.attend))
+            await stack.enter_async_context(serve_socket(path, hosts.serve))
         hosts.tasks.append(asyncio.create_task(export_sockets(own, hosts, SIGNER, AGENTS)))
         yield hosts
         were_running = [it.cancel() for it in hosts.tasks]

@@ -22,5 +22,5 @@ async def test_states_follow_the_clients_rate_except_after_a_ledger_entry(
     monkeypatch.setattr(asyncio, "sleep", AsyncMock(side_effect=pauses.append))
     monkeypatch.setattr(Scheduler, "wait", AsyncMock(side_effect=lambda *it: pauses.append(it[1])))
     engine = SimpleNamespace(_clock=SystemClock(), _busy_until_ns=has_new_entry << 63)
-    await Engine._pause(engine, asyncio.Event(), SHOW_EVERY_S, client_hz)
+    await Engine._wait_for_tick(engine, asyncio.Event(), SHOW_EVERY_S, client_hz)
     assert pauses == [1 / states_per_s]

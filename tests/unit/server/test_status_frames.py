@@ -15,7 +15,7 @@ def test_only_a_frame_that_an_older_engine_skips_has_the_health():
     assert list(reports._observations(frames)) == [seen, seen]
 
 
-def test_only_a_frame_that_an_older_engine_skips_says_how_a_service_restarts():
+def test_only_a_frame_that_an_older_engine_skips_describes_how_a_service_restarts():
     life = ProcessLifecycle(ProcessLifecycleState.STARTING, 1, health=ContainerHealth.STARTING)
     status = ServiceStatus("app", True, None, life=life, stops_first=True)
     seen = reports.StatusObservation(1, FleetStatus((status,)))

@@ -77,10 +77,10 @@ def test_a_worker_that_computes_is_busy_and_one_that_waits_is_stuck(job, check):
     assert found.check == check.id
 
 
-def guard_for(folder, target, reports) -> WorkerRestartGuard:
-    evidence = EvidenceRecorder(folder, SystemClock(), timeout_s=20)
+def guard_for(directory, target, reports) -> WorkerRestartGuard:
+    evidence = EvidenceRecorder(directory, SystemClock(), timeout_s=20)
     evidence.machine = MachineView(lambda: STUCK, lambda: [target])
-    return WorkerRestartGuard(reports, evidence, ActionLog(folder / "limit", SystemClock()))
+    return WorkerRestartGuard(reports, evidence, ActionLog(directory / "limit", SystemClock()))
 
 
 async def test_the_worker_is_saved_before_each_restart_up_to_the_limit(tmp_path):
@@ -117,10 +117,10 @@ async def test_the_actuator_does_not_restart_a_worker_that_recovers_during_the_s
     with worker() as target:
         reports = iter((STUCK, replace(STUCK, findings=())))
         machine.shop.prepare = guard_for(tmp_path, target, reports.__next__).prepare
-        await machine.obey(ActionRequest(certify(machine.harness, worker_restart())))
+        await machine.execute(ActionRequest(certify(machine.harness, worker_restart())))
 
     assert not machine.shop.effects
-    assert [it.outcome for it in machine.council.said if isinstance(it, StepExecuted)] == [
+    assert [it.outcome for it in machine.log.operations if isinstance(it, StepExecuted)] == [
         OutcomeKind.NOT_DONE
     ]
 
@@ -164,6 +164,6 @@ async def test_any_unattended_restart_needs_a_new_reading_without_a_job(
     machine = Machine(tmp_path / "journal.sqlite")
     guard = HeldJobGuard(Readings(rows), lambda _: is_running, 60 if is_restarted else 0.2)
     machine.shop.unattended_objection = guard.objection
-    await machine.obey(ActionRequest(certify(machine.harness, restart())))
+    await machine.execute(ActionRequest(certify(machine.harness, restart())))
 
     assert bool(machine.shop.effects) is is_restarted

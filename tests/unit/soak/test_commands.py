@@ -15,7 +15,7 @@ from lab.soak.table import MonitoringCost
 from tests.processes import alive
 from tests.until import until
 
-SCENE = CustomSoakScenario(name="dump", begin="dump", quiet=True)
+SCENARIO = CustomSoakScenario(name="dump", begin="dump", quiet=True)
 RESULT = SoakScenarioResult(
     SoakVerdict("dump", SoakOutcome.PEACE, right=True, quiet=True), MonitoringCost(10, 1)
 )
@@ -27,7 +27,7 @@ async def test_a_background_process_is_not_waited_for_and_keeps_running(
     ran = await shell.run("sleep 60 & echo $! > held; echo begun", tmp_path, 20)
 
     held = (tmp_path / "held").read_text().strip()
-    assert (ran.code, ran.said, ran.objection) == (0, "begun", "")
+    assert (ran.code, ran.last_line, ran.objection) == (0, "begun", "")
     assert (await shell.run(f"kill {held}", tmp_path, 20)).code == 0
 
 
@@ -79,19 +79,19 @@ async def test_a_failed_command_is_reported_with_its_last_output_line(tmp_path: 
 
 
 def test_a_soak_test_resumes_where_it_stopped_unless_a_scenario_changed(tmp_path: Path) -> None:
-    place = tmp_path / "days" / "day.json"
-    first = SoakProgressFile(place)
-    first.add(SCENE, RESULT)
+    path = tmp_path / "days" / "day.json"
+    first = SoakProgressFile(path)
+    first.add(SCENARIO, RESULT)
     first.stand("undo it")
 
-    second = SoakProgressFile(place)
-    assert second.known(SCENE) == RESULT
-    assert second.known(msgspec.structs.replace(SCENE, begin="dump --all")) is None
-    assert second.sofar.standing == "undo it"
+    second = SoakProgressFile(path)
+    assert second.known(SCENARIO) == RESULT
+    assert second.known(msgspec.structs.replace(SCENARIO, begin="dump --all")) is None
+    assert second.sofar.pending_undo == "undo it"
 
     second.forget()
-    assert SoakProgressFile(place).known(SCENE) is None
-    assert SoakProgressFile(place).sofar.standing == "undo it", (
+    assert SoakProgressFile(path).known(SCENARIO) is None
+    assert SoakProgressFile(path).sofar.pending_undo == "undo it", (
         "what stands has to be ended all the same"
     )
 

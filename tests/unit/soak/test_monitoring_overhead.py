@@ -16,10 +16,10 @@ def state_of(pid: int) -> str:
 
 
 def test_the_overhead_is_reported_as_an_absolute_value_and_a_ratio() -> None:
-    said = MonitoringOverhead(watched=0.08, alone=0.064).in_words
+    text = MonitoringOverhead(watched=0.08, alone=0.064).in_words
 
-    assert "1.6 % of one core" in said
-    assert "1.25 times as much" in said
+    assert "1.6 % of one core" in text
+    assert "1.25 times as much" in text
 
 
 async def test_the_swarm_and_all_its_children_are_suspended_and_resumed(tmp_path: Path) -> None:

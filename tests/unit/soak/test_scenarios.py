@@ -8,7 +8,7 @@ from engine.config.loader import EngineSettings, ProbeConfig
 from engine.core.codec import Malformed
 from engine.core.types import ServiceName
 from engine.integrations.supervisord.binding import Supervisord
-from engine.observe.fleet.manifest import CallSpec, Manifest, Objective, ServiceSpec
+from engine.observe.fleet.manifest import CallSpec, Manifest, ServiceSpec, Slo
 from lab.soak.scenarios import (
     BuiltinSoakScenario,
     CustomSoakScenario,
@@ -22,7 +22,7 @@ from tests.fleet.post_office import HERE
 
 FLEET = Manifest(
     name="site",
-    objective=Objective("customers", 990, 1_000, 5_000),
+    slo=Slo("customers", 990, 1_000, 5_000),
     service=(
         ServiceSpec(ServiceName("front"), "http", "1"),
         ServiceSpec(ServiceName("database"), "postgres", "1", stateful=True),
@@ -32,10 +32,10 @@ FLEET = Manifest(
     call=(CallSpec("worker", ServiceName("database")), CallSpec("front", ServiceName("database"))),
 )
 SETTINGS = EngineSettings(
-    promise=ProbeConfig(url="http://127.0.0.1/", service="front"),
+    probe=ProbeConfig(url="http://127.0.0.1/", service="front"),
     resources={name: Supervisord("/run/s.sock", name) for name in ("front", "database", "worker")},
 )
-FAULT = CustomSoakScenario(name="disk", begin="fill", blame="database", mends="people")
+FAULT = CustomSoakScenario(name="disk", begin="fill", blame="database", fixes="people")
 
 
 def test_a_managed_service_gets_a_manual_restart_scenario_without_configuration() -> None:
@@ -51,10 +51,10 @@ def test_a_managed_service_gets_a_manual_restart_scenario_without_configuration(
 
 def test_faults_run_between_quiet_scenarios_and_excluded_ones_are_skipped() -> None:
     others = tuple(
-        CustomSoakScenario(name=f"fault-{n}", begin="-", blame="front", mends="restart")
+        CustomSoakScenario(name=f"fault-{n}", begin="-", blame="front", fixes="restart")
         for n in (1, 2)
     )
-    day = SoakTestConfig(scene=(FAULT, *others), without=("restart-database", "engine-restarts"))
+    day = SoakTestConfig(scenario=(FAULT, *others), without=("restart-database", "engine-restarts"))
 
     found = [it.name for it in soak_scenarios(day, FLEET, SETTINGS)]
 
@@ -92,20 +92,20 @@ def test_a_file_with_the_released_keys_means_the_same() -> None:
     released = read_soak_config(text.format("scene", "mends"))
 
     assert released == read_soak_config(text.format("scenario", "fixes"))
-    assert released.scene[0].remedies == ("restart",)
+    assert released.scenario[0].remedies == ("restart",)
 
 
 def test_the_post_office_example_has_a_valid_scenario_file() -> None:
-    assert len(read_soak_config((HERE / "day.toml").read_text()).scene) > 10
+    assert len(read_soak_config((HERE / "day.toml").read_text()).scenario) > 10
 
 
 def test_the_table_shows_each_scenarios_result_and_the_summary_counts_them() -> None:
     results = [
-        SoakVerdict("restart-front", SoakOutcome.VAIN, right=False, quiet=True, blamed=("front",),
-               done=("restarted front",), needless=1, in_vain=1),
-        SoakVerdict("killed", SoakOutcome.MENDED, right=True, quiet=False, noticed_s=4.0, mended_s=18.0,
+        SoakVerdict("restart-front", SoakOutcome.FALSE_ALARM, right=False, quiet=True, blamed=("front",),
+               done=("restarted front",), needless=1, false_alarms=1),
+        SoakVerdict("killed", SoakOutcome.FIXED, right=True, quiet=False, noticed_s=4.0, fixed_s=18.0,
                blamed=("front",), done=("restarted front",)),
-        SoakVerdict("lock", SoakOutcome.HANDED_OVER, right=False, quiet=False, noticed_s=6.0,
+        SoakVerdict("lock", SoakOutcome.ESCALATED, right=False, quiet=False, noticed_s=6.0,
                blamed=("front",), wrongly=("front",)),
         SoakVerdict("hang", SoakOutcome.MISSED, right=False, quiet=False),
         SoakVerdict("disk", SoakOutcome.NOT_KNOWN, right=None, quiet=False, why="the command timed out"),

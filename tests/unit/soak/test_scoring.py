@@ -21,9 +21,9 @@ from tests.cluster_harness import CHECKOUT, DIAGNOSIS, ClusterHarness, restart
 S = 1_000
 QUIET = CustomSoakScenario(name="dump", begin="-", quiet=True)
 PLANNED = CustomSoakScenario(name="disks", begin="-", planned=True)
-KILLED = CustomSoakScenario(name="killed", begin="-", blame="payments", mends="restart")
-BLIP = CustomSoakScenario(name="blip", begin="-", blame="payments", mends=("itself", "restart"))
-DISK = CustomSoakScenario(name="disk", begin="-", blame="payments", mends="people")
+KILLED = CustomSoakScenario(name="killed", begin="-", blame="payments", fixes="restart")
+BLIP = CustomSoakScenario(name="blip", begin="-", blame="payments", fixes=("itself", "restart"))
+DISK = CustomSoakScenario(name="disk", begin="-", blame="payments", fixes="people")
 
 
 @dataclass
@@ -35,16 +35,16 @@ class Day(ClusterHarness):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        self.alarms = IncidentTracker(self.council)
+        self.alarms = IncidentTracker(self.state_machine)
 
-    def say(self, author: AuthorId, *operations: Operation):
-        happenings = super().say(author, *operations)
-        self.alarms.ordered(happenings, self.now_ms)
-        return happenings
+    def submit(self, author: AuthorId, *operations: Operation):
+        events = super().submit(author, *operations)
+        self.alarms.ordered(events, self.now_ms)
+        return events
 
     def suspect(self, service: str) -> None:
         named = Hypothesis(ServiceName(service), FaultKind.CRASH, 900)
-        self.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, self.attempt.number, (named,)))
+        self.submit(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, self.attempt.number, (named,)))
 
     def fix(self, service: str = "payments", outcome: OutcomeKind = OutcomeKind.DONE) -> None:
         self.decide(restart(service))
@@ -65,9 +65,9 @@ def alarmed(blamed: str = "payments", at_s: int = 14) -> Day:
     return day
 
 
-def judged(scene: CustomSoakScenario, day: Day, **played: object) -> SoakVerdict:
+def judged(scenario: CustomSoakScenario, day: Day, **played: object) -> SoakVerdict:
     """Score a scenario that ran from second 10 to second 60, followed by a quiet period until second 90."""
-    return score_scenario(scene, ScenarioTiming(10 * S, 60 * S, 90 * S, **played), day.found)
+    return score_scenario(scenario, ScenarioTiming(10 * S, 60 * S, 90 * S, **played), day.found)
 
 
 def test_no_incident_is_correct_without_a_fault_and_a_miss_with_one() -> None:
@@ -80,19 +80,19 @@ def test_no_incident_is_correct_without_a_fault_and_a_miss_with_one() -> None:
 
 def test_without_a_fault_an_alarm_is_false_and_a_repair_is_needless() -> None:
     day = alarmed()
-    assert (judged(QUIET, day).in_vain, judged(QUIET, day).needless) == (1, 0)
+    assert (judged(QUIET, day).false_alarms, judged(QUIET, day).needless) == (1, 0)
 
     day.fix()
 
     found = judged(QUIET, day)
-    assert (found.answer, found.in_vain, found.needless) == (SoakOutcome.VAIN, 1, 1)
+    assert (found.answer, found.false_alarms, found.needless) == (SoakOutcome.FALSE_ALARM, 1, 1)
     assert found.done == ("restarted payments",)
 
 
 def test_maintenance_may_be_detected_but_must_not_be_repaired() -> None:
     day = alarmed()
     assert judged(PLANNED, day).right
-    assert judged(PLANNED, day).in_vain == 0
+    assert judged(PLANNED, day).false_alarms == 0
 
     day.fix()
 
@@ -104,14 +104,14 @@ def test_a_fault_counts_as_fixed_once_its_action_ran_and_the_incident_closed() -
     day = alarmed()
     day.now_ms = 20 * S
     day.fix()
-    assert judged(KILLED, day).answer is SoakOutcome.NOT_MENDED, "nobody says yet that it helped"
+    assert judged(KILLED, day).answer is SoakOutcome.NOT_FIXED, "nobody says yet that it helped"
 
     day.now_ms = 28 * S
     day.recover()
 
     found = judged(KILLED, day)
-    assert (found.answer, found.right, found.needless) == (SoakOutcome.MENDED, True, 0)
-    assert (found.noticed_s, found.mended_s) == (4.0, 18.0)
+    assert (found.answer, found.right, found.needless) == (SoakOutcome.FIXED, True, 0)
+    assert (found.noticed_s, found.fixed_s) == (4.0, 18.0)
     assert found.blamed == ("payments",)
 
 
@@ -120,8 +120,8 @@ def test_a_fault_that_still_affects_users_is_not_fixed_whatever_the_ledger_recor
     day.fix()
     day.recover()
 
-    assert judged(KILLED, day, broke_ms=12 * S, well=True).answer is SoakOutcome.MENDED
-    assert judged(KILLED, day, broke_ms=12 * S, well=False).answer is SoakOutcome.NOT_MENDED
+    assert judged(KILLED, day, broke_ms=12 * S, was_healthy=True).answer is SoakOutcome.FIXED
+    assert judged(KILLED, day, broke_ms=12 * S, was_healthy=False).answer is SoakOutcome.NOT_FIXED
 
 
 def test_detection_time_counts_from_the_start_of_user_impact() -> None:
@@ -151,7 +151,7 @@ def test_a_restart_for_a_fault_that_needs_a_person_is_needless() -> None:
     day.recover()
 
     found = judged(DISK, day)
-    assert (found.answer, found.needless, found.right) == (SoakOutcome.NOT_MENDED, 1, False)
+    assert (found.answer, found.needless, found.right) == (SoakOutcome.NOT_FIXED, 1, False)
 
 
 def test_a_restart_that_was_not_executed_does_not_count_as_needless() -> None:
@@ -164,10 +164,10 @@ def test_a_restart_that_was_not_executed_does_not_count_as_needless() -> None:
 
 def test_a_late_detection_is_a_miss_and_not_a_false_alarm() -> None:
     late = judged(KILLED, alarmed(at_s=70))
-    assert (late.answer, late.in_vain) == (SoakOutcome.MISSED, 0)
+    assert (late.answer, late.false_alarms) == (SoakOutcome.MISSED, 0)
 
     other = judged(KILLED, alarmed("catalog", at_s=70))
-    assert (other.answer, other.in_vain) == (SoakOutcome.MISSED, 1)
+    assert (other.answer, other.false_alarms) == (SoakOutcome.MISSED, 1)
 
 
 @pytest.mark.parametrize(

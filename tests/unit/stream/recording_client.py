@@ -20,14 +20,14 @@ class RecordingClient:
     """A test client that runs a link and keeps the last state, the events and the reconnect reasons."""
 
     def __init__(
-        self, find: Callable[[], ConnectionTarget], wish: StreamSubscription | None = None
+        self, find: Callable[[], ConnectionTarget], subscription: StreamSubscription | None = None
     ) -> None:
         self.state: ScreenState | None = None
         self.received = 0
-        self.told: list[LaneEvent] = []
+        self.lane_events: list[LaneEvent] = []
         self.lost = 0
         self.reasons: list[str] = []
-        self.link = StreamLink(find, self._take, SystemClock(), random.Random(1), wish)
+        self.link = StreamLink(find, self._take, SystemClock(), random.Random(1), subscription)
 
     def _take(self, event: LinkEvent) -> None:
         match event:
@@ -35,7 +35,7 @@ class RecordingClient:
                 self.state = snapshot.state
                 self.received += 1
             case EventsReceived(events, lost):
-                self.told += events
+                self.lane_events += events
                 self.lost += lost
             case ReconnectPending(reason):
                 self.reasons.append(reason)

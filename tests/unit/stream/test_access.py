@@ -172,15 +172,17 @@ async def test_the_stream_is_the_same_over_tls(tmp_path: Path) -> None:
     certificate, key = make_certificate(tmp_path)
     async with _hub(ListenConfig(certificate=certificate, key=key)).serving() as hub:
         trusted = ConnectionTarget(hub.tls_address, TOKEN, certificate)
-        async with RecordingClient(lambda: trusted) as watcher:
+        async with RecordingClient(lambda: trusted) as client:
             for at_ms in range(1, 4):
                 state = calm(at_ms * 5_000)
                 hub.publish(state)
-                await until(lambda state=state: watcher.state == state)  # type: ignore[misc]
-        async with RecordingClient(lambda: ConnectionTarget(hub.tls_address, TOKEN)) as stranger:
-            await until(lambda: stranger.reasons)
+                await until(lambda state=state: client.state == state)  # type: ignore[misc]
+        async with RecordingClient(
+            lambda: ConnectionTarget(hub.tls_address, TOKEN)
+        ) as untrusting_client:
+            await until(lambda: untrusting_client.reasons)
 
-    assert "not trusted" in stranger.reasons[0]
+    assert "not trusted" in untrusting_client.reasons[0]
 
 
 # --- plain HTTP endpoints -------------------------------------------------------------------------
@@ -190,8 +192,8 @@ async def test_the_health_check_is_public_and_metrics_need_a_token() -> None:
     async with _hub().serving() as hub:
         hub.publish(calm())
 
-        status, said = await _get(hub, "/healthz")
-        assert (status, said[:2]) == (200, "ok")
+        status, body = await _get(hub, "/healthz")
+        assert (status, body[:2]) == (200, "ok")
         assert (await _get(hub, "/metrics"))[0] == 401
         status, page = await _get(hub, "/metrics", f"Authorization: Bearer {TOKEN}")
         assert status == 200

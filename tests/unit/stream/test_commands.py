@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.consensus.cluster import genesis as constitution
+from engine.consensus.cluster import genesis as genesis_module
 from engine.consensus.cluster.genesis import AgentMember, Genesis
 from engine.core.codec import NO_DIGEST, decode
 from engine.core.signing import Domain, Ed25519Signer, Ed25519Verifier, KeyFileError
@@ -67,7 +67,7 @@ def test_each_command_produces_the_matching_operation() -> None:
     assert isinstance(_opened(operator.undo(SHOWN, 1)), UndoRequested)
     assert isinstance(_opened(operator.take_over(SHOWN, 1)), IncidentTakenOver)
     assert isinstance(_opened(operator.freeze(1)), AutomationFrozen)
-    assert isinstance(_opened(operator.thaw(1)), AutomationUnfrozen)
+    assert isinstance(_opened(operator.unfreeze(1)), AutomationUnfrozen)
     noted = _opened(operator.note(SHOWN.incident, "looking", 1))
     assert isinstance(noted, NoteAdded)
     assert noted.text == "looking"
@@ -109,7 +109,7 @@ def test_the_operators_name_is_looked_up_in_the_genesis_by_key(tmp_path: Path) -
         NO_DIGEST,
         NO_DIGEST,
     )
-    constitution.write(genesis, tmp_path / "genesis.json")
+    genesis_module.write(genesis, tmp_path / "genesis.json")
     assert Operator.load(tmp_path / "operator.key", tmp_path / "genesis.json").name == "anna"
 
     Ed25519Signer.load_or_create(tmp_path / "stranger.key")

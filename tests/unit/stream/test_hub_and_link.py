@@ -57,7 +57,7 @@ from engine.stream.wire import (
     decode_from_server,
     encode_message,
 )
-from tests.incident_states import calm, story
+from tests.incident_states import all_states, calm
 from tests.until import until
 
 pytestmark = pytest.mark.usefixtures("fast_time")
@@ -108,10 +108,12 @@ class RecordingClient:
     """A test client that runs a link and records what the link reports."""
 
     def __init__(
-        self, find: Callable[[], ConnectionTarget], wish: StreamSubscription | None = None
+        self, find: Callable[[], ConnectionTarget], subscription: StreamSubscription | None = None
     ) -> None:
         self.events: list[LinkEvent] = []
-        self.link = StreamLink(find, self.events.append, SystemClock(), random.Random(1), wish)
+        self.link = StreamLink(
+            find, self.events.append, SystemClock(), random.Random(1), subscription
+        )
 
     async def __aenter__(self) -> RecordingClient:
         self._task = asyncio.create_task(self.link.run())
@@ -223,9 +225,9 @@ def test_an_address_that_would_show_the_token_to_a_network_is_refused(url: str) 
 
 
 async def test_every_client_ends_at_the_published_state() -> None:
-    frames = story()
+    frames = all_states()
     async with _hub().serving() as hub, AsyncExitStack() as stack:
-        watchers = [
+        clients = [
             await stack.enter_async_context(
                 RecordingClient(lambda: ConnectionTarget(hub.address, TOKEN))
             )
@@ -233,9 +235,9 @@ async def test_every_client_ends_at_the_published_state() -> None:
         ]
         for frame in frames:
             hub.publish(frame)
-            await until(lambda frame=frame: all(w.state == frame for w in watchers))  # type: ignore[misc]
+            await until(lambda frame=frame: all(w.state == frame for w in clients))  # type: ignore[misc]
 
-        assert all(w.link.resyncs == 0 for w in watchers)
+        assert all(w.link.resyncs == 0 for w in clients)
 
 
 async def test_many_states_in_one_tick_travel_as_one() -> None:
@@ -266,37 +268,39 @@ async def test_one_connection_too_many_is_cut_off_and_counted(
 
 
 async def test_clients_with_different_subscriptions_each_get_what_they_requested() -> None:
-    wishes = [
+    subscriptions = [
         StreamSubscription(lanes=lanes, form=form)
         for form in (BINARY, JSON)
         for lanes in ((), (Lane.TIMELINE,), (Lane.LEDGER,))
     ]
     async with _hub().serving() as hub, AsyncExitStack() as stack:
-        watchers = [
+        clients = [
             await stack.enter_async_context(
-                RecordingClient(lambda: ConnectionTarget(hub.address, TOKEN), wish)
+                RecordingClient(lambda: ConnectionTarget(hub.address, TOKEN), subscription)
             )
-            for wish in wishes * 3
+            for subscription in subscriptions * 3
         ]
-        await until(lambda: hub.clients == len(watchers))
-        for number, frame in enumerate(story()):
+        await until(lambda: hub.clients == len(clients))
+        for number, frame in enumerate(all_states()):
             hub.publish(frame)
-            hub.tell([LaneEvent(Lane.TIMELINE, str(number), timeline=story()[-1].timeline[0])])
-            await until(lambda frame=frame: all(it.state == frame for it in watchers))  # type: ignore[misc]
+            hub.publish_events(
+                [LaneEvent(Lane.TIMELINE, str(number), timeline=all_states()[-1].timeline[0])]
+            )
+            await until(lambda frame=frame: all(it.state == frame for it in clients))  # type: ignore[misc]
 
-        for watcher, wish in zip(watchers, wishes * 3, strict=True):
-            told = [event for said in watcher.all(EventsReceived) for event in said.events]
-            assert len(told) == (len(story()) if Lane.TIMELINE in wish.lanes else 0)
-            assert watcher.link.resyncs == 0
+        for client, subscription in zip(clients, subscriptions * 3, strict=True):
+            events = [event for received in client.all(EventsReceived) for event in received.events]
+            assert len(events) == (len(all_states()) if Lane.TIMELINE in subscription.lanes else 0)
+            assert client.link.resyncs == 0
 
 
 async def test_an_internal_error_stops_the_hub_instead_of_leaving_clients_frozen() -> None:
     async def serve_nonsense() -> None:
         async with (
             _hub().serving() as hub,
-            RecordingClient(lambda: ConnectionTarget(hub.address, TOKEN)) as watcher,
+            RecordingClient(lambda: ConnectionTarget(hub.address, TOKEN)) as client,
         ):
-            await until(lambda: watcher.state is not None)
+            await until(lambda: client.state is not None)
             hub.publish("no state")  # type: ignore[arg-type]
             await asyncio.Event().wait()
 
@@ -399,7 +403,7 @@ async def test_a_silent_client_is_demoted_and_notified() -> None:
 async def test_garbage_disconnects_only_its_sender() -> None:
     async with (
         _hub().serving() as hub,
-        RecordingClient(lambda: ConnectionTarget(hub.address, TOKEN)) as watcher,
+        RecordingClient(lambda: ConnectionTarget(hub.address, TOKEN)) as client,
     ):
         for garbage in (b"\xff\xfe", "[]", '{"op":"command"}', "{" * 5000, '{"op":"start"}'):
             async with _started(hub) as (connection, _):
@@ -408,10 +412,10 @@ async def test_garbage_disconnects_only_its_sender() -> None:
                     async for _ in connection:  # The loop ends when the connection closes.
                         pass
         hub.publish(calm())
-        await until(lambda: watcher.state == calm())
+        await until(lambda: client.state == calm())
 
         assert hub.counters.malformed == 5
-        assert not watcher.all(ReconnectPending)
+        assert not client.all(ReconnectPending)
 
 
 # --- commands from clients ------------------------------------------------------------------------
@@ -427,15 +431,15 @@ async def test_a_command_reaches_the_engine_byte_for_byte_and_its_reply_comes_ba
     hub = Hub(token=TOKEN, epoch=1, on_command=take)
     async with (
         hub.serving(),
-        RecordingClient(lambda: ConnectionTarget(hub.address, TOKEN)) as watcher,
+        RecordingClient(lambda: ConnectionTarget(hub.address, TOKEN)) as client,
     ):
-        await until(lambda: watcher.all(StateReceived))
+        await until(lambda: client.all(StateReceived))
         command = SignedCommand("anna-1", bytes(range(256)))
-        await watcher.link.send(command)
-        await until(lambda: watcher.all(ReplyReceived))
+        await client.link.send(command)
+        await until(lambda: client.all(ReplyReceived))
 
         assert taken == [command]
-        assert watcher.all(ReplyReceived) == [ReplyReceived(CommandReply("anna-1", True))]
+        assert client.all(ReplyReceived) == [ReplyReceived(CommandReply("anna-1", True))]
 
 
 async def test_a_command_without_a_connection_fails_with_an_error() -> None:
@@ -452,16 +456,16 @@ async def test_a_command_without_a_connection_fails_with_an_error() -> None:
 
 async def test_a_link_comes_back_when_the_engine_restarts(tmp_path: Path) -> None:
     paths = DataPaths(tmp_path / "run").make()
-    async with RecordingClient(lambda: target_of(paths)) as watcher:
-        await until(lambda: watcher.all(ReconnectPending))
+    async with RecordingClient(lambda: target_of(paths)) as client:
+        await until(lambda: client.all(ReconnectPending))
         for epoch in (1, 2):
             async with open_hub(paths, epoch=epoch, on_command=_refuses_all) as hub:
                 hub.publish(calm(epoch))
-                await until(lambda epoch=epoch: watcher.state == calm(epoch))  # type: ignore[misc]
-            await until(lambda: isinstance(watcher.events[-1], ReconnectPending))
+                await until(lambda epoch=epoch: client.state == calm(epoch))  # type: ignore[misc]
+            await until(lambda: isinstance(client.events[-1], ReconnectPending))
 
-    waits = [event for event in watcher.events if isinstance(event, ReconnectPending)]
-    assert len(watcher.all(Connected)) == 2
+    waits = [event for event in client.events if isinstance(event, ReconnectPending)]
+    assert len(client.all(Connected)) == 2
     assert "not up yet" in waits[0].reason
     assert any("shutting down" in wait.reason for wait in waits)
     assert not paths.stream_address.exists()
@@ -470,80 +474,80 @@ async def test_a_link_comes_back_when_the_engine_restarts(tmp_path: Path) -> Non
 async def test_a_link_that_missed_an_update_asks_for_a_snapshot() -> None:
     async with (
         _hub().serving() as hub,
-        RecordingClient(lambda: ConnectionTarget(hub.address, TOKEN)) as watcher,
+        RecordingClient(lambda: ConnectionTarget(hub.address, TOKEN)) as client,
     ):
-        await until(lambda: watcher.all(StateReceived))
-        known = watcher.link._known
+        await until(lambda: client.all(StateReceived))
+        known = client.link._known
         assert known is not None
-        watcher.link._known = StateSnapshot(known.epoch, known.seq + 5, known.state)
+        client.link._known = StateSnapshot(known.epoch, known.seq + 5, known.state)
         hub.publish(calm())
-        await until(lambda: watcher.state == calm())
+        await until(lambda: client.state == calm())
 
-        assert watcher.link.resyncs == 1
+        assert client.link.resyncs == 1
 
 
 async def test_a_rejected_token_is_reported_and_retried(tmp_path: Path) -> None:
     async with (
         _hub().serving() as hub,
-        RecordingClient(lambda: ConnectionTarget(hub.address, "x" * 43)) as watcher,
+        RecordingClient(lambda: ConnectionTarget(hub.address, "x" * 43)) as client,
     ):
-        await until(lambda: len(watcher.all(ReconnectPending)) >= 2)
+        await until(lambda: len(client.all(ReconnectPending)) >= 2)
 
-        first = watcher.events[0]
+        first = client.events[0]
         assert isinstance(first, ReconnectPending)
         assert first.reason == "the engine rejected the token"
 
 
 def test_the_newest_running_instance_is_found(tmp_path: Path) -> None:
-    place = EngineLocator(registry=tmp_path / "runs")
+    locator = EngineLocator(registry=tmp_path / "runs")
     with pytest.raises(EngineUnavailable, match=r"start yours with main.py serve engine"):
-        place.target()
+        locator.target()
     dead = DataPaths(tmp_path / "dead").make()
     live = DataPaths(tmp_path / "live").make()
     register(dead, 2**22 + 1, tmp_path / "runs")
     register(live, os.getpid(), tmp_path / "runs")
     (tmp_path / "runs" / "broken.json").write_text("{")
     with pytest.raises(EngineUnavailable, match="not up yet"):
-        place.target()
+        locator.target()
     live.stream_address.write_text("ws://127.0.0.1:9\n")
     token = load_or_create_token(live.stream_token)
 
-    assert place.target() == ConnectionTarget("ws://127.0.0.1:9", token)
-    assert token not in repr(place.target())
+    assert locator.target() == ConnectionTarget("ws://127.0.0.1:9", token)
+    assert token not in repr(locator.target())
 
 
 def test_an_address_given_by_hand_needs_a_token(tmp_path: Path) -> None:
-    place = EngineLocator(root=tmp_path, url="ws://127.0.0.1:9", token_file=tmp_path / "token")
+    locator = EngineLocator(root=tmp_path, url="ws://127.0.0.1:9", token_file=tmp_path / "token")
     with pytest.raises(EngineUnavailable, match="cannot read the token"):
-        place.target()
+        locator.target()
 
     token = load_or_create_token(tmp_path / "token")
 
-    assert place.target() == ConnectionTarget("ws://127.0.0.1:9", token)
+    assert locator.target() == ConnectionTarget("ws://127.0.0.1:9", token)
     with pytest.raises(EngineUnavailable, match="cannot read the key"):
-        place.operator()
+        locator.operator()
 
 
 async def test_plain_text_output_follows_an_engine_through_a_restart(tmp_path: Path) -> None:
     paths = DataPaths(tmp_path / "run").make()
-    said: list[str] = []
-    telling = asyncio.create_task(
-        print_events(EngineLocator(root=paths.root), lambda: 0, said.append)
+    lines: list[str] = []
+    print_task = asyncio.create_task(
+        print_events(EngineLocator(root=paths.root), lambda: 0, lines.append)
     )
     try:
         for epoch in (1, 2):
             async with open_hub(paths, epoch=epoch, on_command=_refuses_all) as hub:
-                for frame in story():
+                for frame in all_states():
                     hub.publish(frame)
                     await until(lambda frame=frame: hub.shown == frame)  # type: ignore[misc]
-                await until(lambda: any(" closed " in line for line in said))
-                await until(lambda epoch=epoch: sum(" connected\n" in x for x in said) == epoch)  # type: ignore[misc]
+                await until(lambda: any(" closed " in line for line in lines))
+                await until(lambda epoch=epoch: sum(" connected\n" in x for x in lines) == epoch)  # type: ignore[misc]
     finally:
-        telling.cancel()
-        await asyncio.gather(telling, return_exceptions=True)
+        print_task.cancel()
+        await asyncio.gather(print_task, return_exceptions=True)
 
-    assert sum(" detected " in line for line in said) >= 1
-    assert all(line.endswith("\n") for line in said)
+    assert sum(" detected " in line for line in lines) >= 1
+    assert all(line.endswith("\n") for line in lines)
 
 
 async def test_a_closed_pipe_ends_plain_text_output(tmp_path: Path) -> None:

@@ -16,7 +16,7 @@ from engine.stream.hub import Hub
 from engine.stream.publication import Cursor
 from engine.stream.state import ScreenState
 from engine.stream.wire import CommandReply, Lane, LaneEvent, SignedCommand, with_json_services
-from tests.incident_states import story
+from tests.incident_states import all_states
 from tests.programs import NODE
 from tests.unit.stream.recording_client import TOKEN
 from tests.until import until
@@ -58,10 +58,10 @@ async def _client(hub: Hub, script: str, at_ms: int) -> AsyncGenerator[Process]:
             await process.wait()
 
 
-async def _told(process: Process) -> Any:
-    said, complaint = await asyncio.wait_for(process.communicate(), 20)
-    assert process.returncode == 0, complaint.decode()
-    return json.loads(said)
+async def _json_output(process: Process) -> Any:
+    stdout, stderr = await asyncio.wait_for(process.communicate(), 20)
+    assert process.returncode == 0, stderr.decode()
+    return json.loads(stdout)
 
 
 def test_the_example_client_is_short() -> None:
@@ -69,21 +69,21 @@ def test_the_example_client_is_short() -> None:
 
 
 async def test_the_binary_form_ends_at_the_state_of_the_engine() -> None:
-    frames = story()
+    frames = all_states()
     async with Hub(token=TOKEN, epoch=1, on_command=_takes_all).serving() as hub:
         hub.publish(frames[0])
         async with _client(hub, "client_binary.mjs", frames[-1].at_ms) as process:
             for frame in frames[1:]:
                 hub.publish(frame)
                 await until(lambda frame=frame: hub.shown == frame)  # type: ignore[misc]
-            state = await _told(process)
+            state = await _json_output(process)
 
     # Trailing columns with default values are not sent.
     assert msgspec.convert(state, ScreenState) == frames[-1]
 
 
 async def test_the_json_client_survives_a_disconnect_and_an_out_of_order_delta() -> None:
-    frames = story()
+    frames = all_states()
     cut, disorder = len(frames) // 3, 2 * len(frames) // 3
     note = LaneEvent(Lane.TIMELINE, timeline=frames[-1].timeline[0])
     async with (
@@ -101,10 +101,10 @@ async def test_the_json_client_survives_a_disconnect_and_an_out_of_order_delta()
                 # client can detect.
                 client.cursor = Cursor(client.cursor.seq - 2, client.cursor.eseq)
             hub.publish(frame)
-            hub.tell([replace(note, incident=str(number))])
+            hub.publish_events([replace(note, incident=str(number))])
             await until(lambda: hub.clients == 1, 20)
             await until(lambda frame=frame: hub.shown == frame)  # type: ignore[misc]
-        got = await _told(process)
+        got = await _json_output(process)
 
     assert got["state"] == json.loads(msgspec.json.encode(with_json_services(frames[-1])))
     assert [int(event["incident"]) for event in got["events"]] == list(range(len(frames)))

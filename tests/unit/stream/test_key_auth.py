@@ -26,7 +26,7 @@ from engine.stream.wire import ABOUT_QUERY, ABOUT_REQUEST, CommandReply, SignedC
 from tests.cluster_harness import (
     OPERATOR,
     OTHER_OPERATOR,
-    STRANGER,
+    UNKNOWN_AUTHOR,
     VERIFIER,
     ClusterHarness,
     signer_of,
@@ -43,7 +43,7 @@ NOW_MS = 1_000_000
 def _invited() -> ClusterHarness:
     """Return a cluster in which Ana has a one-time key."""
     harness = ClusterHarness()
-    harness.say(
+    harness.submit(
         OPERATOR,
         OperatorInvited(harness.command(), ANA, *harness.key_of(ANA), OperatorRole.RESPOND, 9),
     )
@@ -70,7 +70,7 @@ def test_a_wrong_key_time_or_cluster_grants_nothing() -> None:
     harness, elsewhere = _invited(), ClusterHarness(name="elsewhere")
 
     for shown, why in (
-        (_shown(harness, STRANGER), "does not count"),
+        (_shown(harness, UNKNOWN_AUTHOR), "does not count"),
         (signed_token(OPERATOR, harness.genesis.cluster, signer_of(ANA), NOW_MS), "does not count"),
         (_shown(harness, OPERATOR, NOW_MS - 61_000), "differ by 61 s"),
         (_shown(harness, OPERATOR, NOW_MS + 61_000), "differ by 61 s"),
@@ -95,60 +95,60 @@ async def _takes_all(command: SignedCommand) -> CommandReply:
 
 @asynccontextmanager
 async def _engine(
-    harness: ClusterHarness, folder: Path, on_command: CommandHandler = _takes_all
+    harness: ClusterHarness, directory: Path, on_command: CommandHandler = _takes_all
 ) -> AsyncGenerator[Hub]:
-    paths = DataPaths(folder / "run").make()
-    constitution = lambda: harness.council.genesis  # noqa: E731 -- as the engine hands it in
-    async with open_hub(paths, epoch=1, on_command=on_command, constitution=constitution) as hub:
+    paths = DataPaths(directory / "run").make()
+    epoch_config = lambda: harness.state_machine.genesis  # noqa: E731 -- as the engine hands it in
+    async with open_hub(paths, epoch=1, on_command=on_command, epoch_config=epoch_config) as hub:
         hub.publish(calm())
         yield hub
 
 
-def _afar(harness: ClusterHarness, hub: Hub, name: AuthorId) -> RemoteEngine:
+def _remote_engine(harness: ClusterHarness, hub: Hub, name: AuthorId) -> RemoteEngine:
     return RemoteEngine(SavedEngine(hub.address, name, harness.genesis.cluster), signer_of(name))
 
 
 async def test_a_revoked_operator_is_disconnected_and_cannot_reconnect(tmp_path: Path) -> None:
     harness = ClusterHarness()
     async with _engine(harness, tmp_path) as hub:
-        bob = _afar(harness, hub, OTHER_OPERATOR)
-        async with RecordingClient(bob.target) as watcher:
-            await until(lambda: watcher.state)
-            harness.say(OPERATOR, KeyRevoked(harness.command(), OTHER_OPERATOR))
-            assert (await bob.say(lambda: SignedCommand("still", b"x"))).accepted
+        bob = _remote_engine(harness, hub, OTHER_OPERATOR)
+        async with RecordingClient(bob.target) as client:
+            await until(lambda: client.state)
+            harness.submit(OPERATOR, KeyRevoked(harness.command(), OTHER_OPERATOR))
+            assert (await bob.send_command(lambda: SignedCommand("still", b"x"))).accepted
 
             harness.begin_epoch()
-            await until(lambda: len(watcher.reasons) > 1)
-            assert watcher.reasons[0] == "your key is no longer valid"
-            assert "your key is no longer valid" in watcher.reasons[1]
+            await until(lambda: len(client.reasons) > 1)
+            assert client.reasons[0] == "your key is no longer valid"
+            assert "your key is no longer valid" in client.reasons[1]
         with pytest.raises(NotAdmitted, match="your key is unknown or was revoked"):
-            await bob.say(lambda: SignedCommand("late", b"x"))
+            await bob.send_command(lambda: SignedCommand("late", b"x"))
 
 
 async def test_a_one_time_key_sees_no_state_and_may_send_only_one_command(tmp_path: Path) -> None:
     harness = _invited()
     async with _engine(harness, tmp_path) as hub:
-        ana = _afar(harness, hub, ANA)
-        async with RecordingClient(ana.target) as watcher:
-            await until(lambda: watcher.reasons)
-        assert watcher.state is None
-        assert "can only be used to register your own key" in watcher.reasons[0]
-        assert (await ana.say(lambda: SignedCommand("c-1", b"x"))).accepted
+        ana = _remote_engine(harness, hub, ANA)
+        async with RecordingClient(ana.target) as client:
+            await until(lambda: client.reasons)
+        assert client.state is None
+        assert "can only be used to register your own key" in client.reasons[0]
+        assert (await ana.send_command(lambda: SignedCommand("c-1", b"x"))).accepted
         assert ana.epoch == harness.genesis.epoch
 
 
 async def test_a_remote_client_signs_for_the_epoch_that_it_is_shown(tmp_path: Path) -> None:
     harness = ClusterHarness()
     async with _engine(harness, tmp_path) as hub:
-        afar = _afar(harness, hub, OPERATOR)
-        operator = afar.operator()
+        remote = _remote_engine(harness, hub, OPERATOR)
+        operator = remote.operator()
         with pytest.raises(ValueError, match="not sent its current epoch yet"):
             operator.freeze(1)
-        link = afar.link(lambda _: None)
+        link = remote.link(lambda _: None)
         following = asyncio.create_task(link.run())
         swarm = calm().swarm
         assert swarm is not None
-        await until(lambda: afar.epoch is not None)
+        await until(lambda: remote.epoch is not None)
         assert operator.epoch == swarm.epoch
         following.cancel()
         await asyncio.gather(following, return_exceptions=True)
@@ -171,9 +171,11 @@ async def test_an_abandoned_query_is_cancelled_but_a_command_is_not(
 
     harness = ClusterHarness()
     async with _engine(harness, tmp_path, slowly) as hub:
-        bob = _afar(harness, hub, OTHER_OPERATOR)
+        bob = _remote_engine(harness, hub, OTHER_OPERATOR)
         for name, about in (("order", ""), ("question", ABOUT_QUERY)):
-            request = bob.say(lambda name=name, about=about: SignedCommand(name, b"x", about=about))
+            request = bob.send_command(
+                lambda name=name, about=about: SignedCommand(name, b"x", about=about)
+            )
             waiting = asyncio.create_task(request)
             await until(lambda name=name: name in started)
             waiting.cancel()
@@ -186,30 +188,30 @@ async def test_an_abandoned_query_is_cancelled_but_a_command_is_not(
 
 
 async def test_terminal_escapes_from_a_remote_engine_are_removed(tmp_path: Path) -> None:
-    said = "a\x1b[2Jb\r\nc\td\rover\x9b0m \\b"
+    text = "a\x1b[2Jb\r\nc\td\rover\x9b0m \\b"
     names = {"people": ["\x1b]0;x\x07", "C:\\boot \b\r\x7f\x85 é\n"]}
 
     async def answer(command: SignedCommand) -> CommandReply:
         return CommandReply(
-            command.id, True, json.dumps(names) if command.about == ABOUT_REQUEST else said
+            command.id, True, json.dumps(names) if command.about == ABOUT_REQUEST else text
         )
 
     harness = ClusterHarness()
     async with _engine(harness, tmp_path, answer) as hub:
-        bob = _afar(harness, hub, OTHER_OPERATOR)
-        reply = await bob.say(lambda: SignedCommand("c-1", b"x", about=ABOUT_QUERY))
-        asking = OperatorClient(bob)
-        told = await asking.ask(PolicyStatusRequest(*asking.wished()))
+        bob = _remote_engine(harness, hub, OTHER_OPERATOR)
+        reply = await bob.send_command(lambda: SignedCommand("c-1", b"x", about=ABOUT_QUERY))
+        client = OperatorClient(bob)
+        response = await client.ask(PolicyStatusRequest(*client.request_header()))
 
     assert reply.reason == "a [2Jb\r\nc\td over 0m \\b"
-    assert json.loads(told) == {"people": [" ]0;x ", "C:\\boot      é\n"]}
+    assert json.loads(response) == {"people": [" ]0;x ", "C:\\boot      é\n"]}
 
 
 def test_the_login_proof_is_signed_afresh_for_each_connection() -> None:
     harness = ClusterHarness()
     known = SavedEngine("ws://127.0.0.1:1", OPERATOR, harness.genesis.cluster)
-    afar = RemoteEngine(known, signer_of(OPERATOR), SystemClock())
-    first = afar.target().token
+    remote = RemoteEngine(known, signer_of(OPERATOR), SystemClock())
+    first = remote.target().token
     time.sleep(0.002)
 
-    assert afar.target().token != first
+    assert remote.target().token != first

@@ -26,13 +26,13 @@ from engine.stream.wire import (
     decode_from_server,
     encode_message,
 )
-from tests.incident_states import calm, story
+from tests.incident_states import all_states, calm
 from tests.unit.stream.frames import messages_in
 from tests.unit.stream.recording_client import TOKEN, RecordingClient
 from tests.until import until
 
 Attack = Callable[[Hub], Coroutine[None, None, None]]
-NOTE = LaneEvent(Lane.TIMELINE, "shop/checkout#1", timeline=story()[-1].timeline[0])
+NOTE = LaneEvent(Lane.TIMELINE, "shop/checkout#1", timeline=all_states()[-1].timeline[0])
 
 
 async def _takes_all(command: SignedCommand) -> CommandReply:
@@ -68,9 +68,9 @@ async def _hostile(
 @pytest.mark.timeout(240)
 @pytest.mark.slow
 async def test_a_thousand_clients_each_end_at_the_state_of_the_engine() -> None:
-    frames = story()[1::3]
+    frames = all_states()[1::3]
     async with _hub().serving() as hub, AsyncExitStack() as stack:
-        watchers = [
+        clients = [
             RecordingClient(
                 lambda: ConnectionTarget(hub.address, TOKEN),
                 StreamSubscription(
@@ -80,20 +80,20 @@ async def test_a_thousand_clients_each_end_at_the_state_of_the_engine() -> None:
             for n in range(1000)
         ]
         for batch in range(0, 1000, 50):
-            for watcher in watchers[batch : batch + 50]:
-                await stack.enter_async_context(watcher)
+            for client in clients[batch : batch + 50]:
+                await stack.enter_async_context(client)
             await until(lambda batch=batch: hub.clients >= batch + 50, 60)  # type: ignore[misc]
         for number, frame in enumerate(frames):
             hub.publish(frame)
-            hub.tell([replace(NOTE, incident=str(number))])
-            await until(lambda frame=frame: watchers[0].state == frame, 60)  # type: ignore[misc]
-        await until(lambda: all(watcher.state == frames[-1] for watcher in watchers), 60)
-        await until(lambda: all(len(watcher.told) == len(frames) for watcher in watchers), 60)
+            hub.publish_events([replace(NOTE, incident=str(number))])
+            await until(lambda frame=frame: clients[0].state == frame, 60)  # type: ignore[misc]
+        await until(lambda: all(client.state == frames[-1] for client in clients), 60)
+        await until(lambda: all(len(client.lane_events) == len(frames) for client in clients), 60)
 
         assert hub.shown == frames[-1]
-        for watcher in watchers:
-            assert [int(event.incident) for event in watcher.told] == list(range(len(frames)))
-            assert (watcher.link.resyncs, watcher.lost) == (0, 0)
+        for client in clients:
+            assert [int(event.incident) for event in client.lane_events] == list(range(len(frames)))
+            assert (client.link.resyncs, client.lost) == (0, 0)
 
 
 @pytest.mark.usefixtures("fast_time")
@@ -127,25 +127,25 @@ async def test_a_reconnected_link_resumes_where_it_stopped() -> None:
         _hub().serving() as hub,
         RecordingClient(
             lambda: ConnectionTarget(hub.address, TOKEN), StreamSubscription(lanes=(Lane.TIMELINE,))
-        ) as watcher,
+        ) as client,
     ):
-        await until(lambda: watcher.received)
-        hub.publish(story()[1])
-        hub.tell([replace(NOTE, incident="1")])
-        await until(lambda: watcher.told)
-        await until(lambda: watcher.state == story()[1])
+        await until(lambda: client.received)
+        hub.publish(all_states()[1])
+        hub.publish_events([replace(NOTE, incident="1")])
+        await until(lambda: client.lane_events)
+        await until(lambda: client.state == all_states()[1])
         snapshots = hub.counters.snapshots
 
-        assert watcher.link._connection is not None
-        watcher.link._connection.transport.abort()
-        await until(lambda: watcher.reasons)
-        hub.tell([replace(NOTE, incident=str(number)) for number in (2, 3)])
-        hub.publish(story()[5])
-        watcher.link.hurry()
-        await until(lambda: watcher.state == story()[5])
-        await until(lambda: len(watcher.told) == 3)
+        assert client.link._connection is not None
+        client.link._connection.transport.abort()
+        await until(lambda: client.reasons)
+        hub.publish_events([replace(NOTE, incident=str(number)) for number in (2, 3)])
+        hub.publish(all_states()[5])
+        client.link.hurry()
+        await until(lambda: client.state == all_states()[5])
+        await until(lambda: len(client.lane_events) == 3)
 
-        assert [event.incident for event in watcher.told] == ["1", "2", "3"]
+        assert [event.incident for event in client.lane_events] == ["1", "2", "3"]
         assert hub.counters.snapshots == snapshots
 
 
@@ -177,22 +177,22 @@ async def test_a_stalled_client_is_in_sync_with_the_first_message_after_its_back
             while hub.counters.skipped < 5:
                 number += 1
                 state = replace(calm(), notices=(f"{number}" + "x" * 50_000,))
-                hub.tell([replace(NOTE, incident=str(number))])
+                hub.publish_events([replace(NOTE, incident=str(number))])
                 hub.publish(state)
                 await until(lambda state=state: healthy.state == state)  # type: ignore[misc]
             slow.transport.resume_reading()
-            told: list[LaneEvent] = []
+            events: list[LaneEvent] = []
             snapshot: StateSnapshot | None = None
             while snapshot is None:
                 data = await slow.recv()
                 (message,) = messages_in(_as_frame(data), None) or (None,)
-                told += getattr(message, "events", ())
+                events += getattr(message, "events", ())
                 if isinstance(message, StateSnapshot) and message.gap:
                     snapshot = message
 
     assert snapshot.state == healthy.state
     assert snapshot.skipped >= 5
-    assert [int(event.incident) for event in told] == list(range(1, number + 1))
+    assert [int(event.incident) for event in events] == list(range(1, number + 1))
     assert healthy.link.resyncs == 0
 
 
@@ -217,8 +217,8 @@ def _as_frame(data: bytes | str) -> bytes:
 
 async def _slow_loris(hub: Hub) -> None:
     _, writer = await asyncio.open_connection("127.0.0.1", _port(hub))
-    for letter in b"GET / HTTP/1.1\r\nHost: 127":
-        writer.write(bytes([letter]))
+    for byte in b"GET / HTTP/1.1\r\nHost: 127":
+        writer.write(bytes([byte]))
         await asyncio.sleep(0.02)
     writer.transport.abort()
 
@@ -302,8 +302,8 @@ async def test_hostile_clients_cost_the_others_nothing() -> None:
             hub.publish(state)
             await until(lambda state=state: healthy.state == state)  # type: ignore[misc]
         await asyncio.gather(*attackers)
-        hub.publish(story()[-1])
-        await until(lambda: healthy.state == story()[-1])
+        hub.publish(all_states()[-1])
+        await until(lambda: healthy.state == all_states()[-1])
         await until(lambda: hub.clients == 1)
 
     assert (healthy.reasons, healthy.link.resyncs) == ([], 0)

@@ -14,16 +14,18 @@ from engine.stream.wire import (
     ResumePosition,
     decode_from_server,
 )
-from tests.incident_states import story
+from tests.incident_states import all_states
 from tests.unit.stream.frames import messages_in
 
-NOTE = LaneEvent(Lane.TIMELINE, "shop/checkout#1", timeline=story()[-1].timeline[0])
+NOTE = LaneEvent(Lane.TIMELINE, "shop/checkout#1", timeline=all_states()[-1].timeline[0])
 LANES = (Lane.TIMELINE,)
 
 
-@pytest.mark.parametrize(("asked", "given"), [(60, 60), (59, 20), (20, 20), (7, 5), (1, 1), (0, 1)])
-def test_a_client_gets_the_fastest_class_that_it_can_take(asked: int, given: int) -> None:
-    assert rate_class_for(asked) == given
+@pytest.mark.parametrize(
+    ("requested", "given"), [(60, 60), (59, 20), (20, 20), (7, 5), (1, 1), (0, 1)]
+)
+def test_a_client_gets_the_fastest_class_that_it_can_take(requested: int, given: int) -> None:
+    assert rate_class_for(requested) == given
 
 
 def test_a_stalled_client_is_demoted_then_evicted() -> None:
@@ -73,7 +75,7 @@ def test_a_client_is_not_penalised_for_time_when_the_hub_could_not_read() -> Non
     silent, stalled = ClientPace(20, 0.0), ClientPace(20, 0.0)
     stalled.stalled(0.0)
     for pace in (silent, stalled):
-        pace.begin_anew(60.0)
+        pace.reset(60.0)
 
     assert silent.drained(62.0) is PaceDecision.KEEP
     assert silent.drained(63.5) is PaceDecision.DEMOTED
@@ -94,7 +96,7 @@ def test_a_bucket_lets_a_burst_through_and_then_a_rate() -> None:
 
 def _publication() -> Publication:
     publication = Publication(7)
-    for number, frame in enumerate(story()):
+    for number, frame in enumerate(all_states()):
         publication.offer(frame)
         assert publication.commit(number, number)
     return publication
@@ -107,7 +109,7 @@ def test_a_client_that_reconnects_in_time_gets_one_merged_delta(form: str, seq: 
     cursor = publication.cursor(ResumePosition(7, seq))
 
     frames, after = publication.bundle(form, (), cursor)
-    (message,) = messages_in(frames, story()[seq - 1], 7, seq)
+    (message,) = messages_in(frames, all_states()[seq - 1], 7, seq)
 
     assert message == publication.current
     assert after == Cursor(publication.current.seq, 0)
@@ -172,16 +174,16 @@ def test_the_ring_counts_what_has_left_it() -> None:
 def test_every_event_arrives_once_and_in_order_however_many_there_are(form: str) -> None:
     publication = _publication()
     cursor = publication.cursor(None)
-    batch = LaneEvent(Lane.LEDGER, ledger=story()[-1].ledger[0])
+    batch = LaneEvent(Lane.LEDGER, ledger=all_states()[-1].ledger[0])
     publication.happened([NOTE, batch] * 700)
 
-    told: list[LaneEvent] = []
+    events: list[LaneEvent] = []
     while not publication.is_current(cursor, LANES):
         frames, cursor = publication.bundle(form, LANES, cursor)
         for message in messages_in(frames):
-            told += getattr(message, "events", ())
+            events += getattr(message, "events", ())
 
-    assert told == [NOTE] * 700
+    assert events == [NOTE] * 700
     assert cursor.eseq == 1400
 
 
@@ -191,7 +193,7 @@ def test_events_that_left_the_ring_before_a_reconnect_are_reported_as_lost() -> 
     publication.happened([NOTE] * 25)
     cursor = publication.cursor(ResumePosition(7, 0, 4))
 
-    said, after = publication.bundle(JSON, LANES, cursor)
+    bundle, after = publication.bundle(JSON, LANES, cursor)
 
-    assert b'"op":"events_lost","first":5,"last":15' in said
+    assert b'"op":"events_lost","first":5,"last":15' in bundle
     assert after.eseq == 25

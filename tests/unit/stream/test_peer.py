@@ -20,7 +20,7 @@ from engine.stream.link import ConnectionTarget
 from engine.stream.tls import Tls, server_context
 from engine.stream.wire import JSON, CommandReply, SignedCommand, StartStream, encode_message
 from lab.bench.stream_hostile import ATTACKS, masked
-from tests.incident_states import story
+from tests.incident_states import all_states
 from tests.unit.stream.recording_client import TOKEN, RecordingClient
 from tests.until import until
 
@@ -49,7 +49,7 @@ def _request(hub: Hub) -> bytes:
     ).encode()
 
 
-async def _said(hub: Hub, data: bytes, step: int = 1 << 20) -> bytes:
+async def _exchange(hub: Hub, data: bytes, step: int = 1 << 20) -> bytes:
     """Send ``data`` in pieces and return everything the hub sends until it closes the connection."""
     reader, writer = await asyncio.open_connection("127.0.0.1", int(hub.address.rpartition(":")[2]))
     with suppress(ConnectionError):
@@ -83,7 +83,7 @@ async def test_input_may_arrive_in_pieces_of_any_size(step: int) -> None:
         ]
     )
     async with _hub(taker).serving() as hub:
-        answer = await _said(hub, _request(hub) + data, step)
+        answer = await _exchange(hub, _request(hub) + data, step)
 
     assert answer.startswith(b"HTTP/1.1 101 ")
     assert b"\x8a\x0cping between" in answer
@@ -94,7 +94,7 @@ async def test_input_may_arrive_in_pieces_of_any_size(step: int) -> None:
 async def test_a_reason_in_any_alphabet_fits_into_a_closing_frame() -> None:
     lanes = '{"op":"start","lanes":["' + "é" * 200 + '"]}'
     async with _hub().serving() as hub:
-        answer = await _said(hub, _request(hub) + masked(0x81, lanes.encode()))
+        answer = await _exchange(hub, _request(hub) + masked(0x81, lanes.encode()))
         await until(lambda: hub.counters.malformed == 1)
 
     closing = answer[answer.rindex(b"\x88") :]
@@ -104,7 +104,7 @@ async def test_a_reason_in_any_alphabet_fits_into_a_closing_frame() -> None:
 
 async def test_a_host_named_twice_is_refused() -> None:
     async with _hub().serving() as hub:
-        answer = await _said(
+        answer = await _exchange(
             hub, _request(hub).replace(b"Upgrade: w", b"Host: 127.0.0.1\r\nUpgrade: w", 1)
         )
 
@@ -116,7 +116,7 @@ async def test_a_client_that_never_finishes_the_handshake_is_disconnected(
 ) -> None:
     monkeypatch.setattr(peer_module, "HANDSHAKE_TIMEOUT_S", 0.2)
     async with _hub().serving() as hub:
-        assert await _said(hub, b"GET / HTTP/1.1\r\nHost: 127.0.0.1\r\n") == b""
+        assert await _exchange(hub, b"GET / HTTP/1.1\r\nHost: 127.0.0.1\r\n") == b""
         await until(lambda: hub.connections == 0)
 
 
@@ -131,9 +131,9 @@ async def test_an_attack_ends_and_leaves_nothing(
         RecordingClient(lambda: ConnectionTarget(hub.address, TOKEN)) as healthy,
     ):
         await until(lambda: healthy.received)
-        await _said(hub, data)
-        hub.publish(story()[1])
-        await until(lambda: healthy.state == story()[1])
+        await _exchange(hub, data)
+        hub.publish(all_states()[1])
+        await until(lambda: healthy.state == all_states()[1])
         await until(lambda: hub.connections == 1)
 
         assert (healthy.reasons, healthy.link.resyncs, hub.clients) == ([], 0, 1)

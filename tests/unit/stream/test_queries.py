@@ -46,7 +46,7 @@ from engine.stream.wire import (
     decode_from_server,
     encode_message,
 )
-from tests.incident_states import story
+from tests.incident_states import all_states
 from tests.unit.stream.recording_client import TOKEN, RecordingClient
 from tests.until import until
 
@@ -93,7 +93,7 @@ async def _linked(answers, form=BINARY, token=TOKEN) -> AsyncGenerator[tuple[Hub
 
 @pytest.mark.parametrize("form", [BINARY, JSON])
 async def test_trends_hosts_gaps_and_briefs_reach_the_client(form):
-    incident = next(it.incident for it in story() if it.incident is not None)
+    incident = next(it.incident for it in all_states() if it.incident is not None)
     brief = IncidentBrief("api is down", fix=(FixStep("Restart api", "docker restart api", "a"),))
     first = ScreenState(
         at_ms=2,
@@ -203,7 +203,7 @@ async def test_the_engine_rejects_unknown_queries_and_too_many():
 
 class OneIncident(Answers):
     async def history(self, query):
-        return IncidentHistory((PastIncident("shop/db#1", "", "open", 1, told="disk-full"),))
+        return IncidentHistory((PastIncident("shop/db#1", "", "open", 1, cause_id="disk-full"),))
 
 
 async def test_past_incidents_have_the_cause_id_under_both_keys():

@@ -34,20 +34,20 @@ async def test_the_listener_opens_moves_and_closes_while_the_engine_runs(tmp_pat
     paths = DataPaths(tmp_path / "run").make()
     async with open_hub(paths, epoch=1, on_command=_takes_all) as hub:
         hub.publish(calm())
-        await until(paths.stream_outside.exists)
+        await until(paths.stream_remote_address.exists)
         assert read_remote_listener_status(paths).url == ""
 
         request_remote_listener(paths, "127.0.0.2:0")
         await until(lambda: read_remote_listener_status(paths).url)
-        outside = read_remote_listener_status(paths)
+        remote_listener = read_remote_listener_status(paths)
         pem = read_pem(own_certificate(paths.secrets)[0])
-        assert outside.url.startswith("wss://127.0.0.2:")
-        assert outside.fingerprint == fingerprint_of(pem)
+        assert remote_listener.url.startswith("wss://127.0.0.2:")
+        assert remote_listener.fingerprint == fingerprint_of(pem)
         token = read_token(paths.stream_token)
         async with RecordingClient(
-            lambda: ConnectionTarget(outside.url, token, pinned=pem)
-        ) as watcher:
-            await until(lambda: watcher.state)
+            lambda: ConnectionTarget(remote_listener.url, token, pinned=pem)
+        ) as client:
+            await until(lambda: client.state)
 
         request_remote_listener(paths, hub.address.removeprefix("ws://"))
         await until(lambda: "in use" in read_remote_listener_status(paths).why)
@@ -67,17 +67,17 @@ async def test_nothing_is_sent_to_a_server_with_a_different_certificate(tmp_path
         request_remote_listener(paths, "127.0.0.2:0")
         await until(lambda: read_remote_listener_status(paths).url)
         url, token = read_remote_listener_status(paths).url, read_token(paths.stream_token)
-        async with RecordingClient(lambda: ConnectionTarget(url, token, pinned=other)) as watcher:
-            await until(lambda: watcher.reasons)
+        async with RecordingClient(lambda: ConnectionTarget(url, token, pinned=other)) as client:
+            await until(lambda: client.reasons)
         assert (
-            "certificate is not trusted: it differs from the one that you acc" in watcher.reasons[0]
+            "certificate is not trusted: it differs from the one that you acc" in client.reasons[0]
         )
-        assert "invite you again" in watcher.reasons[0]
-        async with RecordingClient(lambda: ConnectionTarget(url, token)) as watcher:
-            await until(lambda: watcher.reasons)
+        assert "invite you again" in client.reasons[0]
+        async with RecordingClient(lambda: ConnectionTarget(url, token)) as client:
+            await until(lambda: client.reasons)
         assert (
             "self-signed certificate; to trust it, get an invitation from the engine"
-            in watcher.reasons[0]
+            in client.reasons[0]
         )
         assert hub.counters.unauthorised == 0
 
@@ -99,8 +99,8 @@ async def test_unauthenticated_remote_connections_leave_room_for_local_clients(
         await until(lambda: hub.counters.refused == 2)
 
         token = read_token(paths.stream_token)
-        async with RecordingClient(lambda: ConnectionTarget(hub.address, token)) as watcher:
-            await until(lambda: watcher.state)
+        async with RecordingClient(lambda: ConnectionTarget(hub.address, token)) as client:
+            await until(lambda: client.state)
 
 
 def test_the_engines_own_certificate_is_reused(tmp_path: Path) -> None:
@@ -115,6 +115,6 @@ async def test_an_invalid_address_is_reported_and_nothing_breaks(tmp_path: Path,
     paths = DataPaths(tmp_path / "run").make()
     paths.stream_listen.write_text(text)
     async with open_hub(paths, epoch=1, on_command=_takes_all):
-        await until(paths.stream_outside.exists)
+        await until(paths.stream_remote_address.exists)
         assert read_remote_listener_status(paths).url == ""
         assert bool(read_remote_listener_status(paths).why) == bool(text)

@@ -29,7 +29,7 @@ def engines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> SavedEngines:
     for at, (name, known) in enumerate({"shop": SHOP, "prod": PROD}.items()):
         engines.begin(name, known)
         engines.remember(name, known)
-        os.utime(engines.folder / f"{name}.json", (at, at))
+        os.utime(engines.directory / f"{name}.json", (at, at))
     monkeypatch.setattr(remote, "live_instances", list)
     return engines
 
@@ -73,7 +73,7 @@ def test_a_damaged_file_and_a_key_readable_by_others_are_named(engines: SavedEng
     engines.key_file("shop").chmod(0o644)
     with pytest.raises(EngineUnavailable, match=r"shop\.key: other users can read"):
         _meant("shop", engines)
-    (engines.folder / "prod.json").write_text("{}")
+    (engines.directory / "prod.json").write_text("{}")
     with pytest.raises(EngineUnavailable, match=r"prod\.json: invalid engine file"):
         _meant("prod", engines)
 
@@ -81,7 +81,7 @@ def test_a_damaged_file_and_a_key_readable_by_others_are_named(engines: SavedEng
 def test_a_replay_contacts_no_saved_engine(
     engines: SavedEngines, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    (engines.folder / "prod.json").write_text("{}")
+    (engines.directory / "prod.json").write_text("{}")
     monkeypatch.setattr(remote, "SavedEngines", lambda: engines)
     parser = make_parser()
 

@@ -27,7 +27,7 @@ from engine.stream.briefs import IncidentBrief
 from engine.stream.changes import ShownChange, WhatChanged, with_short_paths
 from engine.stream.connection import ReconnectPending
 from engine.stream.incident_status import duration_label, fleet_notices, incident_trend
-from engine.stream.log_repeats import folded
+from engine.stream.log_repeats import collapse_repeats
 from engine.stream.mutes import labelled_mute
 from engine.stream.past_incidents import PastIncident
 from engine.stream.queries import LogEntry, LogQuery
@@ -209,7 +209,7 @@ def test_names_keep_their_case():
 
 
 def test_a_mute_has_the_label_of_its_instance():
-    state = ScreenState(services={"shop-app2": replace(DB, service="shop", place="app2")})
+    state = ScreenState(services={"shop-app2": replace(DB, service="shop", node_name="app2")})
     mute = MuteRow("service:shop-app2", "service", "shop-app2", "", "operator")
     assert labelled_mute(mute, state).statement == "service shop on app2"
 
@@ -225,7 +225,7 @@ def test_a_log_shows_the_fields_of_json_lines_without_secrets():
     record = read(line, LogFormat.JSON, "a", 0)
     counter.add(record.severity, record.body)
     logs.add("a", "warning", line.decode(), T)  # journald passes the whole line on.
-    assert [it.text for _, it in folded(logs.page(LogQuery("a")).lines)] == [
+    assert [it.text for _, it in collapse_repeats(logs.page(LogQuery("a")).lines)] == [
         (
             '(3 times) call failed callee=payments reason="timed out" try=2 '
             "headers.authorization=<secret> by=<mail>"
@@ -248,9 +248,9 @@ def test_fields_do_not_expose_a_key_or_a_credential():
     }
 
 
-def test_only_adjacent_equal_lines_are_folded():
+def test_only_adjacent_equal_lines_are_collapsed():
     lines = [LogEntry(at_ms, "info", text) for at_ms, text in enumerate("aaba")]
-    assert [(place, it.at_ms, it.text) for place, it in folded(lines)] == [
+    assert [(index, it.at_ms, it.text) for index, it in collapse_repeats(lines)] == [
         (0, 1, "(2 times) a"),
         (2, 2, "b"),
         (3, 3, "a"),

@@ -60,7 +60,7 @@ def test_each_message_is_named_with_all_of_its_fields(message: type[msgspec.Stru
 
 
 def test_the_figures_are_those_of_the_code() -> None:
-    for said in (
+    for phrase in (
         f"no `start` within {hub.START_TIMEOUT_S:.0f} s",
         f"handshakes were not finished within {peer.HANDSHAKE_TIMEOUT_S:.0f} s",
         f"a close was not acknowledged within {peer.CLOSE_TIMEOUT_S:.0f} s",
@@ -76,4 +76,4 @@ def test_the_figures_are_those_of_the_code() -> None:
         f"{MESSAGES_PER_SECOND:.0f} messages a second",
         f"{FIRST_DELAY_S} s, 0.5 s, … {MAX_DELAY_S:.0f} s",
     ):
-        assert said in PAGE, said
+        assert phrase in PAGE, phrase

@@ -9,7 +9,7 @@ from engine.stream.state import Health, ScreenState, ServiceRow
 from engine.stream.state_delta import diff
 from engine.stream.wire import Delta, StateSnapshot, decode_from_server, encode_message
 
-ROW = ServiceRow("db", Health.OK, "v1", 7, 1.0, 0.0, 2.0, mended_by="systemd")
+ROW = ServiceRow("db", Health.OK, "v1", 7, 1.0, 0.0, 2.0, managed_by="systemd")
 STATE = ScreenState(at_ms=1, services={"db": ROW})
 
 

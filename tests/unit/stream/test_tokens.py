@@ -71,7 +71,7 @@ def test_a_token_is_issued_into_a_file_of_its_own_listed_and_revoked(paths: Data
 
 
 @pytest.mark.parametrize(
-    ("words", "code", "complaint"),
+    ("words", "code", "expected"),
     [
         (("issue", "../alice"), 1, "is not a valid token name"),
         (("issue", "alice", "--hours", "0"), 2, "is not a number of hours"),
@@ -81,12 +81,12 @@ def test_a_token_is_issued_into_a_file_of_its_own_listed_and_revoked(paths: Data
     ],
 )
 def test_an_invalid_request_gets_a_one_line_error(
-    paths: DataPaths, words: tuple[str, ...], code: int, complaint: str
+    paths: DataPaths, words: tuple[str, ...], code: int, expected: str
 ) -> None:
     done = _token(paths, *words)
 
     assert done.returncode == code
-    assert complaint in done.stderr
+    assert expected in done.stderr
     assert done.stderr.count("\n") == 1
     assert _issued(paths).all() == []
 

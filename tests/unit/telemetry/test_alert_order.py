@@ -14,26 +14,26 @@ def ends(at_s: float, fingerprint: str = "a") -> AlertRecord:
     return AlertRecord(at_s, "orders", "Slow", False, fingerprint)
 
 
-def heard(*alerts: AlertRecord) -> list[bool]:
+def acceptance_of(*alerts: AlertRecord) -> list[bool]:
     order = AlertOrder()
     return [order.is_news(alert, NOW_MS) for alert in alerts]
 
 
 def test_a_firing_update_that_arrives_after_its_resolution_is_ignored() -> None:
-    assert heard(ends(20), fires(10)) == [True, False]
-    assert heard(fires(10), ends(20), fires(10)) == [True, True, False]
+    assert acceptance_of(ends(20), fires(10)) == [True, False]
+    assert acceptance_of(fires(10), ends(20), fires(10)) == [True, True, False]
 
 
 def test_an_alert_that_begins_after_its_end_is_a_new_one() -> None:
-    assert heard(fires(10), ends(20), fires(30), ends(40)) == [True] * 4
+    assert acceptance_of(fires(10), ends(20), fires(30), ends(40)) == [True] * 4
 
 
 def test_resolving_an_earlier_occurrence_does_not_resolve_the_current_one() -> None:
-    assert heard(fires(10), fires(30), ends(20), ends(40)) == [True, True, False, True]
+    assert acceptance_of(fires(10), fires(30), ends(20), ends(40)) == [True, True, False, True]
 
 
 def test_another_alert_is_not_affected() -> None:
-    assert heard(ends(20), fires(10, "b")) == [True, True]
+    assert acceptance_of(ends(20), fires(10, "b")) == [True, True]
 
 
 def test_an_alert_that_is_still_firing_much_later_is_accepted() -> None:

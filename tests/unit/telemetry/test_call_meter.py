@@ -11,8 +11,8 @@ from engine.core.types import ServiceName, SignalKind
 from engine.observe.fleet.manifest import (
     CallSpec,
     Manifest,
-    Objective,
     ServiceSpec,
+    Slo,
 )
 from engine.observe.telemetry.cadence import UNDECLARED
 from engine.observe.telemetry.calls.lateness import MIN_WAIT_MS as LAG_MS
@@ -31,7 +31,7 @@ KINDS = {
 }
 FLEET = Manifest(
     "tiny",
-    Objective("web", 990, 1_000, 5_000),
+    Slo("web", 990, 1_000, 5_000),
     tuple(ServiceSpec(ServiceName(name), kind, "1") for name, kind in KINDS.items()),
     tuple(
         CallSpec(caller, ServiceName(callee))
@@ -224,10 +224,10 @@ def test_an_idle_link_keeps_its_totals_and_one_without_spans_goes_stale() -> Non
 
 def test_services_missing_from_the_manifest_are_only_counted() -> None:
     meter = CallMeter(FLEET)
-    strangers = call(1, 1, "stranger", "strange")
-    outside = span(1, "orders", SpanKind.CLIENT, "o/c", peer="api.example.com:443")
+    unknown_spans = call(1, 1, "stranger", "strange")
+    external = span(1, "orders", SpanKind.CLIENT, "o/c", peer="api.example.com:443")
 
-    assert totals(meter, [*strangers, outside]) == {}
+    assert totals(meter, [*unknown_spans, external]) == {}
     assert meter.unknown == 3
 
 
@@ -249,10 +249,10 @@ def test_the_totals_match_the_calls_whatever_the_batching(
     """Each service sends its spans every five seconds, in any order. One clock is slightly off."""
     phase: dict[str, int] = dict(zip(("web", "orders", "payments", "pricing"), phases, strict=True))
     due: dict[int, list[TraceSpan]] = {}
-    told: Counter[Link] = Counter()
+    requests: Counter[Link] = Counter()
     failed: Counter[Link] = Counter()
     for number, (link, at_ms, has_failed) in enumerate(calls):
-        told[link] += 1
+        requests[link] += 1
         failed[link] += has_failed
         for each in call(number, at_ms, *link, error=has_failed):
             sent_ms = at_ms + (phase[each.service] - at_ms) % 5_000
@@ -262,19 +262,19 @@ def test_the_totals_match_the_calls_whatever_the_batching(
             )
     meter, last = CallMeter(FLEET), dict[Link, LinkObservation]()
     shuffled = random.Random(seed)
-    for turn in range(180):
-        batch = due.pop(turn, [])
+    for tick in range(180):
+        batch = due.pop(tick, [])
         shuffled.shuffle(batch)
         for each in batch:
             meter.take(each)
-        for seen in meter.readings(START_MS + 250 * (turn + 1)):
+        for seen in meter.readings(START_MS + 250 * (tick + 1)):
             link = (seen.caller, seen.callee)
             if link in last:
                 assert seen.requests >= last[link].requests
             last[link] = seen
 
     assert not due
-    assert counted(last) == {link: (told[link], failed[link]) for link in told}
+    assert counted(last) == {link: (requests[link], failed[link]) for link in requests}
 
 
 class Traffic:
@@ -297,8 +297,8 @@ class Traffic:
         while self._next_ms < self.now_ms - START_MS:
             self._ask(round(self._next_ms))
             self._next_ms += self.random.expovariate(self.per_second) * 1_000
-        for place, waiting in enumerate(self._waiting.values()):
-            if (self.now_ms - START_MS - 1_750 * place) % self.batch_ms == 0:
+        for index, waiting in enumerate(self._waiting.values()):
+            if (self.now_ms - START_MS - 1_750 * index) % self.batch_ms == 0:
                 for each in waiting:
                     self.meter.take(each)
                 waiting.clear()
@@ -327,7 +327,7 @@ def _five_healthy_minutes(per_second: float, batch_ms: int = 5_000) -> Traffic:
 
 def test_healthy_traffic_in_batches_is_no_anomaly_and_failures_are_one_within_15_s() -> None:
     traffic = _five_healthy_minutes(20.0)
-    assert traffic.window.links["web", ServiceName("orders")].habit.requests > 3_000
+    assert traffic.window.links["web", ServiceName("orders")].baseline.requests > 3_000
 
     traffic.fail_share = 0.4
     for _ in range(4 * 15):

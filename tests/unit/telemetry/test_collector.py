@@ -75,14 +75,14 @@ async def served(shop: Shop) -> AsyncGenerator[str]:
 
 
 def endpoints(base: str, log: Path, unused: str = "http://127.0.0.1:1") -> Endpoints:
-    well = ServiceEndpoints(f"{base}/well", f"{base}/metrics", str(log))
+    healthy = ServiceEndpoints(f"{base}/well", f"{base}/metrics", str(log))
     others = {
         "orders": f"{base}/unwell",
         "cart": f"{base}/silent",
         "catalog": f"{unused}/health",
         "intruder": f"{base}/well",
     }
-    services = {ServiceName("payments"): well} | {
+    services = {ServiceName("payments"): healthy} | {
         ServiceName(name): ServiceEndpoints(url, "", "") for name, url in others.items()
     }
     return Endpoints(f"{base}/status", (f"{base}/links",), services)
@@ -108,9 +108,9 @@ async def test_one_round_reads_everything(tmp_path: Path) -> None:
     assert not window.is_stale(now_ms)
     assert len(window.links["orders", ServiceName("payments")]) == 2
     assert window.status("payments") is not None
-    said = window.said("payments")
-    assert said is not None
-    assert (said.release, said.requests) == ("1.0.0", 3)
+    observation = window.latest_metrics("payments")
+    assert observation is not None
+    assert (observation.release, observation.requests) == ("1.0.0", 3)
     (count,) = window.logs("payments", 0, now_ms)
     assert (count.level, count.template) == ("error", "call failed [TimeoutError]")
 
@@ -118,7 +118,7 @@ async def test_one_round_reads_everything(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("service", "expected"),
     [
-        ("payments", HealthCheckResult.WELL),
+        ("payments", HealthCheckResult.HEALTHY),
         ("orders", HealthCheckResult.UNWELL),
         ("cart", HealthCheckResult.SILENT),
         ("catalog", HealthCheckResult.REFUSED),
@@ -166,8 +166,12 @@ async def test_shows_the_cause_found_in_a_log_line(tmp_path: Path) -> None:
         log.write_bytes(b'{"level":"error","msg":"disk is full"}\n{"level":"info","msg":"ok"}\n')
         await collector.collect(session)
 
-    told = {said.template: said.cause for said in seen if isinstance(said, LogObservation)}
-    assert told == {"disk is full": "disk-full", "ok": ""}
+    causes = {
+        observation.template: observation.cause
+        for observation in seen
+        if isinstance(observation, LogObservation)
+    }
+    assert causes == {"disk is full": "disk-full", "ok": ""}
 
 
 async def test_counts_what_it_could_not_use(tmp_path: Path) -> None:

@@ -25,14 +25,14 @@ FRAME = b"\tat shop.orders.pricing.DiscountRule.applyTo(DiscountRule.java:41)\n"
 class Followed:
     """One log that a process tails."""
 
-    def __init__(self, folder: Path, form: LogFormat) -> None:
-        self.path = folder / "orders.log"
+    def __init__(self, directory: Path, form: LogFormat) -> None:
+        self.path = directory / "orders.log"
         self.path.touch()
         self.form = form
         self.tail = Tail(self.path)
-        assert self.look() == []
+        assert self.poll() == []
 
-    def look(self) -> list[tuple[str, str]]:
+    def poll(self) -> list[tuple[str, str]]:
         counter = TemplateCounter()
         for line in self.tail.poll():
             record = read(line, self.form, "orders", 1.0)
@@ -58,7 +58,7 @@ def test_a_line_gets_the_expected_level_and_template(
     log = Followed(tmp_path, form)
     log.path.write_bytes(line + b"\n")
 
-    assert log.look() == [(level, template)]
+    assert log.poll() == [(level, template)]
 
 
 def test_the_line_that_names_a_fault_is_seen_before_a_thousand_frames(tmp_path: Path) -> None:
@@ -66,7 +66,7 @@ def test_the_line_that_names_a_fault_is_seen_before_a_thousand_frames(tmp_path: 
     head = b'Exception in thread "main" java.lang.StackOverflowError: rules call each other\n'
     log.path.write_bytes(head + FRAME * 1_024)
 
-    assert log.look()[0] == (
+    assert log.poll()[0] == (
         "error",
         "Exception in thread <text> java.lang.StackOverflowError: rules call each other",
     )
@@ -78,7 +78,7 @@ def test_the_last_line_before_a_rotation_is_seen(tmp_path: Path) -> None:
     log.path.rename(tmp_path / "orders.log.1")
     log.path.write_bytes(b"2026-05-27 01:50:37 INFO started again\n")
 
-    assert log.look() == [
+    assert log.poll() == [
         ("critical", "heap is used up, process ends"),
         ("info", "started again"),
     ]
@@ -97,7 +97,7 @@ def test_a_logs_encoding_follows_its_byte_order_mark(
     found = []
     for end in (1, 2, 3, 31, len(written) - 1, len(written)):
         log.path.write_bytes(written[:end])
-        found += log.look()
+        found += log.poll()
 
     assert found == [("error", "диск is full")] * 2
 
@@ -106,12 +106,12 @@ def test_a_wide_character_log_is_followed_from_its_end_and_after_a_burst(tmp_pat
     log = Followed(tmp_path, LogFormat.PLAIN)
     log.path.write_bytes("\ufeffINFO served\n".encode("utf-16-le") * 3 + b"I")
     log.tail = Tail(log.path)
-    assert log.look() == []
+    assert log.poll() == []
     with log.path.open("ab") as file:
         file.write("INFO ready\n".encode("utf-16-le")[1:])
         file.write("INFO served\n".encode("utf-16-le") * 8_000 + b"E")
 
-    assert log.look() == [("info", "ready"), ("info", "served")]
+    assert log.poll() == [("info", "ready"), ("info", "served")]
 
 
 def test_errors_of_sql_server_are_errors(tmp_path: Path) -> None:
@@ -119,7 +119,7 @@ def test_errors_of_sql_server_are_errors(tmp_path: Path) -> None:
     line = "2026-05-27 01:50:36.91 spid51      Error: 9002, Severity: 17, State: 2.\r\n"
     log.path.write_bytes(line.encode("utf-16"))
 
-    ((level, template),) = log.look()
+    ((level, template),) = log.poll()
     assert level == "error"
     assert "Severity" in template
 
@@ -145,24 +145,24 @@ def _grown(followed: FollowedLogs) -> list[tuple[str, str]]:
 
 
 def _in_orders_log(
-    folder: Path, text: str, form: LogFormat = LogFormat.PLAIN
+    directory: Path, text: str, form: LogFormat = LogFormat.PLAIN
 ) -> list[tuple[str, str]]:
     """Append ``text`` to the log of orders and return the service and severity of each line."""
-    return _grown(_orders_log(folder, text, form))
+    return _grown(_orders_log(directory, text, form))
 
 
-def _orders_log(folder: Path, text: str, form: LogFormat) -> FollowedLogs:
-    file = folder / "orders.log"
+def _orders_log(directory: Path, text: str, form: LogFormat) -> FollowedLogs:
+    file = directory / "orders.log"
     file.touch()
     followed, _ = _followed(LogFile("orders", path=str(file), format=form))
     file.write_text(text)
     return followed
 
 
-def _quoted(folder: Path, text: str, form: LogFormat) -> str:
+def _quoted(directory: Path, text: str, form: LogFormat) -> str:
     """Append ``text`` to the log of orders and return the first error reported."""
     counter = TemplateCounter()
-    for batch in _orders_log(folder, text, form).poll(1_000):
+    for batch in _orders_log(directory, text, form).poll(1_000):
         for record in batch.records:
             assert isinstance(record, LogRecord)
             counter.add(record.severity, record.body)
@@ -281,8 +281,8 @@ def test_a_plain_text_crash_in_a_json_log_is_read(tmp_path: Path) -> None:
         '{"level":30,"msg":"ready"}\n'
     )
 
-    told = _in_orders_log(tmp_path, text, LogFormat.JSON)
-    assert [severity for _, severity in told] == ["info", "error", "error", "info"]
+    entries = _in_orders_log(tmp_path, text, LogFormat.JSON)
+    assert [severity for _, severity in entries] == ["info", "error", "error", "info"]
 
 
 OF_PYTHON = """\
@@ -353,8 +353,8 @@ def test_a_line_after_a_stack_trace_keeps_its_own_severity(tmp_path: Path) -> No
     stack = '  File "/srv/app.py", line 7, in book\n    raise NoPrice\nshop.NoPrice\n'
     text = f"Traceback (most recent call last):\n{stack}ready\n  served\nlistening: 8080\n"
 
-    told = [severity for _, severity in _in_orders_log(tmp_path, text)]
-    assert told == ["error", "error", "info", "error", "info", "info", "info"]
+    severities = [severity for _, severity in _in_orders_log(tmp_path, text)]
+    assert severities == ["error", "error", "info", "error", "info", "info", "info"]
 
 
 def test_a_program_that_indents_every_line_is_read_again_after_a_stack_trace(

@@ -30,7 +30,7 @@ async def agent(paths):
     with create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
     seen = []
-    settings = EngineSettings("fleet.toml", doors=IngestConfig(port=port - 1))
+    settings = EngineSettings("fleet.toml", ingest=IngestConfig(port=port - 1))
     sources = LiveTelemetrySources(settings, paths, 1, "diagnosis-1", seen.append, SystemClock())
     running = asyncio.create_task(sources.run())
     try:

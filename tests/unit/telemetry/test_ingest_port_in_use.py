@@ -19,7 +19,7 @@ async def test_an_endpoint_opens_once_its_port_is_free_while_everything_else_kee
     monkeypatch.setattr(live_telemetry, "BIND_RETRY_S", 0.01)
     with create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
-        settings = EngineSettings("fleet.toml", doors=IngestConfig(port=port - 1))
+        settings = EngineSettings("fleet.toml", ingest=IngestConfig(port=port - 1))
         paths = DataPaths(tmp_path).make()
         sources = LiveTelemetrySources(settings, paths, 1, "agent", print, SystemClock())
         running = asyncio.create_task(sources.run())

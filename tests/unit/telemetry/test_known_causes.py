@@ -13,7 +13,7 @@ from engine.observe.telemetry.known_causes import CAUSES, cause_in, dependency_i
 from engine.observe.telemetry.logs import TemplateCounter
 from engine.observe.telemetry.probe_failures import TLS_CAUSES
 
-TELLING = {
+CAUSE_BY_LINE = {
     # Databases and permissions
     "ORA-01653: unable to extend table SHOP.ORDERS by 128 in tablespace USERS": "database-full",
     "PHP Fatal error:  Allowed memory size of 134217728 bytes exhausted (tried to allocate 20480 bytes)": "memory-limit",
@@ -294,9 +294,9 @@ QUIET = (
 )  # fmt: skip
 
 
-@pytest.mark.parametrize("line", TELLING)
+@pytest.mark.parametrize("line", CAUSE_BY_LINE)
 def test_a_line_yields_its_known_cause(line: str) -> None:
-    assert cause_in(line) == TELLING[line]
+    assert cause_in(line) == CAUSE_BY_LINE[line]
 
 
 @pytest.mark.parametrize("line", QUIET)
@@ -304,16 +304,16 @@ def test_other_lines_yield_no_cause(line: str) -> None:
     assert cause_in(line) == ""
 
 
-def _lines(said: str) -> dict[str, tuple[LogFormat, bytes]]:
-    """Return ``said`` as loggers in several languages would format it."""
+def _lines(message: str) -> dict[str, tuple[LogFormat, bytes]]:
+    """Return ``message`` as loggers in several languages would format it."""
     at = "2026-05-27T01:50:36.912Z"
     objects = {
-        "python": {"levelname": "ERROR", "message": "cannot save", "exc_info": said},
-        "zap": {"level": "error", "ts": 1.7e9, "msg": "cannot save", "error": said},
-        "pino": {"level": 50, "msg": "cannot save", "err": {"type": "Error", "message": said}},
-        "ecs": {"log.level": "error", "message": "cannot save", "error.message": said},
-        "tracing": {"timestamp": at, "level": "ERROR", "fields": {"message": said}},
-        "dotnet": {"Timestamp": at, "LogLevel": "Error", "Message": "no", "Exception": said},
+        "python": {"levelname": "ERROR", "message": "cannot save", "exc_info": message},
+        "zap": {"level": "error", "ts": 1.7e9, "msg": "cannot save", "error": message},
+        "pino": {"level": 50, "msg": "cannot save", "err": {"type": "Error", "message": message}},
+        "ecs": {"log.level": "error", "message": "cannot save", "error.message": message},
+        "tracing": {"timestamp": at, "level": "ERROR", "fields": {"message": message}},
+        "dotnet": {"Timestamp": at, "LogLevel": "Error", "Message": "no", "Exception": message},
     }
     lines = {name: (LogFormat.JSON, json.dumps(made).encode()) for name, made in objects.items()}
     wrapped = {"log": json.dumps(objects["zap"]) + "\n", "stream": "stderr", "time": at}
@@ -321,20 +321,20 @@ def _lines(said: str) -> dict[str, tuple[LogFormat, bytes]]:
     lines["kubernetes"] = LogFormat.PLAIN, f"{at} stderr F {json.dumps(objects['zap'])}".encode()
     lines["logrus"] = (
         LogFormat.PLAIN,
-        f'time="{at}" level=error msg="cannot save" component=store error={json.dumps(said, ensure_ascii=False)}'.encode(),
+        f'time="{at}" level=error msg="cannot save" component=store error={json.dumps(message, ensure_ascii=False)}'.encode(),
     )
-    lines["plain"] = LogFormat.PLAIN, f"{at} ERROR {said}".encode()
+    lines["plain"] = LogFormat.PLAIN, f"{at} ERROR {message}".encode()
     lines["systemd"] = (
         LogFormat.JOURNALD,
-        json.dumps({"MESSAGE": f"ERROR: {said}", "PRIORITY": "6"}).encode(),
+        json.dumps({"MESSAGE": f"ERROR: {message}", "PRIORITY": "6"}).encode(),
     )
     return lines  # fmt: skip
 
 
 @pytest.mark.parametrize("logger", _lines(""))
 def test_the_cause_is_detected_in_every_loggers_format(logger: str) -> None:
-    for said in (*TELLING, *QUIET[:-1]):
-        form, line = _lines(said)[logger]
+    for message in (*CAUSE_BY_LINE, *QUIET[:-1]):
+        form, line = _lines(message)[logger]
         record = read(line, form, "orders", 1.0)
         assert record is not None
         counter = TemplateCounter()
@@ -343,7 +343,7 @@ def test_the_cause_is_detected_in_every_loggers_format(logger: str) -> None:
         ((severity, template),) = counter.take()
 
         assert severity == "error", line
-        assert counter.cause_of(template) == TELLING.get(said, ""), line
+        assert counter.cause_of(template) == CAUSE_BY_LINE.get(message, ""), line
 
 
 BLAMED = {
@@ -371,7 +371,7 @@ def test_the_failing_dependency_is_extracted_from_a_line(line: str) -> None:
 
 
 def test_every_cause_has_a_human_readable_description() -> None:
-    assert {*TELLING.values(), *TLS_CAUSES.values()} == set(CAUSES)
+    assert {*CAUSE_BY_LINE.values(), *TLS_CAUSES.values()} == set(CAUSES)
     for cause in CAUSES.values():
         assert cause.name
         assert cause.remedy
@@ -380,7 +380,7 @@ def test_every_cause_has_a_human_readable_description() -> None:
 
 def _odd_lines(rng: random.Random) -> list[str]:
     """Return random lines built from pattern keywords, quotes and long repetitions."""
-    words = [word for line in (*TELLING, *QUIET) for word in line.split()]
+    words = [word for line in (*CAUSE_BY_LINE, *QUIET) for word in line.split()]
     odd = [
         '"',
         "'",

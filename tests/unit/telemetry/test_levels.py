@@ -7,7 +7,7 @@ from engine.config.loader import EngineSettings, MetricLimitConfig
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.core.types import ServiceName, SignalKind
-from engine.observe.fleet.manifest import Manifest, Objective, ServiceSpec
+from engine.observe.fleet.manifest import Manifest, ServiceSpec, Slo
 from engine.observe.telemetry.cadence import UNDECLARED
 from engine.observe.telemetry.observations_to_records import records_of
 from engine.observe.telemetry.records import MetricKind, MetricPoint
@@ -16,19 +16,17 @@ from engine.observe.telemetry.sliding_window import SlidingWindow
 from engine.server.telemetry.live_telemetry import LiveTelemetrySources
 
 ORDERS = ServiceName("orders")
-FLEET = Manifest(
-    "tiny", Objective("orders", 990, 1_000, 5_000), (ServiceSpec(ORDERS, "http", "1"),)
-)
+FLEET = Manifest("tiny", Slo("orders", 990, 1_000, 5_000), (ServiceSpec(ORDERS, "http", "1"),))
 SETTINGS = EngineSettings(
     "fleet.toml", limit=(MetricLimitConfig("orders", "queue", SignalKind.QUEUE, 10_000.0),)
 )
 STEP_S = 1.0
 
 
-def observed(folder: Path, points: list[MetricPoint]) -> list[Observation]:
+def observed(directory: Path, points: list[MetricPoint]) -> list[Observation]:
     seen: list[Observation] = []
     sources = LiveTelemetrySources(
-        SETTINGS, DataPaths(folder), 0, "agent", seen.append, SystemClock()
+        SETTINGS, DataPaths(directory), 0, "agent", seen.append, SystemClock()
     )
     return sources.observations(points, 0)
 

@@ -77,8 +77,8 @@ def attributes_of_lines(share: float) -> bytes:
 
 
 def scopes_of_a_talkative_resource(share: float) -> bytes:
-    said = part(1, text(b"words") + part(2, text(b"x" * int(8e6 * share))))
-    return part(1, part(1, said) + part(2, b"") * int(share * (MAX_ROWS - 1)))
+    attribute = part(1, text(b"words") + part(2, text(b"x" * int(8e6 * share))))
+    return part(1, part(1, attribute) + part(2, b"") * int(share * (MAX_ROWS - 1)))
 
 
 def buckets(share: float) -> bytes:
@@ -187,10 +187,8 @@ def test_a_metrics_page_is_parsed_within_limits() -> None:
 def test_an_alarm_from_the_queue_is_parsed_within_limits() -> None:
     def build(share: float) -> str:
         metrics = '{"MetricStat":{"Metric":{"Dimensions":[{"name":"a","value":"b"}]}}},'
-        told = f'"Trigger":{{"Metrics":[{metrics * int(share * MAX_ALARM_VALUES / 8)}{{}}]}}'
-        alarm = (
-            f'"AlarmName":"a","NewStateValue":"OK","StateChangeTime":"2026-01-01T00:00:00Z",{told}'
-        )
+        trigger = f'"Trigger":{{"Metrics":[{metrics * int(share * MAX_ALARM_VALUES / 8)}{{}}]}}'
+        alarm = f'"AlarmName":"a","NewStateValue":"OK","StateChangeTime":"2026-01-01T00:00:00Z",{trigger}'
         return json.dumps({"Message": f"{{{alarm}}}"})
 
     assert_held_at_its_limit(lambda body: alarm_in(body, {}, "Service"), build)

@@ -38,8 +38,8 @@ exec sleep 60
 async def test_one_journalctl_serves_all_units(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    tool, asked = tmp_path / "journalctl", tmp_path / "asked"
-    tool.write_text(JOURNAL.format(asked=asked))
+    tool, arguments_file = tmp_path / "journalctl", tmp_path / "asked"
+    tool.write_text(JOURNAL.format(asked=arguments_file))
     tool.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     logs = (LogFile("orders", unit="orders"), LogFile("payments", unit="pay.service"))
@@ -58,7 +58,7 @@ async def test_one_journalctl_serves_all_units(
     await asyncio.wait([running])
 
     assert {(it.service, it.severity) for it in seen} == {("orders", "error"), ("payments", "info")}
-    (line,) = asked.read_text().splitlines()
+    (line,) = arguments_file.read_text().splitlines()
     assert line.endswith("--lines=0 --unit=orders.service --unit=pay.service")
 
 
@@ -98,11 +98,11 @@ async def test_a_command_that_exits_reports_why_and_resumes_from_there(
 async def test_a_missing_tool_is_named() -> None:
     log = CommandLog(lambda _: ["/nowhere/docker"], SystemClock())
     running = asyncio.create_task(log.run())
-    await until(lambda: bool(log.trouble))
+    await until(lambda: bool(log.problem))
     running.cancel()
     await asyncio.wait([running])
 
-    assert log.trouble == (
+    assert log.problem == (
         "/nowhere/docker exited: cannot be started: No such file or directory; check that it is installed"
     )
 
@@ -120,25 +120,25 @@ async def test_the_actuator_forwards_a_containers_log_to_processes_without_acces
     tmp_path: Path,
 ) -> None:
     paths, clock = DataPaths(tmp_path), SystemClock()
-    said = "print(f'asked from {int(since_s > 0)}', flush=True); import time; time.sleep(60)"
+    script = "print(f'asked from {int(since_s > 0)}', flush=True); import time; time.sleep(60)"
 
     def argv(since_s: int) -> list[str]:
-        return [sys.executable, "-c", said.replace("since_s", str(since_s))]
+        return [sys.executable, "-c", script.replace("since_s", str(since_s))]
 
     known, unknown = (
         CommandLog(lambda _: ["docker"], clock, log_of_actuator(paths.log_socket, name))
         for name in ("of container cart", "/etc/shadow")
     )
     running = [asyncio.create_task(log.run()) for log in (known, unknown)]
-    await until(lambda: "the actuator is not responding" in known.trouble)
+    await until(lambda: "the actuator is not responding" in known.problem)
 
     async with serve_log_socket(paths, {"of container cart": argv}):
         lines: list[bytes] = []
         await until(lambda: bool(lines.extend(known.poll()) or lines))
         assert lines == [b"asked from 1"]
-        await until(lambda: "no output" in unknown.trouble)
+        await until(lambda: "no output" in unknown.problem)
         assert unknown.poll() == []
-    await until(lambda: bool(known.trouble))
+    await until(lambda: bool(known.problem))
 
     for task in running:
         task.cancel()
@@ -170,13 +170,13 @@ async def test_kubectls_own_messages_are_not_log_lines(begun: Path) -> None:
     kubectl(begun, "exit 1")
     log, lines = CommandLog(kubectl_logs("orders"), SystemClock()), list[bytes]()
     running = asyncio.create_task(log.run())
-    await until(lambda: bool(log.trouble))
+    await until(lambda: bool(log.problem))
     running.cancel()
     await asyncio.wait([running])
     lines = [line for line in log.poll() if line]
 
     assert lines == [b"orders: disk is full"]
-    assert log.trouble.startswith("kubectl exited: Unable to connect to the server")
+    assert log.problem.startswith("kubectl exited: Unable to connect to the server")
 
 
 async def test_all_readers_of_a_log_share_one_process(begun: Path) -> None:
@@ -186,16 +186,16 @@ async def test_all_readers_of_a_log_share_one_process(begun: Path) -> None:
         CommandLog(lambda _: ["kubectl"], clock, log_of_actuator(paths.log_socket, name))
         for _ in range(5)
     ]
-    heard: dict[int, list[bytes]] = {place: [] for place in range(5)}
+    received: dict[int, list[bytes]] = {index: [] for index in range(5)}
 
-    def all_heard() -> bool:
-        for place, it in enumerate(logs):
-            heard[place] += it.poll()
-        return all(heard.values())
+    def all_received() -> bool:
+        for index, it in enumerate(logs):
+            received[index] += it.poll()
+        return all(received.values())
 
     async with serve_log_socket(paths, {name: kubectl_logs("orders")}):
         running = [asyncio.create_task(it.run()) for it in logs]
-        await until(all_heard)
+        await until(all_received)
         for task in running:
             task.cancel()
         await asyncio.wait(running)
@@ -209,10 +209,13 @@ async def test_the_log_switches_to_another_process_instance_once_that_is_more_re
     kubectl(begun, 'echo "$@" >> "$0.asked"; exec sleep 60')
     paths, speaks = DataPaths(begun.parent), ["orders-well"]
     name, argv = follow(Kubernetes("", "shop", "orders"), lambda: speaks[0])
-    asked = begun.parent / "kubectl.asked"
+    arguments_file = begun.parent / "kubectl.asked"
 
     def read(pod: str) -> bool:
-        return asked.exists() and f"logs pod/{pod} --all-containers=true" in asked.read_text()
+        return (
+            arguments_file.exists()
+            and f"logs pod/{pod} --all-containers=true" in arguments_file.read_text()
+        )
 
     log = CommandLog(argv, SystemClock(), log_of_actuator(paths.log_socket, name))
     async with serve_log_socket(paths, {name: argv}):
@@ -228,10 +231,10 @@ def test_a_log_that_is_readable_again_drops_its_earlier_error() -> None:
     log = CommandLog(lambda _: ["kubectl"], SystemClock())
     register = SourceRegister()
     followed = FollowedLogs([FollowedLog("of orders", "orders", LogFormat.PLAIN, log)], register)
-    log.trouble = "kubectl exited: the actuator is not responding"
+    log.problem = "kubectl exited: the actuator is not responding"
     list(followed.poll(1_000))
     (before,) = register.states(1_000)
-    log.trouble = ""
+    log.problem = ""
     list(followed.poll(2_000))
     (after,) = register.states(2_000)
 

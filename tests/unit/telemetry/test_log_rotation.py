@@ -57,7 +57,7 @@ def test_the_next_file_is_read_from_its_start(tmp_path: Path, first: str, second
     append(tmp_path / second, "next")
 
     assert read(tail) == ["last", "next"]
-    assert not tail.trouble
+    assert not tail.problem
 
 
 @pytest.mark.parametrize(
@@ -101,7 +101,7 @@ def test_a_renamed_file_is_not_read_twice(tmp_path: Path) -> None:
     path = tmp_path / "shop-2026-05-12.log"
     tail = tail_of(str(path))
     assert read(tail) == []
-    assert "no such file" in tail.trouble
+    assert "no such file" in tail.problem
     append(path, "one")
     assert read(tail) == ["one"]
 

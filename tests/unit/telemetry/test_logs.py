@@ -41,11 +41,11 @@ def test_a_template_is_one_short_line_without_control_characters(text: str) -> N
 @given(st.lists(st.binary(max_size=30).filter(lambda b: b"\n" not in b)), st.randoms())
 def test_lines_come_out_whole_however_they_are_cut(lines: list[bytes], random: object) -> None:
     data = b"".join(line + b"\n" for line in lines)
-    assembler, found, place = LineAssembler(), [], 0
-    while place < len(data):
+    assembler, found, offset = LineAssembler(), [], 0
+    while offset < len(data):
         size = random.randint(1, 40)  # type: ignore[attr-defined]
-        found += assembler.feed(data[place : place + size])
-        place += size
+        found += assembler.feed(data[offset : offset + size])
+        offset += size
 
     assert found == lines
 
@@ -143,8 +143,8 @@ def test_a_failing_monitored_service_is_not_an_external_cause() -> None:
 def test_a_long_line_is_truncated_around_its_cause() -> None:
     counter = TemplateCounter()
     for number, name in enumerate(("ann", "bob")):
-        said = f"could not save report {number} of '{name}' " + "after all of its parts " * 12
-        counter.add("error", f"{said}: java.io.IOException: No space left on device")
+        message = f"could not save report {number} of '{name}' " + "after all of its parts " * 12
+        counter.add("error", f"{message}: java.io.IOException: No space left on device")
     ((_, template),) = counter.take()
 
     assert template.startswith("… ")

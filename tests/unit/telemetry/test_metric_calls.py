@@ -8,8 +8,8 @@ from engine.core.types import ServiceName
 from engine.observe.fleet.manifest import (
     CallSpec,
     Manifest,
-    Objective,
     ServiceSpec,
+    Slo,
 )
 from engine.observe.telemetry.calls.meter import CallMeter
 from engine.observe.telemetry.records import MetricKind, MetricPoint, SpanKind, TraceSpan
@@ -18,7 +18,7 @@ from engine.observe.telemetry.samples import LinkObservation
 START_S = 1_800_000_000
 FLEET = Manifest(
     "tiny",
-    Objective("web", 990, 1_000, 5_000),
+    Slo("web", 990, 1_000, 5_000),
     tuple(ServiceSpec(ServiceName(name), "http", "1") for name in ("web", "order-service", "tax")),
     (
         CallSpec("customers", ServiceName("web")),
@@ -153,7 +153,7 @@ def test_readings_keep_increasing_between_two_samples(period_s: int, delay_s: fl
     assert period_s * 1_000 <= found[-1].lag_ms <= (period_s + delay_s + 3) * 1_000
 
 
-def test_late_calls_are_those_outside_the_first_bucket_that_holds_the_objective() -> None:
+def test_late_calls_are_those_outside_the_first_bucket_that_holds_the_slo() -> None:
     name = "http.server.request.duration"
     buckets = {"0.5": 50, "1": 80, "2.5": 95, "+Inf": 100}
     growth: Growth = {f'{name}_bucket{{le="{le}"}}': count for le, count in buckets.items()}

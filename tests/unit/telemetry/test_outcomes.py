@@ -6,7 +6,7 @@ from engine.observe.telemetry.calls.outcomes import failed
 
 
 @pytest.mark.parametrize(
-    ("told", "wanted"),
+    ("attributes", "wanted"),
     [
         ({"http_response_status_code": "200"}, False),
         ({"http_response_status_code": "404", "error_type": "404"}, False),
@@ -92,5 +92,7 @@ from engine.observe.telemetry.calls.outcomes import failed
         ({"method": "GET"}, None),
     ],
 )
-def test_a_call_is_classified_as_failed_or_not(told: dict[str, str], wanted: bool | None) -> None:
-    assert failed(told) is wanted
+def test_a_call_is_classified_as_failed_or_not(
+    attributes: dict[str, str], wanted: bool | None
+) -> None:
+    assert failed(attributes) is wanted

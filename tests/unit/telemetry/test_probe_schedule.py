@@ -6,10 +6,10 @@ import pytest
 
 from engine.observe.telemetry.probe_schedule import FOLLOW_UPS, REQUEST_TIMEOUT_MS, address_of
 from engine.observe.telemetry.samples import HealthCheckResult
-from tests.unit.telemetry.virtual_visits import PAGE, Site, Swarm, well
+from tests.unit.telemetry.virtual_visits import PAGE, Site, Swarm, healthy_site
 
-WELL, UNWELL, REFUSED, SILENT = (
-    HealthCheckResult.WELL,
+HEALTHY, UNWELL, REFUSED, SILENT = (
+    HealthCheckResult.HEALTHY,
     HealthCheckResult.UNWELL,
     HealthCheckResult.REFUSED,
     HealthCheckResult.SILENT,
@@ -26,9 +26,9 @@ def breaks(
     """Return a site that fails from some moment on, and that moment."""
     since_ms = 1_000 * BEFORE_S + Random(seed).randrange(30_000)
 
-    def site(at_ms: int, place: int) -> tuple[HealthCheckResult, int]:
-        is_ill = since_ms <= at_ms < since_ms + for_ms
-        return (answer, after_ms) if is_ill else well(at_ms, place)
+    def site(at_ms: int, index: int) -> tuple[HealthCheckResult, int]:
+        is_unhealthy = since_ms <= at_ms < since_ms + for_ms
+        return (answer, after_ms) if is_unhealthy else healthy_site(at_ms, index)
 
     return site, since_ms
 
@@ -38,10 +38,10 @@ def test_an_address_is_probed_at_most_twelve_times_a_minute_in_total(questions: 
     urls = [f"{PAGE}{it}" for it in range(questions)]
     swarm = Swarm(1, questions=urls).run(30 + 60 * questions)
 
-    assert swarm.most_a_minute(30_000) <= 12
-    assert swarm.most_open <= 3
+    assert swarm.max_per_minute(30_000) <= 12
+    assert swarm.max_open <= 3
     assert swarm.claims == 0
-    each = {(place, url) for _, place, url in swarm.asked if place < 5}
+    each = {(index, url) for _, index, url in swarm.probes if index < 5}
     assert len(each) == 5 * questions, "each agent asks each question itself"
 
 
@@ -50,36 +50,38 @@ def test_a_display_only_process_probes_every_url(questions: int) -> None:
     urls = [PAGE, *(f"{PAGE}{it}" for it in range(1, questions))]
     swarm = Swarm(1, questions=urls).run(30 + 150 * questions)
 
-    assert {url for at, place, url in swarm.asked if place == 5 and at > 30_000} == set(urls)
+    assert {url for at, index, url in swarm.probes if index == 5 and at > 30_000} == set(urls)
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-@pytest.mark.parametrize(("questions", "within_s"), [(1, 13), (2, 25)])
+@pytest.mark.parametrize(("questions", "deadline_s"), [(1, 13), (2, 25)])
 def test_a_display_only_process_probes_soon_once_user_impact_is_suspected(
-    questions: int, within_s: int, seed: int
+    questions: int, deadline_s: int, seed: int
 ) -> None:
     site, _ = breaks(seed, UNWELL, 60)
     urls = [PAGE, *(f"{PAGE}{it}" for it in range(1, questions))]
     swarm = Swarm(seed, site, urls).run(BEFORE_S + 90)
 
     (since_ms,) = swarm.incidents
-    asked = [at for at, place, url in swarm.asked if (place, url) == (5, PAGE) and at > since_ms]
-    assert asked[0] - since_ms <= 1_000 * within_s
+    probed_ms = [
+        at for at, index, url in swarm.probes if (index, url) == (5, PAGE) and at > since_ms
+    ]
+    assert probed_ms[0] - since_ms <= 1_000 * deadline_s
 
 
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize(
-    ("answer", "after_ms", "within_s"), [(UNWELL, 60, 11), (REFUSED, 1, 11), (SILENT, NEVER, 18)]
+    ("answer", "after_ms", "deadline_s"), [(UNWELL, 60, 11), (REFUSED, 1, 11), (SILENT, NEVER, 18)]
 )
 def test_two_agents_quickly_detect_that_every_probe_fails(
-    answer: HealthCheckResult, after_ms: int, within_s: int, seed: int
+    answer: HealthCheckResult, after_ms: int, deadline_s: int, seed: int
 ) -> None:
     site, since_ms = breaks(seed, answer, after_ms)
     swarm = Swarm(seed, site).run(BEFORE_S + 90)
 
-    assert swarm.incidents[0] - since_ms <= 1_000 * within_s
-    assert swarm.most_open <= 6
-    assert swarm.most_a_minute() <= 36
+    assert swarm.incidents[0] - since_ms <= 1_000 * deadline_s
+    assert swarm.max_open <= 6
+    assert swarm.max_per_minute() <= 36
     assert swarm.over == []
 
 
@@ -92,7 +94,7 @@ def test_a_hang_opens_an_incident_one_check_after_the_kernel_shows_its_queue(see
     swarm.run(BEFORE_S + 60)
 
     assert REQUEST_TIMEOUT_MS <= swarm.incidents[0] - since_ms <= 9_500
-    assert swarm.most_open <= 6
+    assert swarm.max_open <= 6
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -100,13 +102,13 @@ def test_a_hang_opens_an_incident_one_check_after_the_kernel_shows_its_queue(see
 def test_a_queue_on_a_working_site_adds_few_probes_and_no_claim(
     after_ms: int, period_ms: int, seed: int
 ) -> None:
-    swarm = Swarm(seed, lambda _at_ms, _place: (WELL, after_ms))
+    swarm = Swarm(seed, lambda _at_ms, _index: (HEALTHY, after_ms))
     swarm.has_queue = lambda at_ms: at_ms % period_ms < period_ms // 2
 
     swarm.run(150)
 
     assert swarm.claims == 0
-    assert swarm.most_a_minute(30_000) <= 12 + 4 * (period_ms < NEVER)
+    assert swarm.max_per_minute(30_000) <= 12 + 4 * (period_ms < NEVER)
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -118,7 +120,7 @@ def test_an_outage_is_also_detected_while_an_agent_is_down(seed: int) -> None:
     swarm.run(60)
 
     assert swarm.incidents[0] - since_ms <= 25_000
-    assert swarm.most_open <= 6
+    assert swarm.max_open <= 6
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -128,15 +130,15 @@ def test_a_restarted_agent_does_not_flood_the_site(seed: int) -> None:
 
     swarm.run(70)
 
-    assert swarm.most_a_minute(30_000) <= 13
+    assert swarm.max_per_minute(30_000) <= 13
 
 
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize(
     ("answer", "after_ms", "for_ms"),
     [
-        pytest.param(WELL, 8_000, 1_000, id="one slow page"),
-        pytest.param(WELL, 2_500, NEVER, id="a slow site"),
+        pytest.param(HEALTHY, 8_000, 1_000, id="one slow page"),
+        pytest.param(HEALTHY, 2_500, NEVER, id="a slow site"),
         pytest.param(REFUSED, 1, 2_500, id="a restart"),
     ],
 )
@@ -147,14 +149,14 @@ def test_transient_failures_or_mere_slowness_cause_no_claim(
     swarm = Swarm(seed, site).run(BEFORE_S + 60)
 
     assert swarm.claims == 0
-    assert swarm.most_a_minute(30_000) <= 14 + FOLLOW_UPS
+    assert swarm.max_per_minute(30_000) <= 14 + FOLLOW_UPS
 
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_stall_of_one_agent_is_no_incident(seed: int) -> None:
-    def site(at_ms: int, place: int) -> tuple[HealthCheckResult, int]:
-        is_cut_off = place == seed and at_ms >= 1_000 * BEFORE_S
-        return (SILENT, NEVER) if is_cut_off else well(at_ms, place)
+    def site(at_ms: int, index: int) -> tuple[HealthCheckResult, int]:
+        is_cut_off = index == seed and at_ms >= 1_000 * BEFORE_S
+        return (SILENT, NEVER) if is_cut_off else healthy_site(at_ms, index)
 
     assert Swarm(seed, site).run(BEFORE_S + 80).incidents == []
 
@@ -164,9 +166,9 @@ def test_a_machine_stall_does_not_count_as_a_timeout(seed: int) -> None:
     """Responses to earlier requests arrive when the machine resumes."""
     stops_ms, goes_on_ms = 1_000 * BEFORE_S + 300 * seed, 1_000 * BEFORE_S + 12_000
 
-    def site(at_ms: int, _place: int) -> tuple[HealthCheckResult, int]:
+    def site(at_ms: int, _index: int) -> tuple[HealthCheckResult, int]:
         is_late = stops_ms - 4_000 <= at_ms < stops_ms
-        return WELL, goes_on_ms + 200 - at_ms if is_late else 60
+        return HEALTHY, goes_on_ms + 200 - at_ms if is_late else 60
 
     swarm = Swarm(seed, site).run(stops_ms / 1_000)
     for process in swarm.processes:
@@ -196,4 +198,4 @@ def test_each_agent_probes_every_url_within_seconds_of_its_start() -> None:
     urls = [f"{PAGE}{it}" for it in range(3)]
     swarm = Swarm(1, questions=urls).run(5)
 
-    assert len({(place, url) for _, place, url in swarm.asked if place < 5}) == 5 * len(urls)
+    assert len({(index, url) for _, index, url in swarm.probes if index < 5}) == 5 * len(urls)

@@ -9,7 +9,7 @@ from engine.observe.telemetry.records import MetricPoint
 STEP_S = 10.0
 
 
-def told(values: list[float], metric: str = "requests_total") -> list[float]:
+def rate_values(values: list[float], metric: str = "requests_total") -> list[float]:
     rates = Rates()
     found = [rates.of(MetricPoint(STEP_S * n, "pay", metric, v)) for n, v in enumerate(values)]
     return [point.value for point in found if point is not None]
@@ -18,26 +18,26 @@ def told(values: list[float], metric: str = "requests_total") -> list[float]:
 def test_a_counter_becomes_a_per_second_rate_across_a_reset() -> None:
     counted = [1_000.0 + 50.0 * n for n in range(20)] + [30.0, 80.0, 130.0]
 
-    assert told(counted) == [5.0] * (20 - MIN_SAMPLES) + [3.0, 5.0, 5.0]
+    assert rate_values(counted) == [5.0] * (20 - MIN_SAMPLES) + [3.0, 5.0, 5.0]
 
 
 def test_a_metric_named_total_that_decreases_is_not_a_counter() -> None:
     values = [5.0, 7.0, 6.0, 8.0, 5.0, 9.0]
 
-    assert told(values) == values[2:]
+    assert rate_values(values) == values[2:]
 
 
 def test_metrics_with_other_names_are_unchanged() -> None:
     rising = [float(n) for n in range(20)]
 
-    assert told(rising, "disk_used_bytes") == rising
-    assert told(rising, "subtotals") == rising
+    assert rate_values(rising, "disk_used_bytes") == rising
+    assert rate_values(rising, "subtotals") == rising
 
 
 def series(values: list[float]) -> MetricSeries:
     found = MetricSeries()
-    for place, value in enumerate(values):
-        found.add(STEP_S * place, value)
+    for index, value in enumerate(values):
+        found.add(STEP_S * index, value)
     return found
 
 

@@ -17,10 +17,10 @@ from tests.lived_run import FLEET
 
 
 @pytest.mark.parametrize(
-    "trouble", [ServiceFailure("pay", "failing"), ServiceFailure("shop", "way")]
+    "failure", [ServiceFailure("pay", "failing"), ServiceFailure("shop", "way")]
 )
 def test_a_detector_that_shares_the_history_finds_the_same_as_a_standalone_one(
-    trouble: ServiceFailure,
+    failure: ServiceFailure,
 ) -> None:
     history = History(SERVICES, CALLS)
     along, alone = (
@@ -29,7 +29,7 @@ def test_a_detector_that_shares_the_history_finds_the_same_as_a_standalone_one(
     )
     along.read_along(history)
 
-    for record in records(trouble):
+    for record in records(failure):
         history.add(record)
         alone.take(record)
 
@@ -59,7 +59,7 @@ class Foreign:
 
     def follow(self, services: Sequence[str], calls: Iterable[tuple[str, str]]) -> None: ...
 
-    def standing(self, now_s: float) -> Sequence[ActiveAnomaly]:
+    def active_anomalies(self, now_s: float) -> Sequence[ActiveAnomaly]:
         return ()
 
 

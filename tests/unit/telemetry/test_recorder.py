@@ -36,7 +36,7 @@ def buffer_file(tmp_path: Path) -> Path:
         buffer_file.see(
             LinkObservation(at_ms, "orders", "payments", requests=10 * second, errors=second)
         )
-        buffer_file.see(HealthObservation(at_ms + 1, "payments", HealthCheckResult.WELL))
+        buffer_file.see(HealthObservation(at_ms + 1, "payments", HealthCheckResult.HEALTHY))
         buffer_file.see(LogObservation(at_ms + 2, "payments", "error", "no card for <number>", 2))
         buffer_file.see(MissedScrape(at_ms + 3, "links"))
         buffer_file.see(LinkObservation(at_ms + 4, "orders", "not-ours", requests=1))
@@ -44,7 +44,7 @@ def buffer_file(tmp_path: Path) -> Path:
         if second >= 5:
             changes.append(ReleaseChange("1.1.0", (START + 5) * 1_000))
         status = ServiceStatus(
-            ServiceName("payments"), alive=True, generation=None, changes=tuple(changes)
+            ServiceName("payments"), alive=True, process_instance=None, changes=tuple(changes)
         )
         buffer_file.see(StatusObservation(at_ms + 5, FleetStatus((status,))))
         span = TraceSpan(
@@ -59,33 +59,35 @@ def test_a_recording_is_what_was_seen(buffer_file: Path, tmp_path: Path) -> None
     found = export_recording(
         buffer_file, SHOP, *buffer_time_range(buffer_file), tmp_path / "incident-7"
     )
-    read = recording.read(found.folder)
+    read = recording.read(found.directory)
     assert (read.id, read.step_s) == ("incident-7", 1.0)
-    assert found.folder.stat().st_mode & 0o077 == 0
+    assert found.directory.stat().st_mode & 0o077 == 0
     assert ("orders", "payments") in read.calls
-    told = list(read.points())
+    records = list(read.points())
     requests = [
         p
-        for p in told
+        for p in records
         if isinstance(p, MetricPoint) and p.metric == 'link_requests{caller="orders"}'
     ]
     assert [(p.t - START, p.value) for p in requests] == [(s, 10.0 * s) for s in range(10)]
-    assert sum(isinstance(r, LogRecord) for r in told) == 20
-    (span, *rest) = [r for r in told if isinstance(r, TraceSpan)]
+    assert sum(isinstance(r, LogRecord) for r in records) == 20
+    (span, *rest) = [r for r in records if isinstance(r, TraceSpan)]
     assert (span.service, span.duration_ms, span.error, len(rest)) == ("orders", 12.5, False, 9)
     assert found.unknown == 10 * 8
 
 
 def test_a_release_that_went_live_meanwhile_is_a_change(buffer_file: Path, tmp_path: Path) -> None:
     (change,) = recording.read(
-        export_recording(buffer_file, SHOP, *buffer_time_range(buffer_file), tmp_path / "r").folder
+        export_recording(
+            buffer_file, SHOP, *buffer_time_range(buffer_file), tmp_path / "r"
+        ).directory
     ).changes
     assert (change.service, change.ref, change.at_s) == ("payments", "payments@1.1.0", START + 5)
 
 
 def test_a_recording_is_cut_to_the_requested_time_range(buffer_file: Path, tmp_path: Path) -> None:
     read = recording.read(
-        export_recording(buffer_file, SHOP, START + 3, START + 4, tmp_path / "r").folder
+        export_recording(buffer_file, SHOP, START + 3, START + 4, tmp_path / "r").directory
     )
     assert START + 3 <= read.start_s < read.end_s < START + 5
     assert read.changes == ()
@@ -94,10 +96,10 @@ def test_a_recording_is_cut_to_the_requested_time_range(buffer_file: Path, tmp_p
 def test_the_same_time_range_gives_the_same_bytes(buffer_file: Path, tmp_path: Path) -> None:
     one = export_recording(
         buffer_file, SHOP, *buffer_time_range(buffer_file), tmp_path / "a", identity="x"
-    ).folder
+    ).directory
     two = export_recording(
         buffer_file, SHOP, *buffer_time_range(buffer_file), tmp_path / "b", identity="x"
-    ).folder
+    ).directory
     for path in one.iterdir():
         assert path.read_bytes() == (two / path.name).read_bytes()
 
@@ -119,7 +121,7 @@ def test_a_damaged_buffer_is_recreated_and_a_reader_gets_an_error(tmp_path: Path
     with pytest.raises(Malformed, match="the telemetry buffer is missing or damaged"):
         buffer_time_range(path)
     buffer_file = TelemetryBuffer(path)
-    buffer_file.see(HealthObservation(START * 1_000, "payments", HealthCheckResult.WELL))
+    buffer_file.see(HealthObservation(START * 1_000, "payments", HealthCheckResult.HEALTHY))
     buffer_file.close()
     assert buffer_time_range(path) == (START, START)
 

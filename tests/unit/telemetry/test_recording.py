@@ -19,9 +19,9 @@ GOOD = [(0.0, "a", "cpu", 1.0), (60.0, "a", "cpu", 2.0)]
 
 def test_points_come_in_the_order_in_which_they_could_be_known(tmp_path: Path) -> None:
     spans = [span(10, "a", "1", None, 55_000), span(20, "b", "2", "1", 1_000)]
-    folder = write_recording(tmp_path / "r", GOOD, [log(30, "a", "hello")], spans)
+    directory = write_recording(tmp_path / "r", GOOD, [log(30, "a", "hello")], spans)
 
-    points = list(read(folder).points())
+    points = list(read(directory).points())
 
     assert [known_at_s(point) for point in points] == [0, 21, 30, 60, 65]
     assert [type(point) for point in points] == [
@@ -34,7 +34,7 @@ def test_points_come_in_the_order_in_which_they_could_be_known(tmp_path: Path) -
 
 
 def test_a_header_is_read_whole(tmp_path: Path) -> None:
-    folder = write_recording(
+    directory = write_recording(
         tmp_path / "r",
         GOOD,
         alert={"t": 60, "service": "a", "metric": "cpu", "summary": "hot"},
@@ -45,7 +45,7 @@ def test_a_header_is_read_whole(tmp_path: Path) -> None:
         limits=[{"service": "a", "metric": "cpu", "limit": 9, "direction": "below"}],
     )
 
-    recording = read(folder)
+    recording = read(directory)
 
     assert recording.page is not None
     assert (recording.page.at_s, recording.page.service) == (60, "a")
@@ -55,13 +55,13 @@ def test_a_header_is_read_whole(tmp_path: Path) -> None:
 
 
 def test_a_byte_order_mark_is_no_part_of_any_file(tmp_path: Path) -> None:
-    folder = write_recording(tmp_path / "r", GOOD, [log(30, "a", "hello")])
-    header = folder / "recording.json"
+    directory = write_recording(tmp_path / "r", GOOD, [log(30, "a", "hello")])
+    header = directory / "recording.json"
     header.write_bytes(BOM_UTF8 + header.read_bytes())
-    for packed in folder.glob("*.gz"):
+    for packed in directory.glob("*.gz"):
         packed.write_bytes(gzip.compress(BOM_UTF8 + gzip.decompress(packed.read_bytes())))
 
-    assert len(list(read(folder).points())) == 3
+    assert len(list(read(directory).points())) == 3
 
 
 @pytest.mark.parametrize(
@@ -79,11 +79,11 @@ def test_a_byte_order_mark_is_no_part_of_any_file(tmp_path: Path) -> None:
     ],
 )
 def test_a_wrong_row_is_named_by_file_and_line(tmp_path: Path, row: str, why: str) -> None:
-    folder = write_recording(tmp_path / "r")
-    write_lines(folder / "metrics.csv.gz", ["t,service,metric,value", "0,a,cpu,1", row])
+    directory = write_recording(tmp_path / "r")
+    write_lines(directory / "metrics.csv.gz", ["t,service,metric,value", "0,a,cpu,1", row])
 
     with pytest.raises(Malformed, match=rf"metrics\.csv\.gz:3: .*{why}.*; "):
-        list(read(folder).points())
+        list(read(directory).points())
 
 
 @pytest.mark.parametrize(
@@ -100,22 +100,22 @@ def test_a_wrong_row_is_named_by_file_and_line(tmp_path: Path, row: str, why: st
     ],
 )
 def test_a_wrong_record_is_named_by_file_and_line(tmp_path: Path, name: str, line: str) -> None:
-    folder = write_recording(tmp_path / "r", GOOD)
-    write_lines(folder / f"{name}.jsonl.gz", [line])
+    directory = write_recording(tmp_path / "r", GOOD)
+    write_lines(directory / f"{name}.jsonl.gz", [line])
 
     with pytest.raises(Malformed, match=rf"{name}\.jsonl\.gz:1: "):
-        list(read(folder).points())
+        list(read(directory).points())
 
 
 def test_a_torn_file_is_named(tmp_path: Path) -> None:
-    folder = write_recording(
+    directory = write_recording(
         tmp_path / "r", GOOD * 1 + [(61.0, "a", f"m{i}", i) for i in range(99)]
     )
-    packed = (folder / "metrics.csv.gz").read_bytes()
-    (folder / "metrics.csv.gz").write_bytes(packed[: len(packed) // 2])
+    packed = (directory / "metrics.csv.gz").read_bytes()
+    (directory / "metrics.csv.gz").write_bytes(packed[: len(packed) // 2])
 
     with pytest.raises(Malformed, match=r"metrics\.csv\.gz: .*compress the file again"):
-        list(read(folder).points())
+        list(read(directory).points())
 
 
 @pytest.mark.parametrize(
@@ -132,10 +132,10 @@ def test_a_torn_file_is_named(tmp_path: Path) -> None:
     ],
 )
 def test_a_wrong_header_is_named(tmp_path: Path, header: dict[str, Any]) -> None:
-    folder = write_recording(tmp_path / "r", GOOD, **header)
+    directory = write_recording(tmp_path / "r", GOOD, **header)
 
     with pytest.raises(Malformed, match=r"recording\.json: "):
-        read(folder)
+        read(directory)
 
 
 def test_a_directory_without_recordings_is_rejected(tmp_path: Path) -> None:
@@ -155,25 +155,25 @@ pieces = st.one_of(st.binary(max_size=200), st.text(max_size=200).map(str.encode
 def test_arbitrary_bytes_are_a_recording_or_one_error(
     tmp_path: Path, header: bytes, metrics: bytes, logs: bytes, spans: bytes, packed: bool
 ) -> None:
-    folder = write_recording(tmp_path / "r", GOOD)
+    directory = write_recording(tmp_path / "r", GOOD)
     pack = gzip.compress if packed else bytes
-    (folder / "metrics.csv.gz").write_bytes(pack(b"t,service,metric,value\n" + metrics))
-    (folder / "logs.jsonl.gz").write_bytes(pack(logs))
-    (folder / "spans.jsonl.gz").write_bytes(pack(spans))
+    (directory / "metrics.csv.gz").write_bytes(pack(b"t,service,metric,value\n" + metrics))
+    (directory / "logs.jsonl.gz").write_bytes(pack(logs))
+    (directory / "spans.jsonl.gz").write_bytes(pack(spans))
 
     for broken in (False, True):
         if broken:
-            (folder / "recording.json").write_bytes(header)
-        complaint, services = read_all(folder)
+            (directory / "recording.json").write_bytes(header)
+        error_message, services = read_all(directory)
         assert services <= {"a", "b", "c"}
-        assert complaint is None or (
-            str(folder) in complaint and (";" in complaint or ". " in complaint)
+        assert error_message is None or (
+            str(directory) in error_message and (";" in error_message or ". " in error_message)
         )
 
 
-def read_all(folder: Path) -> tuple[str | None, set[str]]:
+def read_all(directory: Path) -> tuple[str | None, set[str]]:
     """Return the recording's error, if any, and otherwise the services that its points refer to."""
     try:
-        return None, {point.service for point in read(folder).points()}
+        return None, {point.service for point in read(directory).points()}
     except Malformed as error:
         return str(error), set()

@@ -37,33 +37,33 @@ ZEROS = gzip.compress(b" " * (1 << 20))
 TIMES = "t,service,metric,value\n"
 
 
-def recorded(folder: Path, **header: object) -> Path:
+def recorded(directory: Path, **header: object) -> Path:
     about = {"id": "one", "step_s": 1, "start": 0, "end": 60, "services": ["a"], **header}
-    folder.mkdir(exist_ok=True)
-    (folder / HEADER).write_bytes(msgspec.json.encode(about))
-    (folder / METRICS).write_bytes(gzip.compress(TIMES.encode()))
-    return folder
+    directory.mkdir(exist_ok=True)
+    (directory / HEADER).write_bytes(msgspec.json.encode(about))
+    (directory / METRICS).write_bytes(gzip.compress(TIMES.encode()))
+    return directory
 
 
-def played(folder: Path) -> int:
+def played(directory: Path) -> int:
     """Read the whole recording without keeping its points."""
-    return sum(1 for _ in read(folder).points())
+    return sum(1 for _ in read(directory).points())
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_a_recording_is_read_in_every_encoding_of_unicode(tmp_path: Path, encoding: str) -> None:
-    folder = recorded(tmp_path)
-    header = (folder / HEADER).read_text().replace('"a"', '"für"')
-    (folder / HEADER).write_bytes(header.encode(encoding))
-    (folder / METRICS).write_bytes(gzip.compress((TIMES + "1,für,load,2\r\n").encode(encoding)))
+    directory = recorded(tmp_path)
+    header = (directory / HEADER).read_text().replace('"a"', '"für"')
+    (directory / HEADER).write_bytes(header.encode(encoding))
+    (directory / METRICS).write_bytes(gzip.compress((TIMES + "1,für,load,2\r\n").encode(encoding)))
 
-    assert [it.service for it in read(folder).points()] == ["für"]
+    assert [it.service for it in read(directory).points()] == ["für"]
 
 
 @pytest.mark.parametrize("name", [METRICS, LOGS, SPANS])
 def test_a_line_without_end_is_refused_at_once(tmp_path: Path, name: str) -> None:
-    folder = recorded(tmp_path)
-    (folder / name).write_bytes(
+    directory = recorded(tmp_path)
+    (directory / name).write_bytes(
         (gzip.compress(TIMES.encode()) if name == METRICS else b"") + 3_072 * ZEROS
     )
 
@@ -73,7 +73,7 @@ def test_a_line_without_end_is_refused_at_once(tmp_path: Path, name: str) -> Non
         ):
             played(given)
 
-    assert_held_at_its_limit(refused, lambda _: folder)
+    assert_held_at_its_limit(refused, lambda _: directory)
 
 
 def test_the_longest_header_is_read_in_time(tmp_path: Path) -> None:
@@ -91,10 +91,10 @@ def test_names_that_never_come_again_are_forgotten(
 ) -> None:
     monkeypatch.setattr(recording, "MAX_NAMES", 3)
     rows = "".join(f"{it},a,m{it % 5},{it}\n" for it in range(20))
-    folder = recorded(tmp_path)
-    (folder / METRICS).write_bytes(gzip.compress((TIMES + rows).encode()))
+    directory = recorded(tmp_path)
+    (directory / METRICS).write_bytes(gzip.compress((TIMES + rows).encode()))
 
-    assert [it.metric for it in read(folder).points()] == [f"m{it % 5}" for it in range(20)]  # type: ignore[union-attr]
+    assert [it.metric for it in read(directory).points()] == [f"m{it % 5}" for it in range(20)]  # type: ignore[union-attr]
 
 
 def test_too_many_in_flight_spans_are_rejected(
@@ -102,34 +102,34 @@ def test_too_many_in_flight_spans_are_rejected(
 ) -> None:
     monkeypatch.setattr(recording, "MAX_IN_FLIGHT_BYTES", 20_000)
     span = {"service": "a", "name": "n", "trace_id": "t", "span_id": "s"}
-    folder = recorded(tmp_path)
+    directory = recorded(tmp_path)
 
     def write(duration_ms: int) -> None:
         lines = (
             msgspec.json.encode({**span, "t": it, "duration_ms": duration_ms}) for it in range(60)
         )
-        (folder / SPANS).write_bytes(gzip.compress(b"\n".join(lines)))
+        (directory / SPANS).write_bytes(gzip.compress(b"\n".join(lines)))
 
     write(5_000)
-    assert played(folder) == 60
+    assert played(directory) == 60
     write(50_000)
     with pytest.raises(Malformed, match=rf"{SPANS}:20: 20 spans are open at once"):
-        played(folder)
+        played(directory)
 
 
 def test_the_largest_second_of_a_buffer_is_read_in_time(tmp_path: Path) -> None:
     def build(share: float) -> Path:
         path, count = tmp_path / f"{share}.sqlite", int(MAX_PER_SECOND * share)
         body = "x" * (MAX_PIECE_BYTES // MAX_PER_SECOND - 60)
-        tape = TelemetryBuffer(path)
-        tape.take([MetricPoint(1.0, "a", body, it) for it in range(count)], 1_000)
-        tape.close()
+        telemetry_buffer = TelemetryBuffer(path)
+        telemetry_buffer.take([MetricPoint(1.0, "a", body, it) for it in range(count)], 1_000)
+        telemetry_buffer.close()
         return path
 
-    def heard(path: Path) -> Iterator[BufferedSecond]:
+    def read_last(path: Path) -> Iterator[BufferedSecond]:
         return deque(read_buffer(path, 0, 10), maxlen=1).pop()
 
-    assert_held_at_its_limit(heard, build)
+    assert_held_at_its_limit(read_last, build)
 
 
 def test_a_second_that_decompresses_without_limit_is_rejected(tmp_path: Path) -> None:

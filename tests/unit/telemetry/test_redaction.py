@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 
 from engine.core.redaction import redact
 
-MOST_MISSED = 0.02
-MOST_WRONGLY_TAKEN = 0.01
+MAX_MISSED = 0.02
+MAX_WRONGLY_REDACTED = 0.01
 
 
 def letters(
@@ -116,8 +116,8 @@ def test_few_secrets_are_missed_and_little_is_wrongly_removed() -> None:
             if redact(line) != line:
                 taken.append((line, redact(line)))
 
-    assert len(missed) <= MOST_MISSED * dangerous, missed[:5]
-    assert len(taken) <= MOST_WRONGLY_TAKEN * safe, taken[:5]
+    assert len(missed) <= MAX_MISSED * dangerous, missed[:5]
+    assert len(taken) <= MAX_WRONGLY_REDACTED * safe, taken[:5]
 
 
 @pytest.mark.parametrize("line", ["password=<secret>", "mail <mail> of <person>"])

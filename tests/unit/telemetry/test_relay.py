@@ -26,27 +26,27 @@ PAGE = AlertRecord(1.0, "orders", "Slow", True, "1")
 async def test_every_agent_gets_a_copy_and_one_that_starts_later_gets_what_waited(
     tmp_path: Path,
 ) -> None:
-    heard: dict[str, list[RawIngestRequest]] = {"a": [], "b": []}
+    received: dict[str, list[RawIngestRequest]] = {"a": [], "b": []}
 
     async def take_a(sent: RawIngestRequest) -> None:
-        heard["a"].append(sent)
+        received["a"].append(sent)
 
     async def take_b(sent: RawIngestRequest) -> None:
-        heard["b"].append(sent)
+        received["b"].append(sent)
 
     relay = IngestRelay([tmp_path / "a", tmp_path / "b"])
     running = asyncio.create_task(relay.run())
     async with receive_relayed(tmp_path / "a", take_a):
         relay.copy(TRACES)
         relay.copy(ALERT)
-        await until(lambda: len(heard["a"]) == 2)
+        await until(lambda: len(received["a"]) == 2)
         async with receive_relayed(tmp_path / "b", take_b):
-            await until(lambda: len(heard["b"]) == 2)
+            await until(lambda: len(received["b"]) == 2)
     running.cancel()
     await asyncio.wait([running])
 
-    assert sorted(heard["a"], key=str) == sorted([TRACES, ALERT], key=str)
-    assert heard["b"] == [ALERT, TRACES], "what waits goes out with alerts first"
+    assert sorted(received["a"], key=str) == sorted([TRACES, ALERT], key=str)
+    assert received["b"] == [ALERT, TRACES], "what waits goes out with alerts first"
     assert read(ALERT, None).records == ()
 
 

@@ -13,9 +13,9 @@ def values(points: list[MetricPoint]) -> list[float]:
 
 
 def test_one_process_keeps_its_own_numbers() -> None:
-    told = [counter(t, 100.0 + t, "a") for t in range(3)]
+    points = [counter(t, 100.0 + t, "a") for t in range(3)]
 
-    assert values(ReplicaSums().summed(told)) == [100.0, 101.0, 102.0]
+    assert values(ReplicaSums().summed(points)) == [100.0, 101.0, 102.0]
 
 
 def test_two_processes_are_added_up_whatever_their_totals_are() -> None:
@@ -37,19 +37,19 @@ def test_a_restart_and_the_first_failure_of_a_known_process_count_from_0() -> No
 
 
 def test_gauges_stay_as_they_are() -> None:
-    told = [MetricPoint(1.0, "orders", "queue", 5.0, MetricKind.GAUGE, "a")]
+    points = [MetricPoint(1.0, "orders", "queue", 5.0, MetricKind.GAUGE, "a")]
 
-    assert ReplicaSums().summed(told) == told
+    assert ReplicaSums().summed(points) == points
 
 
 def test_increases_of_all_processes_become_one_total() -> None:
-    told = [
+    points = [
         MetricPoint(float(t), "orders", "served", 5.0, MetricKind.DELTA, source)
         for t in range(2)
         for source in ("a", "b")
     ]
 
-    found = ReplicaSums().summed(told)
+    found = ReplicaSums().summed(points)
 
     assert values(found) == [5.0, 10.0, 15.0, 20.0]
     assert {point.kind for point in found} == {MetricKind.COUNTER}

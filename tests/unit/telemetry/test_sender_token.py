@@ -19,8 +19,8 @@ def test_a_token_file_is_created_once_and_used_by_every_instance(tmp_path: Path)
 
     assert len(shown) == 1
     assert file.stat().st_mode & 0o777 == 0o600
-    assert {paths.door_token.read_text().strip() for paths in runs} == shown
-    assert all(paths.door_token.stat().st_mode & 0o777 == 0o600 for paths in runs)
+    assert {paths.ingest_token.read_text().strip() for paths in runs} == shown
+    assert all(paths.ingest_token.stat().st_mode & 0o777 == 0o600 for paths in runs)
 
 
 def test_the_token_can_come_from_an_environment_variable(

@@ -44,7 +44,7 @@ def probe_times(agents, *, is_served):
         for now_ms in range(0, 660_000, 2_000):
             for effect in schedule.step(now_ms, now_ms):
                 assert isinstance(effect, SendCheckRequest)
-                schedule.answered(effect.number, HealthCheckResult.WELL, now_ms)
+                schedule.answered(effect.number, HealthCheckResult.HEALTHY, now_ms)
                 assert schedule.can_rest
                 found += [(now_ms, number)] * (now_ms >= 60_000)
     return sorted(found)

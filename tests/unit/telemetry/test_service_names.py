@@ -3,7 +3,7 @@
 import pytest
 
 from engine.core.types import ServiceName
-from engine.observe.fleet.manifest import Manifest, Objective, ServiceSpec
+from engine.observe.fleet.manifest import Manifest, ServiceSpec, Slo
 from engine.observe.telemetry.ingest import Ingest, Sinks
 from engine.observe.telemetry.records import LogRecord
 from engine.observe.telemetry.samples import LogObservation, Observation
@@ -73,9 +73,9 @@ def test_an_external_host_matches_no_service(host: str, is_own: bool) -> None:
     names = ServiceNames(["api", "login"])
 
     assert (names.match_host(host) == "api") is is_own
-    assert (names.match_place(f"https://{host}:443/v1/api") == "api") is is_own
-    assert names.match_place("api-0.stripe.com") is None
-    assert names.match_place("api-0.api.com") is None
+    assert (names.match_location(f"https://{host}:443/v1/api") == "api") is is_own
+    assert names.match_location("api-0.stripe.com") is None
+    assert names.match_location("api-0.api.com") is None
 
 
 def test_a_domain_learned_from_one_service_applies_to_the_others() -> None:
@@ -138,7 +138,7 @@ def test_an_ip_address_implies_no_domain() -> None:
     ],
 )
 def test_an_instance_name_or_address_matches_its_service(text: str, found: str | None) -> None:
-    assert NAMES.match_place(text) == found
+    assert NAMES.match_location(text) == found
 
 
 def test_a_large_fleet_is_named_by_its_first_services() -> None:
@@ -155,9 +155,9 @@ def test_many_spellings_are_forgotten_and_found_again() -> None:
 
 def test_telemetry_sent_under_an_alias_is_attributed_to_its_service() -> None:
     spec = ServiceSpec(ServiceName("api"), "http", "1", aliases=("bookings-api",))
-    fleet = Manifest("shop", Objective("customers", 990, 1_000, 5_000), (spec,))
+    fleet = Manifest("shop", Slo("customers", 990, 1_000, 5_000), (spec,))
     seen: list[Observation] = []
 
-    Ingest({}, fleet, Sinks(seen.append)).hear([LogRecord(1.0, "Bookings.Api", "error", "no")], 1)
+    Ingest({}, fleet, Sinks(seen.append)).ingest([LogRecord(1.0, "Bookings.Api", "error", "no")], 1)
 
     assert [it.service for it in seen if isinstance(it, LogObservation)] == ["api"]

@@ -94,7 +94,7 @@ def test_a_minute_of_failure_does_not_become_the_baseline() -> None:
         errors += 10 * (second >= 120)
         series.add(link(second, requests, errors))
 
-    assert series.habit.error_share < 0.05
+    assert series.baseline.error_share < 0.05
 
 
 def test_the_baseline_follows_a_lasting_change() -> None:
@@ -102,7 +102,7 @@ def test_the_baseline_follows_a_lasting_change() -> None:
     for second in range(1_800):
         series.add(link(second, 10 * second, second))
 
-    assert 0.05 < series.habit.error_share < 0.11
+    assert 0.05 < series.baseline.error_share < 0.11
 
 
 def test_what_the_manifest_does_not_name_is_dropped_and_counted() -> None:
@@ -135,7 +135,7 @@ def test_after_a_reset_the_window_accepts_older_timestamps() -> None:
     stream.live(1, window)
     late = window.late_dropped
 
-    window.begin_anew(SlidingWindow(SHOP))
+    window.reset(SlidingWindow(SHOP))
     stream.live(1, window)
 
     assert (late > 0, window.late_dropped) == (True, 0)
@@ -158,8 +158,10 @@ def test_knows_for_how_long_a_service_has_been_gone() -> None:
 def test_a_process_replaced_between_two_polls_counts_as_having_been_down() -> None:
     window = SlidingWindow(SHOP)
     for second, started_ms in enumerate([1, 1, 9_000]):
-        run = InstanceId(second, started_ms, "1.0.0")
-        status = FleetStatus((ServiceStatus(ServiceName("cart"), alive=True, generation=run),))
+        process_instance = InstanceId(second, started_ms, "1.0.0")
+        status = FleetStatus(
+            (ServiceStatus(ServiceName("cart"), alive=True, process_instance=process_instance),)
+        )
         window.add(StatusObservation(START_MS + 1_000 * second, status))
 
     now_ms = START_MS + 2_500
@@ -172,7 +174,9 @@ def test_a_fleet_with_only_health_checks_is_monitored_from_the_first_check() -> 
     own, rehearsal = SlidingWindow(SHOP, cadence=UNDECLARED), SlidingWindow(SHOP)
     for window in (own, rehearsal):
         for second in range(3):
-            window.add(HealthObservation(START_MS + 1_000 * second, "cart", HealthCheckResult.WELL))
+            window.add(
+                HealthObservation(START_MS + 1_000 * second, "cart", HealthCheckResult.HEALTHY)
+            )
 
     assert own.watched_ms(START_MS + 10_000) == 10_000
     assert rehearsal.watched_ms(START_MS + 10_000) == 0
@@ -181,14 +185,14 @@ def test_a_fleet_with_only_health_checks_is_monitored_from_the_first_check() -> 
 def test_never_grows_beyond_its_rings() -> None:
     window = SlidingWindow(SHOP)
     services, links = len(SHOP.service), len(SHOP.call)
-    most = links * (RETENTION_MS // 900) + services * (2 * MAX_ANSWERS + MAX_LOG_ROWS) + MAX_MISSES
+    limit = links * (RETENTION_MS // 900) + services * (2 * MAX_ANSWERS + MAX_LOG_ROWS) + MAX_MISSES
     stream = SimulatedShop(per_second=5)
     stream.live(200, window)
     for number in range(5_000):
         window.add(LogObservation(stream.now_ms, "orders", "error", f"template {number}", 1))
         window.add(MissedScrape(stream.now_ms, "links"))
 
-    assert window.size <= most
+    assert window.size <= limit
 
 
 def test_requests_outside_the_slo_bucket_count_as_late() -> None:
@@ -258,7 +262,7 @@ def test_a_status_of_unknown_services_is_dropped_and_counted() -> None:
     stream = SimulatedShop()
     status = FleetStatus(
         tuple(
-            type(s)(ServiceName("x" + s.name), s.alive, s.generation)
+            type(s)(ServiceName("x" + s.name), s.alive, s.process_instance)
             for s in stream.status.values()
         )
     )
@@ -269,7 +273,9 @@ def test_a_status_of_unknown_services_is_dropped_and_counted() -> None:
 
 
 def running(name: str) -> ServiceStatus:
-    return ServiceStatus(ServiceName(name), alive=True, generation=InstanceId(1, START_MS, "1"))
+    return ServiceStatus(
+        ServiceName(name), alive=True, process_instance=InstanceId(1, START_MS, "1")
+    )
 
 
 def test_a_fleet_change_keeps_the_data_of_the_remaining_services() -> None:
@@ -297,7 +303,7 @@ def test_services_that_come_and_go_leave_nothing_in_the_window() -> None:
         spec = msgspec.structs.replace(SHOP.service[0], name=name)
         window.follow(msgspec.structs.replace(SHOP, service=(*SHOP.service, spec)))
         window.add(StatusObservation(START_MS + number, FleetStatus((running(name),))))
-        window.add(HealthObservation(START_MS + number, name, HealthCheckResult.WELL))
+        window.add(HealthObservation(START_MS + number, name, HealthCheckResult.HEALTHY))
         window.add(LogObservation(START_MS + number, name, "error", "failed", 1))
         window.history.add(MetricPoint(START_MS / 1_000, name, "queue_length", 1.0))
 
@@ -331,9 +337,9 @@ def test_a_log_is_quoted_with_its_exception_and_not_the_lines_before_it() -> Non
     for line, count in lines.items():
         window.add(LogObservation(START_MS, ServiceName("orders"), "error", line, count))
 
-    told = [it.template for it in window.logs("orders", START_MS, START_MS)]
+    templates = [it.template for it in window.logs("orders", START_MS, START_MS)]
 
-    assert told == [
+    assert templates == [
         "slow",
         "shop.errors.NoPrice: none",
         "GET / failed",

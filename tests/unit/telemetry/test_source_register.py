@@ -111,7 +111,7 @@ def test_changed_settings_leave_no_stale_sources_behind() -> None:
     register.add("promise to users").fail("404")
     register.add("health of web").fail("refused")
 
-    register.begin_anew()
+    register.reset()
     register.new("Prometheus requests", 1_000).spoke(NOW_MS + 60_000)
     register.add("promise to users", hint="not asked yet")
 

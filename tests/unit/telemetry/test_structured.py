@@ -44,9 +44,11 @@ def test_a_structured_line_yields_its_message(line: str) -> None:
 
 def test_lines_of_one_kind_share_a_template_and_other_kinds_do_not() -> None:
     forms = {
-        mask_variables(json.dumps({"time": at, "severity": "info", "message": said, "order": at}))
+        mask_variables(
+            json.dumps({"time": at, "severity": "info", "message": message, "order": at})
+        )
         for at in range(5)
-        for said in ("booked", f"refused order {at}")
+        for message in ("booked", f"refused order {at}")
     }
 
     assert forms == {"booked", "refused order <number>"}
@@ -59,8 +61,8 @@ def test_any_input_yields_a_string(rest: str, start: str) -> None:
 
 @given(st.text(max_size=80), st.text(max_size=80))
 def test_no_field_but_the_loggers_own_changes_what_is_read(noise: str, other: str) -> None:
-    said = {"level": "info", "msg": "saved"}
+    fields = {"level": "info", "msg": "saved"}
 
-    assert structured_message(json.dumps({**said, "note": noise})) == structured_message(
-        json.dumps({**said, "note": other})
+    assert structured_message(json.dumps({**fields, "note": noise})) == structured_message(
+        json.dumps({**fields, "note": other})
     )

@@ -17,7 +17,7 @@ def trace(number: int, at_s: float) -> list[TraceSpan]:
     ]
 
 
-def told(book: TraceStatistics, spans: list[TraceSpan]) -> None:
+def ingest_spans(book: TraceStatistics, spans: list[TraceSpan]) -> None:
     for span in spans:
         book.add(span)
     book.add(TraceSpan(max(s.t for s in spans) + GRACE_S + 1, "z", "end", "z", "z", "", 0.0, False))
@@ -26,7 +26,7 @@ def told(book: TraceStatistics, spans: list[TraceSpan]) -> None:
 def test_time_is_split_into_work_and_network_time() -> None:
     book = TraceStatistics()
 
-    told(book, trace(1, 10.0))
+    ingest_spans(book, trace(1, 10.0))
 
     assert list(book.work[Operation("b", "work")].bins[0].values) == [50.0]
     assert list(book.work[Operation("a", "serve")].bins[0].values) == [40.0]
@@ -38,9 +38,9 @@ def test_time_is_split_into_work_and_network_time() -> None:
 def test_the_order_within_the_grace_does_not_matter() -> None:
     spans = [span for number in range(30) for span in trace(number, 10.0 + number / 10)]
     ordered, shuffled = TraceStatistics(), TraceStatistics()
-    told(ordered, spans)
+    ingest_spans(ordered, spans)
     random.Random(4).shuffle(spans)
-    told(shuffled, spans)
+    ingest_spans(shuffled, spans)
 
     def sums(book: TraceStatistics) -> dict[object, tuple[int, float]]:
         kept = [
@@ -64,7 +64,7 @@ def test_an_error_that_a_child_explains_is_not_its_parents_own() -> None:
         for s in trace(1, 10.0)
     )
 
-    told(book, [child, call, parent])
+    ingest_spans(book, [child, call, parent])
 
     assert book.work[Operation("b", "work")].bins[0].errors == 1
     assert book.work[Operation("a", "serve")].bins[0].errors == 0

@@ -29,8 +29,8 @@ JAVA = (
 def test_a_plugins_file_name_is_kept_whichever_program_forwards_its_error(line: str) -> None:
     whole = f'{line}"{WHILE}' if line.startswith(NGINX) else line
 
-    for said in (line, whole):
-        assert mask_failure(said) == (
+    for text in (line, whole):
+        assert mask_failure(text) == (
             "PHP Fatal error: Uncaught Error: Call to undefined function fees() in "
             "checkout-fees.php:<number>"
         )

@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from engine.core.types import ServiceName
-from engine.observe.fleet.manifest import CallSpec, Manifest, Objective, ServiceSpec
+from engine.observe.fleet.manifest import CallSpec, Manifest, ServiceSpec, Slo
 from engine.observe.telemetry.adapters.raw_request import RawIngestRequest, read
 from engine.observe.telemetry.records import (
     AlertRecord,
@@ -30,7 +30,7 @@ def fleet(*names: str, calls: tuple[tuple[str, str], ...] = (), aliases: str = "
         for n, it in enumerate(names)
     )
     edges = tuple(CallSpec(caller, ServiceName(callee)) for caller, callee in calls)
-    return Manifest("shop", Objective("customers", 990, 1_000, 5_000), services, edges)
+    return Manifest("shop", Slo("customers", 990, 1_000, 5_000), services, edges)
 
 
 SHOP = fleet("api", "web")
@@ -41,28 +41,28 @@ def spans(name: str, count: int = 60, **more: object) -> list[Record]:
     return [msgspec.structs.replace(one, **more)] * count
 
 
-def asked(
+def questions_for(
     *records: Record, of: Manifest = SHOP, others: tuple[str, ...] = ()
 ) -> dict[str, QuestionRow]:
     register = SourceRegister()
     names = ServiceNames.of(of.service)
     register.add("door").took(Batch(tuple(records)), 1_000, names)
-    questions = UnknownNameQuestions(register.strangers)
+    questions = UnknownNameQuestions(register.unknown_services)
     questions.pages, questions.others = PAGES, others
     return questions.rows(of, 1_000)
 
 
 def test_a_name_that_sends_a_lot_is_asked_about_with_the_likeliest_service() -> None:
-    (row,) = asked(*spans("bookings-api", 3_464), *spans("api")).values()
+    (row,) = questions_for(*spans("bookings-api", 3_464), *spans("api")).values()
 
     assert row.text == "3,464 spans of bookings-api: which service is this? api, web"
-    (row,) = asked(*spans("bookings-api", 3_464)).values()
+    (row,) = questions_for(*spans("bookings-api", 3_464)).values()
     assert row.text == "3,464 spans of bookings-api: is this api?"
-    assert (row.service, row.order) == ("api", "main.py fleet alias api bookings-api")
+    assert (row.service, row.command) == ("api", "main.py fleet alias api bookings-api")
 
 
 def test_the_address_in_spans_takes_precedence_over_the_name() -> None:
-    (row,) = asked(*spans("booking-api", reached="localhost:8002")).values()
+    (row,) = questions_for(*spans("booking-api", reached="localhost:8002")).values()
 
     assert (row.service, row.why) == ("web", "it serves requests at localhost:8002, as web does")
 
@@ -71,7 +71,7 @@ def test_the_call_graph_distinguishes_two_candidate_services() -> None:
     shop = fleet("api", "web", "stock", calls=(("web", "stock"), ("api", "web")))
     calls = spans("zeus", kind=SpanKind.CLIENT, peer="stock:80")
 
-    (row,) = asked(*calls, of=shop).values()
+    (row,) = questions_for(*calls, of=shop).values()
 
     assert (row.service, row.why) == ("web", "it calls stock, as web does")
 
@@ -80,36 +80,40 @@ def test_all_telemetry_under_one_name_is_one_question() -> None:
     points = [MetricPoint(1.0, "shop-web", "cpu", 1.0)] * 2
     alert = AlertRecord(1.0, "shop-web", "Down", True, "f")
 
-    (row,) = asked(*spans("shop-web", 1), *points, LogRecord(1.0, "shop-web", "info", "x"), alert)
+    (row,) = questions_for(
+        *spans("shop-web", 1), *points, LogRecord(1.0, "shop-web", "info", "x"), alert
+    )
 
-    found = asked(*spans("shop-web", 1), *points, LogRecord(1.0, "shop-web", "info", "x"), alert)
+    found = questions_for(
+        *spans("shop-web", 1), *points, LogRecord(1.0, "shop-web", "info", "x"), alert
+    )
     assert found[row].text == (
         "1 span, 2 metric values, 1 log line and 1 alert of shop-web: is this web?"
     )
 
 
 def test_low_volume_known_and_ignored_names_are_not_asked_about() -> None:
-    assert not asked(*spans("bookings-api", 49))
-    assert not asked(*spans("bookings-api"), others=("bookings-api",))
-    assert not asked(*spans("Web"))
+    assert not questions_for(*spans("bookings-api", 49))
+    assert not questions_for(*spans("bookings-api"), others=("bookings-api",))
+    assert not questions_for(*spans("Web"))
 
     # The question disappears once a command has made the name an alias of that service.
     register = SourceRegister()
     register.add("door").took(Batch(tuple(spans("zeus"))), 1_000, ServiceNames(["api"]))
-    questions = UnknownNameQuestions(register.strangers)
+    questions = UnknownNameQuestions(register.unknown_services)
     assert questions.rows(fleet("api"), 1_000)
     assert not questions.rows(fleet("api", aliases="zeus"), 1_001)
 
 
 @pytest.mark.parametrize("name", ["a\x1b[2Jpi", "api\nx", "--config", "a" * (MAX_CHARACTERS + 1)])
 def test_a_name_that_nobody_can_read_or_paste_is_not_asked_about(name: str) -> None:
-    assert not asked(*spans(name))
+    assert not questions_for(*spans(name))
 
 
 def test_a_name_with_special_characters_is_quoted() -> None:
-    (row,) = asked(*spans("x; reboot")).values()
+    (row,) = questions_for(*spans("x; reboot")).values()
 
-    assert row.order == "main.py fleet alias SERVICE 'x; reboot'"
+    assert row.command == "main.py fleet alias SERVICE 'x; reboot'"
     assert "of 'x; reboot':" in row.text
 
 
@@ -117,7 +121,7 @@ def test_a_flood_of_unknown_names_yields_no_questions_and_hides_no_likely_match(
     flood = [it for n in range(2 * MAX_UNKNOWN_SERVICES) for it in spans(f"zeus{n}", 1)]
     many = [it for n in range(MAX_OPEN_QUESTIONS + 1) for it in spans(f"zeus{n}")]
 
-    assert list(asked(*spans("bookings-api"), *flood, *many)) == ["bookings-api"]
+    assert list(questions_for(*spans("bookings-api"), *flood, *many)) == ["bookings-api"]
 
 
 def test_log_lines_and_alerts_dropped_at_ingest_are_also_asked_about() -> None:
@@ -132,6 +136,6 @@ def test_log_lines_and_alerts_dropped_at_ingest_are_also_asked_about() -> None:
         batch = read(RawIngestRequest(path, True, "identity", body), names)
         register.add(path).took(batch, 1_000, names)
 
-    (row,) = UnknownNameQuestions(register.strangers).rows(SHOP, 1_000).values()
+    (row,) = UnknownNameQuestions(register.unknown_services).rows(SHOP, 1_000).values()
 
     assert row.text == "1 log line and 1 alert of shop-web: is this web?"

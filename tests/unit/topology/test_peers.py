@@ -9,7 +9,7 @@ from engine.observe.checks.network.targets import probe_targets
 from engine.observe.checks.traffic.sites import ProxySites
 from engine.observe.checks.traffic.upstreams import Upstream
 from engine.observe.checks.traffic_readings import PeerWait, ServiceSockets
-from engine.observe.fleet.manifest import CallSpec, Manifest, Objective, ServiceSpec
+from engine.observe.fleet.manifest import CallSpec, Manifest, ServiceSpec, Slo
 from engine.observe.topology.announcements import announcement_of
 from engine.observe.topology.builder import MapMemory, build_map
 from engine.observe.topology.model import (
@@ -122,8 +122,8 @@ def test_only_callers_and_the_machines_of_agents_probe_a_host():
 
 
 def test_the_fleet_learns_each_call_once_and_no_loop_through_its_proxy():
-    services = (ServiceSpec("haproxy", "http", "1"), ServiceSpec("shop", "http", "1", place="app1"))
-    fleet = Manifest("f", Objective("customers", 990, 1, 1), services)
+    services = (ServiceSpec("haproxy", "http", "1"), ServiceSpec("shop", "http", "1", node="app1"))
+    fleet = Manifest("f", Slo("customers", 990, 1, 1), services)
     loop = Connection("shop", "haproxy", (Provenance.OBSERVED,))
     hosts = [announcement_of(build(balancer()), ()), Announcement(calls=(loop,))]
     assert [(it.service, it.callee) for it in missing_node_calls(fleet, hosts)] == [

@@ -152,7 +152,7 @@ def test_the_model_predicts_where_a_request_goes(command, tmp_path, values):
     with running((command, *SERVERS[command]), tmp_path, values) as server:
         wait_until(lambda: server.poll() is not None or observed(port, "c.test", "/") == "redirect")
         config = config_of_processes([server.pid])
-        asked = [(port, f"{name}.test", path) for name in "abc" for path in ("/x", "/api/x")]
-        assert [predicted(config, *it) for it in asked] == [observed(*it) for it in asked]
+        requests = [(port, f"{name}.test", path) for name in "abc" for path in ("/x", "/api/x")]
+        assert [predicted(config, *it) for it in requests] == [observed(*it) for it in requests]
         assert not config.problems
         assert "caddy" not in command or all(it.access_logs for it in config.hosts)

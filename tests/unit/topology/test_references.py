@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from engine.observe.topology.model import Listener, Service
 from engine.observe.topology.proxy.model import Address
 from engine.observe.topology.readings import ServiceReading
-from engine.observe.topology.references import CALLED_WITHIN_MS, References, references_in
+from engine.observe.topology.references import CALL_MAX_AGE_MS, References, references_in
 from tests.unit.topology.test_builder import MACHINE, build, local, proxy, reading, site
 
 DEAD = ServiceReading(service=Service("app"))
@@ -31,15 +31,15 @@ def test_a_route_counts_until_it_is_removed_even_if_a_connection_outlasts_it():
 def test_a_setting_counts_until_it_is_removed_although_a_call_was_observed():
     caller = reading("web", 8000, mentions={local(3000)}, peers={local(3000)})
 
-    assert is_needed(caller, replace(caller, peers=set()), now_ms=2 * CALLED_WITHIN_MS)
+    assert is_needed(caller, replace(caller, peers=set()), now_ms=2 * CALL_MAX_AGE_MS)
     assert not is_needed(caller, reading("web", 8000))
 
 
 def test_an_observed_call_counts_for_a_day():
     callers = reading("web", 8000, peers={local(3000)}), reading("web", 8000)
 
-    assert is_needed(*callers, now_ms=CALLED_WITHIN_MS - 1)
-    assert not is_needed(*callers, now_ms=CALLED_WITHIN_MS)
+    assert is_needed(*callers, now_ms=CALL_MAX_AGE_MS - 1)
+    assert not is_needed(*callers, now_ms=CALL_MAX_AGE_MS)
 
 
 def test_a_route_to_a_socket_that_another_process_serves_does_not_count():

@@ -79,7 +79,7 @@ def test_a_failing_site_replays_after_its_processes_have_ended(server):  # noqa:
     assert "test.greeting" in {it.reading for it in recording.answers}
 
 
-def test_a_log_is_sampled_at_the_same_places_if_its_text_was_masked(tmp_path):
+def test_a_log_is_sampled_at_the_same_positions_if_its_text_was_masked(tmp_path):
     (path := tmp_path / "access.log").write_text("visitor-1234\n" * 5_000 + "unfinished")
 
     def sample():

@@ -23,13 +23,13 @@ def calls(caller: str, *addresses: str, cause: Cause | None = None) -> Walk:
 
 
 def continued(walk: Walk, hops: dict[str, Walk]) -> tuple[Walk, list[str]]:
-    asked: list[str] = []
+    queried: list[str] = []
 
     async def walk_hop(address: str, _is_failing: bool, _is_timeout: bool) -> Walk | None:
-        asked.append(address)
+        queried.append(address)
         return hops.get(address)
 
-    return asyncio.run(continue_walk(walk, "lb", walk_hop)), asked
+    return asyncio.run(continue_walk(walk, "lb", walk_hop)), queried
 
 
 def test_three_nodes_give_one_chain_and_the_last_cause() -> None:
@@ -54,9 +54,9 @@ def test_a_dependency_of_two_instances_is_shown_once_and_is_the_cause() -> None:
     )
     db = Walk("db", Availability.DOWN, "", (Step("db is not running", StepResult.FAILED),), STOPPED)
     hops = {APP: calls("one", DB, cause=refused), other: calls("two", DB, cause=refused), DB: db}
-    found, asked = continued(calls("proxy", APP, other), hops)
+    found, queried = continued(calls("proxy", APP, other), hops)
 
-    assert (found.cause, found.steps.count(db.steps[0]), asked.count(DB)) == (STOPPED, 1, 1)
+    assert (found.cause, found.steps.count(db.steps[0]), queried.count(DB)) == (STOPPED, 1, 1)
 
 
 def test_a_walk_to_no_monitored_service_stays_as_it_is() -> None:

@@ -7,13 +7,13 @@ STOPPED = [WalkedService(name=it, is_running=False, containers=(it,)) for it in 
 
 
 def test_no_further_log_is_requested_after_a_timeout(monkeypatch):
-    asked, failures = [], {}
+    queried, failures = [], {}
 
     def hang(*argv):
-        asked.append(argv[-1])
+        queried.append(argv[-1])
         raise TimeoutError
 
     monkeypatch.setattr(walk, "query_tool", hang)
     platform = walk.DockerWalk(failures)
     assert [platform.last_start(it, "").lines for it in STOPPED] == [[], []]
-    assert (asked, len(failures)) == (["web"], 2)
+    assert (queried, len(failures)) == (["web"], 2)

@@ -40,7 +40,7 @@ def test_the_innermost_exception_is_decisive():
     assert decisive_error(JAVA.splitlines()).paths == ("/var/lib/shop/carts",)
 
 
-def test_an_error_of_the_operating_system_precedes_a_complaint():
+def test_an_error_of_the_operating_system_precedes_a_finding():
     lines = ["Could not determine the server's name", "Address already in use: could not bind"]
     assert decisive_error(lines).number == errno.EADDRINUSE
 

@@ -102,7 +102,7 @@ def test_a_name_is_resolved_where_the_service_runs(walk):
     assert is_unchecked(walk(LogsOnly, error))
 
 
-def test_this_machine_does_not_connect_in_place_of_a_remote_service(walk):
+def test_this_machine_does_not_connect_on_behalf_of_a_remote_service(walk):
     with socket.create_server(("127.0.0.1", 0)) as server:
         address = Address(*server.getsockname())
         error = f"ERROR: cannot connect to {address}: Connection refused"

@@ -33,7 +33,7 @@ def repair(sock, server="", **unit):
     return access_repair(found, "app.service", server)
 
 
-def rights(path):
+def permissions_of(path):
     pairs = ((user, it) for user in (NOBODY, MEMBER, NAMED) for it in (os.R_OK, os.W_OK, os.X_OK))
     return {(user, it) for user, it in pairs if holds_for(user, partial(os.access, path, it))}
 
@@ -49,9 +49,9 @@ def test_a_repair_changes_only_the_callers_right_to_enter(sock, monkeypatch, has
         os.chown(directory, 0, MEMBER.gid)
         directory.chmod(rng.choice([0o700, 0o700, 0o770, 0o754, 0o2750]))
         if command := repair(sock).command:
-            before, repaired = rights(directory), repaired + 1
+            before, repaired = permissions_of(directory), repaired + 1
             subprocess.run(command, shell=True, check=True)
-            assert rights(directory) == before | {(NOBODY, os.X_OK)}, command
+            assert permissions_of(directory) == before | {(NOBODY, os.X_OK)}, command
     assert repaired
 
 

@@ -14,18 +14,18 @@ from controlroom.window.captions import (
 )
 from controlroom.window.timeline import Timeline, TimelineMark
 from engine.stream.state import ScreenState, TimelineEntry
-from tests.incident_states import START_MS, calm, story
+from tests.incident_states import START_MS, all_states, calm
 
 
-def told() -> tuple[Timeline, list[Cue]]:
+def timeline_and_cues() -> tuple[Timeline, list[Cue]]:
     timeline = Timeline()
-    for state in story():
+    for state in all_states():
         timeline.show((state.at_ms - START_MS) / 1000, state)
     return timeline, cues(timeline.marks())
 
 
 def test_captions_cover_an_incident_from_its_detection_to_its_end() -> None:
-    _, found = told()
+    _, found = timeline_and_cues()
 
     assert [cue.caption.eyebrow for cue in found] == [
         "DETECTED", "DIAGNOSED", "PROPOSED", "VOTING", "DECIDED", "CERTIFIED", "ACTED",
@@ -34,16 +34,16 @@ def test_captions_cover_an_incident_from_its_detection_to_its_end() -> None:
 
 
 def test_a_caption_shown_long_enough_is_replaced_by_the_next() -> None:
-    timeline, found = told()
+    timeline, found = timeline_and_cues()
     presenter = Presenter()
     now_s, t_s = 0.0, timeline.first_s
     read: list[tuple[str, float]] = []
     while now_s < 90.0:
         state = timeline.state_at(t_s)
-        said = presenter.step(now_s, t_s, found, state)
-        if not read or read[-1][0] != said.caption.eyebrow:
-            read.append((said.caption.eyebrow, now_s))
-        t_s = min(timeline.last_s, t_s + 0.125 * pace(said, state))
+        caption_status = presenter.step(now_s, t_s, found, state)
+        if not read or read[-1][0] != caption_status.caption.eyebrow:
+            read.append((caption_status.caption.eyebrow, now_s))
+        t_s = min(timeline.last_s, t_s + 0.125 * pace(caption_status, state))
         now_s += 0.125
 
     order = [eyebrow for eyebrow, _ in read if eyebrow not in ("NOW", "INCIDENT", "")]
@@ -53,56 +53,58 @@ def test_a_caption_shown_long_enough_is_replaced_by_the_next() -> None:
 
 
 def test_no_caption_appears_before_its_event() -> None:
-    timeline, found = told()
+    timeline, found = timeline_and_cues()
     presenter = Presenter()
     presenter.step(0.0, timeline.first_s, found, calm())
 
-    said = presenter.step(50.0, found[0].at_s - 0.01, found, calm())
+    caption_status = presenter.step(50.0, found[0].at_s - 0.01, found, calm())
 
-    assert said.caption.title == "All services are healthy"
+    assert caption_status.caption.title == "All services are healthy"
 
 
 def test_scrubbing_shows_the_caption_of_that_moment() -> None:
-    timeline, found = told()
+    timeline, found = timeline_and_cues()
     presenter = Presenter()
-    presenter.step(0.0, timeline.last_s, found, story()[-1])
+    presenter.step(0.0, timeline.last_s, found, all_states()[-1])
 
-    back = presenter.step(0.1, found[2].at_s, found, story()[5])
+    back = presenter.step(0.1, found[2].at_s, found, all_states()[5])
 
     assert back.caption == found[2].caption
     assert back.waiting == 0
 
 
 def test_a_sentence_that_nothing_follows_leaves() -> None:
-    timeline, found = told()
+    timeline, found = timeline_and_cues()
     presenter = Presenter()
-    presenter.step(0.0, timeline.last_s, found, story()[-1])
+    presenter.step(0.0, timeline.last_s, found, all_states()[-1])
 
-    later = presenter.step(MAX_CAPTION_S + 1.0, timeline.last_s, found, story()[-1])
+    later = presenter.step(MAX_CAPTION_S + 1.0, timeline.last_s, found, all_states()[-1])
 
     assert later.caption.title == "All services are healthy"
 
 
 def test_a_recording_is_slowed_down_while_sentences_wait() -> None:
-    _, found = told()
+    _, found = timeline_and_cues()
     presenter = Presenter()
     presenter.step(0.0, found[0].at_s, found, calm())
-    said = presenter.step(0.1, found[4].at_s, found, story()[8])
+    caption_status = presenter.step(0.1, found[4].at_s, found, all_states()[8])
 
-    assert said.waiting == 4
-    assert pace(said, story()[8]) == SLOWEST_SPEED
+    assert caption_status.waiting == 4
+    assert pace(caption_status, all_states()[8]) == SLOWEST_SPEED
 
 
 def test_the_caption_matches_the_scene_on_screen() -> None:
-    timeline, found = told()
+    timeline, found = timeline_and_cues()
     presenter = Presenter()
     now_s, t_s = 0.0, timeline.first_s
     late: list[float] = []
     while t_s < timeline.last_s:
         state = timeline.state_at(t_s)
-        said = presenter.step(now_s, t_s, found, state)
-        late += [t_s - cue.at_s for cue in found if cue.at_s <= t_s][-1:] * bool(said.waiting)
-        t_s = min(timeline.last_s, t_s + 0.125 * pace(said, state))
+        caption_status = presenter.step(now_s, t_s, found, state)
+        late += [t_s - cue.at_s for cue in found if cue.at_s <= t_s][-1:] * bool(
+            caption_status.waiting
+        )
+        t_s = min(timeline.last_s, t_s + 0.125 * pace(caption_status, state))
         now_s += 0.125
 
     # A queued caption is always recent, so the scene barely runs ahead of its captions.
@@ -110,22 +112,24 @@ def test_the_caption_matches_the_scene_on_screen() -> None:
 
 
 def test_a_live_presentation_comes_back_to_the_present() -> None:
-    _, found = told()
+    _, found = timeline_and_cues()
     reading = CaptionStatus(found[0].caption, 0, 2.0)
 
-    assert pace(CaptionStatus(found[0].caption, 3, 2.0), story()[8], live=True) == SLOWEST_SPEED
-    assert pace(reading, story()[8], live=True) == 1.0
+    assert (
+        pace(CaptionStatus(found[0].caption, 3, 2.0), all_states()[8], live=True) == SLOWEST_SPEED
+    )
+    assert pace(reading, all_states()[8], live=True) == 1.0
     assert pace(CaptionStatus(found[-1].caption, 0), calm(), live=True) > 1.0
 
 
 def test_an_action_that_was_not_done_is_not_captioned_as_done() -> None:
-    def told_of(outcome: str) -> str:
+    def caption_for(outcome: str) -> str:
         entry = TimelineEntry(0, 1, "acted", "actuator", "step 1", outcome)
         return cues([TimelineMark(1.0, entry, "shop/checkout#1")])[0].caption.title
 
-    assert "runs the fix" in told_of("done")
-    assert "could not" in told_of("not-done")
-    assert "It is unknown" in told_of("unknown")
+    assert "runs the fix" in caption_for("done")
+    assert "could not" in caption_for("not-done")
+    assert "It is unknown" in caption_for("unknown")
 
 
 def test_a_quarantine_gets_a_caption_and_unknown_kinds_do_not() -> None:
@@ -139,6 +143,6 @@ def test_a_quarantine_gets_a_caption_and_unknown_kinds_do_not() -> None:
 
 
 def test_before_anything_is_known_it_waits() -> None:
-    said = Presenter().step(0.0, 0.0, [], ScreenState())
+    caption_status = Presenter().step(0.0, 0.0, [], ScreenState())
 
-    assert said.caption.title == "Waiting for an engine"
+    assert caption_status.caption.title == "Waiting for an engine"

@@ -16,7 +16,7 @@ def test_an_environment_card_shows_its_deployment_checks_and_hazards() -> None:
     assert "✓ Ic-local-Api 3/3" in words
 
 
-def test_a_failed_run_says_why() -> None:
+def test_a_failed_run_reports_why() -> None:
     words = card_text(deploy_card(row(phase="failed", reason="the stack was rolled back")))
 
     assert "✖ failed" in words

@@ -18,7 +18,7 @@ BRIEF = IncidentBrief(
 
 
 def planned() -> ScreenState:
-    state = next(it for it in incident_states.story() if it.incident and it.incident.plan)
+    state = next(it for it in incident_states.all_states() if it.incident and it.incident.plan)
     row = replace(state.incident, brief=BRIEF, blamed_changes=("a",), what_changed=("pool 20 → 2",))
     return replace(state, incident=row)
 

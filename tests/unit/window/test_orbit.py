@@ -11,7 +11,7 @@ from controlroom.window.orbit import (
     FLIGHT_S,
     MAX_DISTANCE,
     MAX_ELEVATION_RAD,
-    MAX_REACH,
+    MAX_TARGET_OFFSET,
     MIN_DISTANCE,
     MIN_ELEVATION_RAD,
     Orbit,
@@ -25,7 +25,7 @@ pixels = st.floats(-4_000, 4_000)
 def test_a_pose_and_the_eye_that_sees_it_are_the_same() -> None:
     eye = camera_looking_at((3.0, -4.0, 5.0), (0.5, 0.25, 1.0), 800, 600)
 
-    assert pose_of(eye).place == pytest.approx((3.0, -4.0, 5.0))
+    assert pose_of(eye).position == pytest.approx((3.0, -4.0, 5.0))
 
 
 @given(st.lists(st.tuples(st.sampled_from(["turn", "pan", "zoom"]), pixels, pixels), max_size=20))
@@ -33,10 +33,10 @@ def test_no_user_input_can_move_the_scene_out_of_view(
     deeds: list[tuple[str, float, float]],
 ) -> None:
     orbit = Orbit()
-    for deed, x, y in deeds:
-        match deed:
+    for action, x, y in deeds:
+        match action:
             case "turn":
-                orbit.turn(x, y, 0.0)
+                orbit.rotate(x, y, 0.0)
             case "pan":
                 orbit.pan(x, y, 600, 0.0)
             case _:
@@ -45,7 +45,7 @@ def test_no_user_input_can_move_the_scene_out_of_view(
 
     assert MIN_ELEVATION_RAD <= pose.elevation <= MAX_ELEVATION_RAD
     assert MIN_DISTANCE <= pose.distance <= MAX_DISTANCE
-    assert max(map(abs, pose.goal)) <= MAX_REACH
+    assert max(map(abs, pose.goal)) <= MAX_TARGET_OFFSET
     assert np.isfinite(orbit.eye(800, 600, 0.0).view_projection).all()
 
 
@@ -68,13 +68,13 @@ def test_what_is_followed_stays_in_the_middle() -> None:
 
     assert orbit.pose(5.0).goal == (5.0, 1.0, 2.0)
 
-    orbit.turn(10, 0, 5.0)
+    orbit.rotate(10, 0, 5.0)
     assert orbit.view.follows == ""
 
 
 def test_it_turns_the_shorter_way() -> None:
     orbit = Orbit()
-    orbit.turn(-1_200, 0.0, 0.0)
+    orbit.rotate(-1_200, 0.0, 0.0)
     before = orbit.pose(0.0).azimuth
     orbit.home(1280, 720, 0.0)
 

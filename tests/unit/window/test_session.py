@@ -26,7 +26,7 @@ def recording(*, lying: bool = False) -> StreamRecording:
         writer.lie(ROUND_S, 113, FIVE[3])
     else:
         writer.round(ROUND_S, 113, FIVE[3], view=3)
-    frames = incident_states.story()
+    frames = incident_states.all_states()
     return StreamRecording(
         "ledger.sqlite",
         tuple(
@@ -127,9 +127,9 @@ def test_agents_are_visited_in_turn() -> None:
     seen = []
     for _ in range(6):
         thing = session.next_agent(1)
-        place = session.place_of(thing)
-        assert place is not None
-        session.visit(PickedObject(thing, place), 1.0)
+        position = session.position_of(thing)
+        assert position is not None
+        session.visit(PickedObject(thing, position), 1.0)
         seen.append(thing)
 
     assert seen[0] == seen[5] == "agent:detection-1"
@@ -138,7 +138,7 @@ def test_agents_are_visited_in_turn() -> None:
 
 
 @pytest.mark.parametrize(
-    ("thing", "said"),
+    ("thing", "expected"),
     [
         ("agent:resolution-1", "restart payments, low risk"),
         ("service:payments", "exited: signal 9"),
@@ -148,15 +148,15 @@ def test_agents_are_visited_in_turn() -> None:
         ("incident", "suspected: payments crashed"),
     ],
 )
-def test_the_drawer_shows_the_known_details(thing: str, said: str) -> None:
+def test_the_drawer_shows_the_known_details(thing: str, expected: str) -> None:
     session = Session(recording())
     frame = shown(session, 4.2)
 
-    assert said in words(details(thing, frame)).replace("\n", " ").replace("  ", " ")
+    assert expected in words(details(thing, frame)).replace("\n", " ").replace("  ", " ")
 
 
 @pytest.mark.parametrize("thing", ["", "agent:nobody", "service:nothing", "link:a>b", "message:1"])
-def test_the_drawer_says_nothing_of_what_is_not_there(thing: str) -> None:
+def test_the_drawer_omits_what_is_not_there(thing: str) -> None:
     assert details(thing, shown(Session(recording()), 4.2)) is None
 
 
@@ -171,11 +171,11 @@ def test_a_contradiction_shows_both_digests_side_by_side() -> None:
     assert numbers
 
     sent = session.message(numbers[0])
-    said = words(details(f"message:{numbers[0]}", frame, sent))
+    text = words(details(f"message:{numbers[0]}", frame, sent))
 
-    assert "TWO CONFLICTING MESSAGES" in said
-    assert "5be1d04a7f3a91c2" in said
-    assert "c0ffee11d00dfeed" in said
+    assert "TWO CONFLICTING MESSAGES" in text
+    assert "5be1d04a7f3a91c2" in text
+    assert "c0ffee11d00dfeed" in text
 
 
 def test_panels_show_the_current_state() -> None:
@@ -191,7 +191,7 @@ def test_panels_show_the_current_state() -> None:
 
 
 def test_every_kind_of_health_has_a_glyph_and_a_word() -> None:
-    said = words(legend_card(shown(Session(recording()), 1.0)))
+    text = words(legend_card(shown(Session(recording()), 1.0)))
 
     for word in ("✓ ok", "! warn", "✖ broken", "? unknown"):
-        assert word in said
+        assert word in text

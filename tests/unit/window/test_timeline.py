@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from controlroom.window.timeline import MAX_FLIGHT_S, Timeline
 from engine.core.types import AgentId, AuthorId, TraceEvent
 from engine.stream.state import ScreenState
-from tests.incident_states import story
+from tests.incident_states import all_states
 
 A, B = AgentId(AuthorId("detection-1")), AgentId(AuthorId("diagnosis-1"))
 
@@ -43,7 +43,7 @@ def test_a_moment_is_surrounded_by_the_two_before_it_and_the_one_after() -> None
 
 def test_a_message_is_under_way_from_its_sending_to_its_arrival() -> None:
     timeline = Timeline()
-    timeline.hear([message(1_000, 2_000)])
+    timeline.ingest([message(1_000, 2_000)])
 
     assert [sent.number for sent in timeline.messages(1.5, 1.6)] == [1]
     assert [sent.number for sent in timeline.messages(0.0, 1.0)] == [1]
@@ -54,8 +54,8 @@ def test_a_message_is_under_way_from_its_sending_to_its_arrival() -> None:
 
 def test_live_messages_are_moved_by_the_smallest_delay_that_a_batch_had() -> None:
     timeline = Timeline()
-    timeline.hear([message(1_000, 1_010)], now_s=501.5)
-    timeline.hear([message(2_000, 2_010)], now_s=502.2)
+    timeline.ingest([message(1_000, 1_010)], now_s=501.5)
+    timeline.ingest([message(2_000, 2_010)], now_s=502.2)
 
     first, second = timeline.messages(0.0, 1000.0)
     assert first.received_s == pytest.approx(501.5)
@@ -65,9 +65,9 @@ def test_live_messages_are_moved_by_the_smallest_delay_that_a_batch_had() -> Non
 
 def test_another_engine_brings_another_clock() -> None:
     timeline = Timeline()
-    timeline.hear([message(0, 900_000)], now_s=900.0)
-    timeline.begin_anew()
-    timeline.hear([message(0, 5_000)], now_s=910.0)
+    timeline.ingest([message(0, 900_000)], now_s=900.0)
+    timeline.reset()
+    timeline.ingest([message(0, 5_000)], now_s=910.0)
 
     assert [sent.received_s for sent in timeline.messages(0, 2000)] == pytest.approx([900.0, 910.0])
 
@@ -75,15 +75,15 @@ def test_another_engine_brings_another_clock() -> None:
 @pytest.mark.parametrize("sent_ms", [0, 3_000, 2_000 - int(MAX_FLIGHT_S * 1000) - 1])
 def test_an_implausible_sender_timestamp_gives_no_flight_time(sent_ms: int) -> None:
     timeline = Timeline()
-    timeline.hear([message(sent_ms, 2_000)])
+    timeline.ingest([message(sent_ms, 2_000)])
 
     (sent,) = timeline.messages(-1e9, 1e9)
     assert sent.sent_s == sent.received_s == 2.0
 
 
-def test_a_refused_message_says_why() -> None:
+def test_a_refused_message_reports_why() -> None:
     timeline = Timeline()
-    timeline.hear([message(1_000, 1_001, "of an old view")])
+    timeline.ingest([message(1_000, 1_001, "of an old view")])
 
     assert [sent.refused for sent in timeline.messages(0, 2)] == ["of an old view"]
 
@@ -92,7 +92,7 @@ def test_what_is_forgotten_is_counted() -> None:
     timeline = Timeline(max_moments=100, max_messages=200)
     for number in range(250):
         timeline.show(float(number), ScreenState(at_ms=number))
-        timeline.hear([message(number, number + 1)] * 2)
+        timeline.ingest([message(number, number + 1)] * 2)
 
     kept = len(timeline.messages(-1e9, 1e9))
     assert kept + timeline.messages_forgotten == timeline.counted == 500
@@ -111,7 +111,7 @@ def test_a_state_from_before_the_newest_is_not_taken() -> None:
 
 
 def test_an_incident_leaves_one_mark_for_each_thing_that_happened() -> None:
-    frames = story()
+    frames = all_states()
     timeline = Timeline()
     for state in frames:
         timeline.show(state.at_ms / 1000, state)
@@ -123,7 +123,7 @@ def test_an_incident_leaves_one_mark_for_each_thing_that_happened() -> None:
 
 
 def test_an_incident_that_comes_back_to_the_screen_is_not_marked_twice() -> None:
-    frames = story()
+    frames = all_states()
     timeline = Timeline()
     timeline.show(1.0, frames[-1])
     timeline.show(2.0, replace(frames[-1], timeline=(), incident=None))
@@ -142,7 +142,7 @@ def test_a_span_gives_exactly_the_messages_under_way_in_it(
 ) -> None:
     timeline = Timeline()
     for flight in flights:
-        timeline.hear([message(min(flight), max(flight))])
+        timeline.ingest([message(min(flight), max(flight))])
     end_ms = start_ms + length_ms
 
     found = [sent.number for sent in timeline.messages(start_ms / 1e3, end_ms / 1e3)]

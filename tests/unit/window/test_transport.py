@@ -4,12 +4,12 @@ import pytest
 
 from controlroom.window.timeline import Timeline
 from controlroom.window.transport import BEHIND_S, LEAD_S, SPEEDS, Mode, Transport
-from tests.incident_states import START_MS, story
+from tests.incident_states import START_MS, all_states
 
 
 def recorded() -> Timeline:
     timeline = Timeline()
-    for state in story():
+    for state in all_states():
         timeline.show((state.at_ms - START_MS) / 1000, state)
     return timeline
 
@@ -118,7 +118,7 @@ def test_scrubbing_stays_within_what_is_known() -> None:
 
 
 def test_quiet_stretches_are_skipped_to_just_before_the_next_thing() -> None:
-    frames = story()
+    frames = all_states()
     timeline = Timeline()
     timeline.show(0.0, frames[0])
     timeline.show(600.0, frames[3])

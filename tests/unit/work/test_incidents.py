@@ -26,9 +26,9 @@ def test_a_second_job_is_a_new_failure_and_keeps_the_incident_open():
     site.find(JOB_FAILED, object=CheckedObject("job", "invoices"))
     site.run(20)
     (incident,) = site.incidents
-    summary = build_summary(incident, site.council)
+    summary = build_summary(incident, site.state_machine)
     failures = current_failures(
-        incident, site.council, site.windows[0], summary, opened_ms, site.now_ms, None
+        incident, site.state_machine, site.windows[0], summary, opened_ms, site.now_ms, None
     )
     assert [it.text for it in failures] == ["the job invoices is failing"]
     assert failures[0].statement == summary.findings[1].statement
@@ -42,7 +42,7 @@ def test_a_second_job_is_a_new_failure_and_keeps_the_incident_open():
     assert not incident.status.is_closed
     site.heal()
     site.run(120, step_s=2)
-    assert not site.council.open_incidents
+    assert not site.state_machine.open_incidents
 
 
 def test_a_disk_that_fills_later_still_gets_its_fix():
@@ -60,9 +60,9 @@ def test_a_second_filling_disk_is_a_new_failure_of_its_machine():
     site.find(DISK_FILLING, object=CheckedObject("mount", "/var/spool"))
     site.run(20)
     (incident,) = site.incidents
-    summary, opened_ms = build_summary(incident, site.council), site.now_ms - 80_000
+    summary, opened_ms = build_summary(incident, site.state_machine), site.now_ms - 80_000
     (failure,) = current_failures(
-        incident, site.council, site.windows[0], summary, opened_ms, site.now_ms, None
+        incident, site.state_machine, site.windows[0], summary, opened_ms, site.now_ms, None
     )
     assert failure.is_confirmed
     assert ("/var/cache" in headline(summary), "/var/spool" in failure.statement) == (True, True)
@@ -77,12 +77,14 @@ def test_an_outage_gets_its_own_incident_and_is_no_impact_of_the_job():
         state = ScreenState(at_ms=site.now_ms + 1_000 * second, links={"users>proxy": probe})
         tracker.see(state, [job.key])
     site.run(40, step_s=2)
-    assert len(site.council.open_incidents) == 2
+    assert len(site.state_machine.open_incidents) == 2
     site.probe_failure = ""
     site.run(160, step_s=4)
-    assert list(site.council.open_incidents) == [job]
+    assert list(site.state_machine.open_incidents) == [job]
 
-    summary = open_incident_summary(job, site.council, site.windows[0], {}, tracker, site.now_ms)
+    summary = open_incident_summary(
+        job, site.state_machine, site.windows[0], {}, tracker, site.now_ms
+    )
 
-    assert not summary.felt.subject
+    assert not summary.user_impact.subject
     assert "request" not in headline(summary)

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from engine.consensus.cluster import genesis as constitution
+from engine.consensus.cluster import genesis as genesis_module
 from engine.consensus.cluster.genesis import AgentMember, Genesis
 from engine.core.codec import NO_DIGEST, decode
 from engine.core.paths import DataPaths
@@ -34,25 +34,25 @@ if TYPE_CHECKING:
     from engine.stream.deploy_commands import DeployCommand
     from engine.stream.drill_commands import DrillCommand
 
-WITHIN_S = 10.0
+TIMEOUT_S = 10.0
 
 
 class LiveEngine:
     """An engine that publishes the test's states and accepts operator-signed commands."""
 
-    def __init__(self, folder: Path) -> None:
-        self.paths = DataPaths(folder / "run").make()
+    def __init__(self, directory: Path) -> None:
+        self.paths = DataPaths(directory / "run").make()
         self.key = Ed25519Signer.load_or_create(self.paths.operator_key)
         members = tuple(
-            AgentMember(AgentId(AuthorId(name)), AgentRole(role), bytes([place]) * 32)
-            for place, (name, role) in enumerate(incident_states.AGENTS.items())
+            AgentMember(AgentId(AuthorId(name)), AgentRole(role), bytes([index]) * 32)
+            for index, (name, role) in enumerate(incident_states.AGENTS.items())
         )
         operators = {AuthorId("anna"): self.key.public_key}
         digests = (NO_DIGEST, NO_DIGEST, NO_DIGEST)
         genesis = Genesis("shop", b"n" * 32, 1, 5, 1, members, operators, b"a" * 32, b"", *digests)
-        constitution.write(genesis, self.paths.genesis)
+        genesis_module.write(genesis, self.paths.genesis)
         self.genesis = genesis
-        self.place = EngineLocator(root=self.paths.root)
+        self.locator = EngineLocator(root=self.paths.root)
         self.commands: list[Operation] = []
         self.orders: list[DeployCommand | DrillCommand] = []
         self._desk = DirectCommandVerifier(genesis, Ed25519Verifier())
@@ -82,7 +82,7 @@ class LiveEngine:
 
         async def serve() -> None:
             async with open_hub(
-                self.paths, epoch=1, on_command=self._take, constitution=lambda: self.genesis
+                self.paths, epoch=1, on_command=self._take, epoch_config=lambda: self.genesis
             ) as hub:
                 self._hub = hub
                 serving.set()
@@ -92,9 +92,9 @@ class LiveEngine:
             target=lambda: self._loop.run_until_complete(serve()), name="test engine"
         )
         self._thread.start()
-        assert serving.wait(WITHIN_S)
+        assert serving.wait(TIMEOUT_S)
 
-    def from_afar(self) -> RemoteEngine:
+    def as_remote(self) -> RemoteEngine:
         """Return this engine as a remote operator with a separate key connects to it."""
         assert self._hub is not None
         known = SavedEngine(self._hub.address, AuthorId("anna"), self.genesis.cluster)
@@ -104,19 +104,19 @@ class LiveEngine:
         """Stop the thread."""
         if self._thread is not None:
             self._loop.call_soon_threadsafe(self._over.set)
-            self._thread.join(WITHIN_S)
+            self._thread.join(TIMEOUT_S)
         self._loop.close()
 
-    def _within(self, deed: Callable[[Hub], None]) -> None:
+    def _call_on_hub(self, action: Callable[[Hub], None]) -> None:
         hub = self._hub
         assert hub is not None
-        self._loop.call_soon_threadsafe(lambda: deed(hub))
+        self._loop.call_soon_threadsafe(lambda: action(hub))
 
     def publish(self, state: ScreenState) -> None:
         """Publish ``state`` to all UI clients."""
-        self._within(lambda hub: hub.publish(state))
+        self._call_on_hub(lambda hub: hub.publish(state))
 
     def trace(self, *events: TraceEvent) -> None:
         """Publish trace events."""
-        told = [LaneEvent(Lane.TRACE, trace=event) for event in events]
-        self._within(lambda hub: hub.tell(told))
+        lane_events = [LaneEvent(Lane.TRACE, trace=event) for event in events]
+        self._call_on_hub(lambda hub: hub.publish_events(lane_events))

@@ -14,12 +14,12 @@ from tests.console.test_console import waiting_plan
 from tests.window.real.engine import LiveEngine
 
 pytestmark = pytest.mark.window
-WITHIN_MS = 60_000
+TIMEOUT_MS = 60_000
 
 
 def test_the_worst_fleet_is_listed_first_and_opens(qtbot: QtBot, tmp_path: Path) -> None:
     engines = {name: LiveEngine(tmp_path / name) for name in ("books", "shop")}
-    known = [FleetEndpoint(name, name, engine.place) for name, engine in engines.items()]
+    known = [FleetEndpoint(name, name, engine.locator) for name, engine in engines.items()]
     opened: list[str] = []
     poller = FleetPoller(lambda: known, lambda: incident_states.START_MS)
     window = FleetsWindow(poller, lambda it: opened.append(it.name))
@@ -41,7 +41,7 @@ def test_the_worst_fleet_is_listed_first_and_opens(qtbot: QtBot, tmp_path: Path)
                 engines[name].publish(state)
             assert stand() == ["✖ user impact shop", "● healthy books"], poller.rows()
 
-        qtbot.waitUntil(is_listed, timeout=WITHIN_MS)
+        qtbot.waitUntil(is_listed, timeout=TIMEOUT_MS)
         window.list.setCurrentItem(window.list.topLevelItem(0))
         QTest.keyClick(window.list, Qt.Key.Key_Return)
         assert opened == ["shop"]

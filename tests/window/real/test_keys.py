@@ -11,7 +11,7 @@ from controlroom.shared.keymap import BadKeymap, read_keymap
 from controlroom.window.actions import ACTIONS, action_ids
 from controlroom.window.qt.run import WindowOptions, check_keys, open_window
 from controlroom.window.transport import Mode
-from tests.window.real.test_window import WITHIN_MS, recording
+from tests.window.real.test_window import TIMEOUT_MS, recording
 
 pytestmark = pytest.mark.window
 
@@ -35,9 +35,9 @@ def test_a_custom_key_triggers_its_action(qtbot: QtBot, tmp_path: Path) -> None:
     window = open_window(WindowOptions(recording=recording(), keys=keys))
     window.resize(480, 360)
     window.begin()
-    qtbot.waitUntil(lambda: window.view.frames > 0, timeout=WITHIN_MS)
+    qtbot.waitUntil(lambda: window.view.frames > 0, timeout=TIMEOUT_MS)
     window.activateWindow()
-    qtbot.waitUntil(window.isActiveWindow, timeout=WITHIN_MS)
+    qtbot.waitUntil(window.isActiveWindow, timeout=TIMEOUT_MS)
     transport = window.session.transport
 
     QTest.keyClick(window, Qt.Key.Key_P)

@@ -30,7 +30,7 @@ from tests.window.rounds import FIVE, Writer
 
 pytestmark = pytest.mark.window
 LEFT, NONE = Qt.MouseButton.LeftButton, Qt.KeyboardModifier.NoModifier
-WITHIN_MS = 15_000
+TIMEOUT_MS = 15_000
 START_S = 1_000.0
 
 
@@ -38,7 +38,7 @@ def recording() -> StreamRecording:
     """Return the whole incident, with a round of messages before and after it."""
     writer = Writer()
     writer.round(START_S + 0.5, 112, FIVE[3], view=3)
-    frames = incident_states.story()
+    frames = incident_states.all_states()
     first = frames[0].at_ms
     return StreamRecording(
         "ledger.sqlite",
@@ -60,12 +60,12 @@ def opened(qtbot: QtBot) -> Generator[Opens]:
         window = open_window(wanted)
         windows.append(window)
         window.resize(960, 600)
-        with qtbot.waitExposed(window, timeout=WITHIN_MS):
+        with qtbot.waitExposed(window, timeout=TIMEOUT_MS):
             window.begin()
-        qtbot.waitUntil(lambda: window.view.frames > 1, timeout=WITHIN_MS)
+        qtbot.waitUntil(lambda: window.view.frames > 1, timeout=TIMEOUT_MS)
         # Without a window manager, no window gets the keyboard focus automatically.
         window.activateWindow()
-        qtbot.waitUntil(window.isActiveWindow, timeout=WITHIN_MS)
+        qtbot.waitUntil(window.isActiveWindow, timeout=TIMEOUT_MS)
         return window
 
     yield open_one
@@ -106,10 +106,10 @@ def box_of(window: ControlRoomWindow) -> OverlayDialog | None:
 
 def wait_for_incident(qtbot: QtBot, window: ControlRoomWindow) -> None:
     """Wait until the paused frame and its panel are on screen."""
-    qtbot.waitUntil(lambda: window.session.shown.incident is not None, timeout=WITHIN_MS)
+    qtbot.waitUntil(lambda: window.session.shown.incident is not None, timeout=TIMEOUT_MS)
     qtbot.waitUntil(
         lambda: "shop/checkout#1" in getattr(window.panels.incident.card, "title", ""),
-        timeout=WITHIN_MS,
+        timeout=TIMEOUT_MS,
     )
 
 
@@ -117,10 +117,10 @@ def pixel_of(window: ControlRoomWindow, thing: str) -> QPoint:
     """Return an object's current position in the view."""
     import numpy as np
 
-    place = window.session.place_of(thing)
-    assert place is not None
+    position = window.session.position_of(thing)
+    assert position is not None
     eye = window.session.orbit.eye(window.view.width(), window.view.height(), window._clock_s())
-    pixels, _ = eye.project(np.array([place]))
+    pixels, _ = eye.project(np.array([position]))
     return QPoint(round(pixels[0, 0]), round(pixels[0, 1]))
 
 
@@ -143,7 +143,7 @@ def test_a_recording_is_seen_with_its_panels_and_labels(
     qtbot: QtBot, replay: ControlRoomWindow
 ) -> None:
     wait_for_incident(qtbot, replay)
-    qtbot.waitUntil(lambda: len(replay.labels.shown) > 8, timeout=WITHIN_MS)
+    qtbot.waitUntil(lambda: len(replay.labels.shown) > 8, timeout=TIMEOUT_MS)
 
     assert colours(replay.grab().toImage()) > 100
     assert any("payments" in it.label.title for it in replay.labels.shown)
@@ -155,7 +155,7 @@ def test_a_click_on_an_agent_opens_the_drawer_and_dims_the_others(
     spot = pixel_of(replay, "agent:detection-1")
     QTest.mouseClick(replay.view, LEFT, NONE, spot)
 
-    qtbot.waitUntil(lambda: replay.panels.drawer.card is not None, timeout=WITHIN_MS)
+    qtbot.waitUntil(lambda: replay.panels.drawer.card is not None, timeout=TIMEOUT_MS)
     card = replay.panels.drawer.card
     assert card is not None
     assert card.title == "AGENT"
@@ -173,14 +173,14 @@ def test_a_double_click_visits_and_o_comes_back(qtbot: QtBot, replay: ControlRoo
 
     qtbot.waitUntil(
         lambda: replay.session.orbit.pose(replay._clock_s()).distance < far / 1.5,
-        timeout=WITHIN_MS,
+        timeout=TIMEOUT_MS,
     )
     assert replay.session.orbit.view.follows == "service:payments"
 
     press(replay, Qt.Key.Key_O)
     qtbot.waitUntil(
         lambda: replay.session.orbit.pose(replay._clock_s()).distance > far * 0.9,
-        timeout=WITHIN_MS,
+        timeout=TIMEOUT_MS,
     )
 
 
@@ -238,7 +238,9 @@ def test_typing_finds_things_by_name_and_enter_visits_the_first(
     assert not replay.search.isVisible()
 
 
-def test_a_replay_accepts_no_commands_and_says_so(qtbot: QtBot, replay: ControlRoomWindow) -> None:
+def test_a_replay_accepts_no_commands_and_shows_a_notice(
+    qtbot: QtBot, replay: ControlRoomWindow
+) -> None:
     press(replay, Qt.Key.Key_Space)
 
     assert "this is a replay" in replay.toast.text()
@@ -270,7 +272,7 @@ def test_the_presentation_shows_captions_for_the_incident(
             replay.panels.caption.caption is not None
             and replay.panels.caption.caption.eyebrow == "DETECTED"
         ),
-        timeout=WITHIN_MS,
+        timeout=TIMEOUT_MS,
     )
 
 
@@ -288,7 +290,7 @@ def test_vtk_renders_once_for_each_frame_that_is_shown(
 
     observer = replay.view.renderer.AddObserver("EndEvent", rendered)
     before = replay.view.frames
-    qtbot.waitUntil(lambda: replay.view.frames >= before + 12, timeout=WITHIN_MS)
+    qtbot.waitUntil(lambda: replay.view.frames >= before + 12, timeout=TIMEOUT_MS)
     frames = replay.view.frames - before
     replay.view.renderer.RemoveObserver(observer)
 
@@ -307,7 +309,7 @@ def test_a_graphics_card_draws_into_the_window_itself(qtbot: QtBot, opened: Open
 
     observer = window.view.renderer.AddObserver("EndEvent", rendered)
     before = window.view.frames
-    qtbot.waitUntil(lambda: window.view.frames >= before + 12, timeout=WITHIN_MS)
+    qtbot.waitUntil(lambda: window.view.frames >= before + 12, timeout=TIMEOUT_MS)
     window.view.renderer.RemoveObserver(observer)
     assert 12 <= renders <= window.view.frames - before + 1
 
@@ -327,13 +329,13 @@ def test_software_rendering_draws_a_large_window_smaller_and_keeps_its_shape(
     def drawn() -> QSize:
         return canvas.picture.size()
 
-    qtbot.waitUntil(lambda: drawn().width() > 1_000, timeout=WITHIN_MS)
+    qtbot.waitUntil(lambda: drawn().width() > 1_000, timeout=TIMEOUT_MS)
     assert drawn().width() * drawn().height() <= MAX_SOFTWARE_PIXELS
     shape = window.view.width() / window.view.height()
     assert drawn().width() / drawn().height() == pytest.approx(shape, abs=0.01)
 
 
-def test_a_panel_that_says_the_same_is_not_painted_again(
+def test_a_panel_with_unchanged_content_is_not_painted_again(
     qtbot: QtBot, replay: ControlRoomWindow
 ) -> None:
     wait_for_incident(qtbot, replay)
@@ -370,61 +372,61 @@ def waiting_plan() -> ScreenState:
 def test_without_an_engine_it_waits_visibly_and_then_connects(
     qtbot: QtBot, engine: LiveEngine, opened: Opens
 ) -> None:
-    window = opened(WindowOptions(place=engine.place))
-    qtbot.waitUntil(lambda: window.panels.notices.card is not None, timeout=WITHIN_MS)
+    window = opened(WindowOptions(locator=engine.locator))
+    qtbot.waitUntil(lambda: window.panels.notices.card is not None, timeout=TIMEOUT_MS)
     card = window.panels.notices.card
     assert card is not None
     assert "Waiting for an engine" in str(card.rows)
 
     engine.start()
     engine.publish(incident_states.calm())
-    qtbot.waitUntil(lambda: window.session.store.live == incident_states.calm(), timeout=WITHIN_MS)
-    qtbot.waitUntil(lambda: window.panels.notices.card is None, timeout=WITHIN_MS)
+    qtbot.waitUntil(lambda: window.session.store.live == incident_states.calm(), timeout=TIMEOUT_MS)
+    qtbot.waitUntil(lambda: window.panels.notices.card is None, timeout=TIMEOUT_MS)
 
 
 def test_messages_of_the_trace_are_drawn(qtbot: QtBot, engine: LiveEngine, opened: Opens) -> None:
     engine.start()
     engine.publish(incident_states.calm())
-    window = opened(WindowOptions(place=engine.place))
-    qtbot.waitUntil(lambda: not window.session.store.is_empty, timeout=WITHIN_MS)
+    window = opened(WindowOptions(locator=engine.locator))
+    qtbot.waitUntil(lambda: not window.session.store.is_empty, timeout=TIMEOUT_MS)
 
     writer = Writer()
     writer.round(time.monotonic(), 112, FIVE[0])
     engine.trace(*(sent.event for sent in writer.records))
 
     qtbot.waitUntil(
-        lambda: window.session.timeline.counted == len(writer.records), timeout=WITHIN_MS
+        lambda: window.session.timeline.counted == len(writer.records), timeout=TIMEOUT_MS
     )
     qtbot.waitUntil(
         lambda: window.session.last_frame is not None and len(window.session.last_frame.heads) > 0,
-        timeout=WITHIN_MS,
+        timeout=TIMEOUT_MS,
     )
 
 
-@pytest.mark.parametrize("from_afar", [False, True])
+@pytest.mark.parametrize("is_remote", [False, True])
 def test_a_plan_is_approved_by_key_after_one_question(
-    qtbot: QtBot, engine: LiveEngine, opened: Opens, *, from_afar: bool
+    qtbot: QtBot, engine: LiveEngine, opened: Opens, *, is_remote: bool
 ) -> None:
     engine.start()
     engine.publish(waiting_plan())
-    window = opened(WindowOptions(place=engine.from_afar() if from_afar else engine.place))
-    qtbot.waitUntil(lambda: window.session.shown.incident is not None, timeout=WITHIN_MS)
+    window = opened(WindowOptions(locator=engine.as_remote() if is_remote else engine.locator))
+    qtbot.waitUntil(lambda: window.session.shown.incident is not None, timeout=TIMEOUT_MS)
 
     press(window, Qt.Key.Key_A)
     answer(window, Qt.Key.Key_Y)
 
-    qtbot.waitUntil(lambda: len(engine.commands) == 1, timeout=WITHIN_MS)
+    qtbot.waitUntil(lambda: len(engine.commands) == 1, timeout=TIMEOUT_MS)
     (approved,) = engine.commands
     assert isinstance(approved, PlanApproved)
     assert approved.plan.hex() == incident_states.PLAN
-    qtbot.waitUntil(lambda: "sent to the ledger" in window.toast.text(), timeout=WITHIN_MS)
+    qtbot.waitUntil(lambda: "sent to the ledger" in window.toast.text(), timeout=TIMEOUT_MS)
 
 
 def test_enter_is_the_safe_answer(qtbot: QtBot, engine: LiveEngine, opened: Opens) -> None:
     engine.start()
     engine.publish(incident_states.calm())
-    window = opened(WindowOptions(place=engine.place))
-    qtbot.waitUntil(lambda: window.session.store.live.swarm is not None, timeout=WITHIN_MS)
+    window = opened(WindowOptions(locator=engine.locator))
+    qtbot.waitUntil(lambda: window.session.store.live.swarm is not None, timeout=TIMEOUT_MS)
 
     press(window, Qt.Key.Key_Space)
     answer(window, Qt.Key.Key_Return)
@@ -432,10 +434,10 @@ def test_enter_is_the_safe_answer(qtbot: QtBot, engine: LiveEngine, opened: Open
     assert engine.commands == []
 
     window.panels.drawer.show()
-    qtbot.waitUntil(window.panels.drawer.button("freeze").isEnabled, timeout=WITHIN_MS)
+    qtbot.waitUntil(window.panels.drawer.button("freeze").isEnabled, timeout=TIMEOUT_MS)
     QTest.mouseClick(window.panels.drawer.button("freeze"), LEFT)
     answer(window, Qt.Key.Key_Y)
-    qtbot.waitUntil(lambda: len(engine.commands) == 1, timeout=WITHIN_MS)
+    qtbot.waitUntil(lambda: len(engine.commands) == 1, timeout=TIMEOUT_MS)
     assert isinstance(engine.commands[0], AutomationFrozen)
 
 
@@ -445,8 +447,8 @@ def test_a_question_about_a_plan_that_moved_on_is_void(
     engine.start()
     state = waiting_plan()
     engine.publish(state)
-    window = opened(WindowOptions(place=engine.place))
-    qtbot.waitUntil(lambda: window.session.shown.incident is not None, timeout=WITHIN_MS)
+    window = opened(WindowOptions(locator=engine.locator))
+    qtbot.waitUntil(lambda: window.session.shown.incident is not None, timeout=TIMEOUT_MS)
     press(window, Qt.Key.Key_A)
     question = window.commanding.question
     assert question is not None
@@ -454,7 +456,7 @@ def test_a_question_about_a_plan_that_moved_on_is_void(
     assert state.incident is not None
     moved = replace(state.incident, version=state.incident.version + 1, status="taken over")
     engine.publish(replace(state, at_ms=state.at_ms + 100, incident=moved))
-    qtbot.waitUntil(lambda: bool(question.void_reason), timeout=WITHIN_MS)
+    qtbot.waitUntil(lambda: bool(question.void_reason), timeout=TIMEOUT_MS)
     answer(window, Qt.Key.Key_Y)
 
     assert box_of(window) is None
@@ -464,8 +466,8 @@ def test_a_question_about_a_plan_that_moved_on_is_void(
 def test_a_note_is_written_into_the_record(qtbot: QtBot, engine: LiveEngine, opened: Opens) -> None:
     engine.start()
     engine.publish(waiting_plan())
-    window = opened(WindowOptions(place=engine.place))
-    qtbot.waitUntil(lambda: window.session.store.live.incident is not None, timeout=WITHIN_MS)
+    window = opened(WindowOptions(locator=engine.locator))
+    qtbot.waitUntil(lambda: window.session.store.live.incident is not None, timeout=TIMEOUT_MS)
 
     press(window, Qt.Key.Key_N)
     assert window.box is not None
@@ -474,7 +476,7 @@ def test_a_note_is_written_into_the_record(qtbot: QtBot, engine: LiveEngine, ope
     QTest.keyClicks(line, "seen it")
     QTest.keyClick(line, Qt.Key.Key_Return)
 
-    qtbot.waitUntil(lambda: len(engine.commands) == 1, timeout=WITHIN_MS)
+    qtbot.waitUntil(lambda: len(engine.commands) == 1, timeout=TIMEOUT_MS)
     assert isinstance(engine.commands[0], NoteAdded)
     assert engine.commands[0].text == "seen it"
 
@@ -490,8 +492,8 @@ def test_a_drill_is_chosen_confirmed_and_started(
         running=False, choices=(("kill-payments", "it dies"), ("quiet", "nothing is broken"))
     )
     engine.publish(replace(incident_states.calm(), drill=offered))
-    window = opened(WindowOptions(place=engine.place))
-    qtbot.waitUntil(lambda: window.session.store.live.drill is not None, timeout=WITHIN_MS)
+    window = opened(WindowOptions(locator=engine.locator))
+    qtbot.waitUntil(lambda: window.session.store.live.drill is not None, timeout=TIMEOUT_MS)
 
     press(window, Qt.Key.Key_B)
     answer(window, Qt.Key.Key_Return)
@@ -500,17 +502,17 @@ def test_a_drill_is_chosen_confirmed_and_started(
     answer(window, Qt.Key.Key_2)
     answer(window, Qt.Key.Key_Y)
 
-    qtbot.waitUntil(lambda: len(engine.orders) == 1, timeout=WITHIN_MS)
-    (order,) = engine.orders
-    assert isinstance(order, DrillCommand)
-    assert order.experiment == "quiet"
-    qtbot.waitUntil(lambda: "drill sent" in window.toast.text(), timeout=WITHIN_MS)
+    qtbot.waitUntil(lambda: len(engine.orders) == 1, timeout=TIMEOUT_MS)
+    (command,) = engine.orders
+    assert isinstance(command, DrillCommand)
+    assert command.experiment == "quiet"
+    qtbot.waitUntil(lambda: "drill sent" in window.toast.text(), timeout=TIMEOUT_MS)
 
     over = replace(offered, last="✓ passed  quiet")
     engine.publish(
         replace(incident_states.calm(), at_ms=incident_states.START_MS + 100, drill=over)
     )
-    qtbot.waitUntil(lambda: "✓ passed" in window.toast.text(), timeout=WITHIN_MS)
+    qtbot.waitUntil(lambda: "✓ passed" in window.toast.text(), timeout=TIMEOUT_MS)
 
 
 def test_the_deploy_drawer_sends_the_same_commands_as_the_console(
@@ -519,19 +521,19 @@ def test_the_deploy_drawer_sends_the_same_commands_as_the_console(
     engine.start()
     rows = {it.environment: it for it in (row("local", plan=PLAN), row("prod", good=3))}
     engine.publish(replace(incident_states.calm(), deploys=rows))
-    window = opened(WindowOptions(place=engine.place))
-    qtbot.waitUntil(lambda: bool(window.session.store.live.deploys), timeout=WITHIN_MS)
+    window = opened(WindowOptions(locator=engine.locator))
+    qtbot.waitUntil(lambda: bool(window.session.store.live.deploys), timeout=TIMEOUT_MS)
     drawer = window.panels.deploys
 
     QTest.keyClick(window, Qt.Key.Key_D, Qt.KeyboardModifier.ShiftModifier)
-    qtbot.waitUntil(drawer.button(DeployVerb.APPLY).isEnabled, timeout=WITHIN_MS)
+    qtbot.waitUntil(drawer.button(DeployVerb.APPLY).isEnabled, timeout=TIMEOUT_MS)
     assert drawer.button(DeployVerb.APPLY).text() == "Approve the plan"
     QTest.mouseClick(drawer.button(DeployVerb.APPLY), LEFT)
     answer(window, Qt.Key.Key_Y)
-    qtbot.waitUntil(lambda: len(engine.orders) == 1, timeout=WITHIN_MS)
+    qtbot.waitUntil(lambda: len(engine.orders) == 1, timeout=TIMEOUT_MS)
 
     QTest.mouseClick(drawer.environment("prod"), LEFT)
-    qtbot.waitUntil(lambda: drawer.chosen == "prod", timeout=WITHIN_MS)
+    qtbot.waitUntil(lambda: drawer.chosen == "prod", timeout=TIMEOUT_MS)
     window.refresh()
     QTest.mouseClick(drawer.button(DeployVerb.ROLLBACK), LEFT)
     assert window.box is not None
@@ -539,7 +541,7 @@ def test_the_deploy_drawer_sends_the_same_commands_as_the_console(
     assert line is not None
     QTest.keyClicks(line, "prod")
     QTest.keyClick(line, Qt.Key.Key_Return)
-    qtbot.waitUntil(lambda: len(engine.orders) == 2, timeout=WITHIN_MS)
+    qtbot.waitUntil(lambda: len(engine.orders) == 2, timeout=TIMEOUT_MS)
 
     approved, rolled_back = engine.orders
     assert isinstance(approved, DeployCommand)

@@ -14,7 +14,13 @@ def test_a_replaced_agent_returns_to_the_ring_and_can_be_quarantined_again() -> 
     for t_s, quarantined in enumerate(((), ("b",), ("b",), (), ("b",))):
         ring.note(t_s, "a", quarantined)
 
-    assert [ring.outside(plan, it + 0.5, still=True)[1] for it in range(5)] == [0, 1, 1, 0, 1]
+    assert [ring.quarantine_progress(plan, it + 0.5, still=True)[1] for it in range(5)] == [
+        0,
+        1,
+        1,
+        0,
+        1,
+    ]
 
 
 def test_a_resolved_incident_makes_room_after_a_while() -> None:

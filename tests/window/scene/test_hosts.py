@@ -7,7 +7,7 @@ import pytest
 
 from controlroom.window.scene.agent_ring import seats
 from controlroom.window.scene.fleet import lay_out_fleet
-from controlroom.window.scene.hosts import host_look, services_by_host
+from controlroom.window.scene.hosts import host_appearance, services_by_host
 from engine.stream.state import Health, NodeRole, NodeRow, ScreenState, ServiceRow
 
 
@@ -19,7 +19,7 @@ def test_each_service_stands_in_its_hosts_circle_and_no_circles_overlap(count):
     assert len(plan.hosts) == count
     for area in plan.hosts:
         for name in hosts[area.name]:
-            distance = np.linalg.norm(plan.places[plan.row_of[name]] - area.centre)
+            distance = np.linalg.norm(plan.positions[plan.row_of[name]] - area.centre)
             assert distance + plan.size <= area.radius
     for a, b in combinations(plan.hosts, 2):
         assert np.linalg.norm(a.centre - b.centre) > a.radius + b.radius
@@ -32,11 +32,11 @@ def test_a_single_host_is_not_drawn():
 
 def test_an_unreachable_host_has_a_word_and_a_dashed_ring():
     node = NodeRow("db", NodeRole.NODE, False, 0, "", None, False, (), ())
-    look = host_look(ScreenState(nodes={"db": node}), "db")
-    assert look.words == "unreachable"
-    assert look.dashes
+    appearance = host_appearance(ScreenState(nodes={"db": node}), "db")
+    assert appearance.words == "unreachable"
+    assert appearance.dashes
 
 
 def test_the_agents_of_a_host_sit_together():
     plan = seats([(f"a{it}", "detection") for it in range(4)], ["x", "y", "x", "y"])
-    assert plan.place.tolist() == [0, 2, 1, 3]
+    assert plan.seat_index.tolist() == [0, 2, 1, 3]

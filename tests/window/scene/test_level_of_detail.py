@@ -27,18 +27,18 @@ def test_the_drawn_messages_represent_every_record_in_flight() -> None:
         for name in MANY
     }
     scene.show(19.0, replace(incident_states.calm(), agents=agents))
-    scene.hear(writer.records)
+    scene.ingest(writer.records)
     whole = MessageTable({name: i for i, name in enumerate(MANY)}, range(len(MANY)))
     whole.take(writer.records)
 
-    most = 0
+    peak = 0
     for step in range(80):
         frame = scene.frame(20.0 + step / 20, None, EYE)
-        together = frame.folded.get("messages drawn together", 0)
+        together = frame.aggregated.get("messages drawn together", 0)
         assert len(frame.messages.number) + together == frame.messages.records.sum()
-        most = max(most, together)
+        peak = max(peak, together)
 
-    assert most > 1_000
+    assert peak > 1_000
     assert scene.messages.rows.records.sum() == len(writer.records)
     # Each pair of agents has its own role here, so nothing more can be merged.
     assert whole.rows.records.sum() == len(writer.records)
@@ -50,8 +50,8 @@ def test_services_and_calls_beyond_the_room_are_counted() -> None:
 
     plan = lay_out_fleet(services, calls, CurveBuffer.POINTS)
 
-    assert len(plan.names) + plan.folded_services == len(services)
-    assert len(plan.links) + plan.folded_links == len(calls)
+    assert len(plan.names) + plan.omitted_services == len(services)
+    assert len(plan.links) + plan.omitted_links == len(calls)
     assert len(plan.links) == MAX_LINKS
 
 

@@ -15,7 +15,7 @@ FRAME_S = 1 / 60
 
 def table(writer: Writer, index: dict[str, int] | None = None) -> MessageTable:
     index = index or INDEX
-    messages = MessageTable(index, [place % 5 for place in range(len(index))])
+    messages = MessageTable(index, [position % 5 for position in range(len(index))])
     messages.take(writer.records)
     return messages
 
@@ -27,9 +27,9 @@ def busy() -> Writer:
         writer.round(100.0 + 0.4 * number, number + 1, FIVE[number % 5])
     writer.lie(103.0, 7, FIVE[2])
     for receiver in FIVE[1:]:
-        writer.say(FIVE[0], receiver, "commit", 103.2, 103.21, (0, 3), refused="of an old view")
-    writer.say(FIVE[3], FIVE[4], "prepare", 103.3, 105.6, (0, 8))
-    writer.say(FIVE[3], FIVE[4], "status", 103.5, 103.501)
+        writer.send(FIVE[0], receiver, "commit", 103.2, 103.21, (0, 3), refused="of an old view")
+    writer.send(FIVE[3], FIVE[4], "prepare", 103.3, 105.6, (0, 8))
+    writer.send(FIVE[3], FIVE[4], "status", 103.5, 103.501)
     return writer
 
 
@@ -39,7 +39,7 @@ def test_every_record_of_a_trace_is_drawn_once_frame_by_frame() -> None:
     seen: dict[int, list[int]] = {}
 
     for frame in range(int(12 / FRAME_S)):
-        for number in messages.under_way(99.0 + frame * FRAME_S).number.tolist():
+        for number in messages.in_flight(99.0 + frame * FRAME_S).number.tolist():
             seen.setdefault(number, []).append(frame)
 
     assert set(seen) == {sent.number for sent in writer.records}
@@ -56,18 +56,18 @@ def test_merged_records_are_counted_and_nothing_is_lost() -> None:
     messages = table(writer, {agent: i for i, agent in enumerate(agents)})
 
     assert len(writer.records) > 2 * MAX_INDIVIDUAL_RECORDS
-    assert messages.folded > 0
+    assert messages.aggregated > 0
     assert messages.rows.records.sum() == len(writer.records) == messages.taken
-    assert len(messages.rows.number) + messages.folded == len(writer.records)
+    assert len(messages.rows.number) + messages.aggregated == len(writer.records)
 
 
 def test_records_of_unknown_senders_are_counted() -> None:
     writer = Writer()
-    writer.say("nobody", FIVE[0], "prepare", 1.0, 1.002)
+    writer.send("nobody", FIVE[0], "prepare", 1.0, 1.002)
 
     messages = table(writer)
 
-    assert (messages.taken, messages.strangers, len(messages.rows.number)) == (1, 1, 0)
+    assert (messages.taken, messages.unknown_agent_records, len(messages.rows.number)) == (1, 1, 0)
 
 
 def test_batches_in_any_order_draw_the_same_once_the_round_has_begun() -> None:
@@ -104,20 +104,20 @@ def test_two_digests_of_one_sender_make_twins_of_all_its_messages() -> None:
 
 def test_a_refused_message_is_seen_to_fall_longer_than_a_taken_one_flashes() -> None:
     writer = Writer()
-    writer.say(FIVE[0], FIVE[1], "commit", 5.0, 5.004, (0, 1), refused="outside the window")
-    writer.say(FIVE[0], FIVE[2], "commit", 5.0, 5.004, (0, 1))
+    writer.send(FIVE[0], FIVE[1], "commit", 5.0, 5.004, (0, 1), refused="outside the window")
+    writer.send(FIVE[0], FIVE[2], "commit", 5.0, 5.004, (0, 1))
 
     messages = table(writer)
     late = float(messages.rows.arrive_s.max()) + 0.9 * FALLS_S
 
-    assert messages.under_way(late).fate.tolist() == [MessageFate.REFUSED]
+    assert messages.in_flight(late).fate.tolist() == [MessageFate.REFUSED]
     assert messages.reasons == {1: "outside the window"}
 
 
 def test_a_slow_message_flies_longer_than_a_quick_one() -> None:
     writer = Writer()
-    writer.say(FIVE[0], FIVE[1], "prepare", 5.0, 5.003)
-    writer.say(FIVE[0], FIVE[2], "prepare", 5.0, 6.5)
+    writer.send(FIVE[0], FIVE[1], "prepare", 5.0, 5.003)
+    writer.send(FIVE[0], FIVE[2], "prepare", 5.0, 6.5)
 
     rows = table(writer).rows
 
@@ -126,7 +126,7 @@ def test_a_slow_message_flies_longer_than_a_quick_one() -> None:
     assert np.allclose(rows.flight_ms, [3.0, 1500.0], atol=0.01)
 
 
-def test_the_table_is_bounded_and_says_what_left(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_table_is_bounded_and_reports_what_left(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("controlroom.window.scene.messages.CAPACITY", 4096)
     writer = Writer()
     for number in range(200):
@@ -136,4 +136,4 @@ def test_the_table_is_bounded_and_says_what_left(monkeypatch: pytest.MonkeyPatch
 
     assert len(messages.rows.number) <= 4096
     assert messages.forgotten + len(messages.rows.number) == len(writer.records)
-    assert messages.under_way(299.3).number.size > 0
+    assert messages.in_flight(299.3).number.size > 0

@@ -15,8 +15,8 @@ def lossy() -> Writer:
     writer.round(10.0, 1, FIVE[0])
     writer.round(11.0, 2, FIVE[0])
     for receiver in FIVE[1:4]:
-        writer.say(FIVE[0], receiver, "commit", 12.0, 12.004, (0, 3))
-    writer.say(FIVE[1], FIVE[0], "status", 14.0, 14.001)
+        writer.send(FIVE[0], receiver, "commit", 12.0, 12.004, (0, 3))
+    writer.send(FIVE[1], FIVE[0], "status", 14.0, 14.001)
     return writer
 
 
@@ -32,7 +32,11 @@ def test_a_message_that_one_did_not_receive_is_missing_there_and_nowhere_else() 
     messages = table(lossy())
 
     (lack,) = messages.lacks.values()
-    assert (lack.saying.sender, lack.receiver, lack.saying.kind) == (FIVE[0], FIVE[4], "commit")
+    assert (lack.broadcast.sender, lack.receiver, lack.broadcast.kind) == (
+        FIVE[0],
+        FIVE[4],
+        "commit",
+    )
 
 
 def test_it_is_drawn_once_known_and_falls_before_its_receiver() -> None:
@@ -40,10 +44,10 @@ def test_it_is_drawn_once_known_and_falls_before_its_receiver() -> None:
     (number,) = messages.lacks
 
     assert number < 0
-    assert number not in messages.under_way(12.0 + NOTICED_S - 0.05).number
-    rows = messages.under_way(12.0 + NOTICED_S + LOST_S + 0.5 * FALLS_S)
+    assert number not in messages.in_flight(12.0 + NOTICED_S - 0.05).number
+    rows = messages.in_flight(12.0 + NOTICED_S + LOST_S + 0.5 * FALLS_S)
     assert rows.fate[rows.number == number].tolist() == [MessageFate.MISSING]
-    assert number not in messages.under_way(12.0 + NOTICED_S + LOST_S + FALLS_S + 0.1).number
+    assert number not in messages.in_flight(12.0 + NOTICED_S + LOST_S + FALLS_S + 0.1).number
 
 
 def test_it_counts_as_no_record() -> None:
@@ -63,10 +67,10 @@ def test_batches_come_to_the_same_answer_as_all_at_once() -> None:
 def test_one_that_comes_after_all_is_withdrawn() -> None:
     writer = lossy()
     messages = table(writer)
-    writer.say(FIVE[0], FIVE[4], "commit", 12.0, 14.5, (0, 3))
+    writer.send(FIVE[0], FIVE[4], "commit", 12.0, 14.5, (0, 3))
     messages.take(writer.records[-1:])
 
-    seen = messages.under_way(12.0 + NOTICED_S + 0.5)
+    seen = messages.in_flight(12.0 + NOTICED_S + 0.5)
 
     assert not (seen.fate == MessageFate.MISSING).any()
     assert (messages.rows.flight_ms > 2_000).sum() == 1
@@ -75,21 +79,21 @@ def test_one_that_comes_after_all_is_withdrawn() -> None:
 def test_nothing_is_missing_for_an_unseen_agent_or_before_the_trace_began() -> None:
     writer = Writer()
     for receiver in FIVE[1:3]:
-        writer.say(FIVE[0], receiver, "prepare", 5.0, 5.002, (0, 1))
+        writer.send(FIVE[0], receiver, "prepare", 5.0, 5.002, (0, 1))
     for receiver in FIVE[1:3]:
-        writer.say(FIVE[0], receiver, "prepare", 6.0, 6.002, (0, 2))
-    writer.say(FIVE[1], FIVE[0], "status", 9.0, 9.001)
+        writer.send(FIVE[0], receiver, "prepare", 6.0, 6.002, (0, 2))
+    writer.send(FIVE[1], FIVE[0], "status", 9.0, 9.001)
 
     assert table(writer).lacks == {}
 
 
-def test_waiting_is_bounded_and_says_what_it_gave_up() -> None:
+def test_waiting_is_bounded_and_reports_what_it_gave_up() -> None:
     missing = MissingDeliveryDetector(INDEX)
     writer = Writer()
     for number in range(5_000):
-        writer.say(FIVE[0], FIVE[1], "prepare", 5.0 + 1e-5 * number, 5.1, (0, number))
+        writer.send(FIVE[0], FIVE[1], "prepare", 5.0 + 1e-5 * number, 5.1, (0, number))
     for sent in writer.records:
-        missing.heard(sent)
+        missing.record_delivery(sent)
 
     assert missing.given_up > 0
     assert missing.overdue() == []

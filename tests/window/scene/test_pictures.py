@@ -49,7 +49,7 @@ class Stand:
 
 
 @pytest.fixture(scope="module")
-def liar() -> Iterator[Stand]:
+def byzantine_drill() -> Iterator[Stand]:
     stand = Stand("equivocating-primary")
     yield stand
     stand.studio.close()
@@ -62,17 +62,17 @@ def plain() -> Iterator[Stand]:
     stand.studio.close()
 
 
-def near(picture: ImageArray, colour: tuple[int, int, int], within: int = 60) -> int:
+def near(picture: ImageArray, colour: tuple[int, int, int], tolerance: int = 60) -> int:
     """Count the pixels that are close to ``colour``."""
     apart = np.abs(picture.astype(int) - np.array(colour)).sum(axis=-1)
-    return int((apart < within).sum())
+    return int((apart < tolerance).sum())
 
 
 def around(
-    picture: ImageArray, eye: SceneCamera, place: np.ndarray, pixels: int = 26
+    picture: ImageArray, eye: SceneCamera, position: np.ndarray, pixels: int = 26
 ) -> ImageArray:
     """Return the part of the image around a point of the scene."""
-    (x, y), _ = (it[0] for it in eye.project(place[None]))
+    (x, y), _ = (it[0] for it in eye.project(position[None]))
     top, left = max(0, int(y) - pixels), max(0, int(x) - pixels)
     return picture[top : int(y) + pixels, left : int(x) + pixels]
 
@@ -103,10 +103,10 @@ def test_a_moment_looks_like_its_baseline(plain: Stand, name: str) -> None:
 
 
 @pytest.mark.parametrize("name", ["equivocation"])
-def test_an_equivocation_looks_like_its_baseline(liar: Stand, name: str) -> None:
-    picture, _ = liar.at(moments(liar)[name])
+def test_an_equivocation_looks_like_its_baseline(byzantine_drill: Stand, name: str) -> None:
+    picture, _ = byzantine_drill.at(moments(byzantine_drill)[name])
 
-    compare(picture, name, liar.studio.renderer_name)
+    compare(picture, name, byzantine_drill.studio.renderer_name)
 
 
 def compare(picture: ImageArray, name: str, renderer: str) -> None:
@@ -124,18 +124,18 @@ def compare(picture: ImageArray, name: str, renderer: str) -> None:
 # --- checks for any renderer ----------------------------------------------------------------------
 
 
-def test_conflicting_messages_have_two_colours_only_while_in_flight(liar: Stand) -> None:
-    t_s = moments(liar)["equivocation"]
+def test_conflicting_messages_have_two_colours_only_while_in_flight(byzantine_drill: Stand) -> None:
+    t_s = moments(byzantine_drill)["equivocation"]
 
-    before, _ = liar.at(t_s - 3.0)
-    during, _ = liar.at(t_s)
+    before, _ = byzantine_drill.at(t_s - 3.0)
+    during, _ = byzantine_drill.at(t_s)
 
     assert near(during, CONFLICT_COLOUR, 120) > near(before, CONFLICT_COLOUR, 120) + 20
     assert near(during, BAD, 120) > near(before, BAD, 120) + 20
 
 
-def test_the_quarantined_agent_is_red_at_its_model_position(liar: Stand) -> None:
-    picture, frame = liar.at(20.0)
+def test_the_quarantined_agent_is_red_at_its_model_position(byzantine_drill: Stand) -> None:
+    picture, frame = byzantine_drill.at(20.0)
     row = frame.seats.row_of["detection-1"]
 
     assert near(around(picture, EYE, frame.agents[row]), BAD, 150) > 60
@@ -144,11 +144,11 @@ def test_the_quarantined_agent_is_red_at_its_model_position(liar: Stand) -> None
 def test_the_failing_service_is_red_and_the_recovered_one_is_not(plain: Stand) -> None:
     found = moments(plain)
     broken, frame = plain.at(found["incident"])
-    place = frame.ground.places[frame.ground.row_of["payments"]]
-    mended, _ = plain.at(found["recovery"])
+    position = frame.fleet_layout.positions[frame.fleet_layout.row_of["payments"]]
+    fixed, _ = plain.at(found["recovery"])
 
-    assert near(around(broken, EYE, place), BAD, 150) > 40
-    assert near(around(mended, EYE, place), BAD, 150) < 10
+    assert near(around(broken, EYE, position), BAD, 150) > 40
+    assert near(around(fixed, EYE, position), BAD, 150) < 10
 
 
 def test_the_certificate_is_gold_on_its_way_to_the_actuator(plain: Stand) -> None:
@@ -179,7 +179,7 @@ def _drawn(state: ScreenState, focus: frozenset[str] = frozenset()) -> ImageArra
     scene.focus = focus
     writer = Writer()
     writer.round(1.0, 1, FIVE[0])
-    scene.hear(writer.records)
+    scene.ingest(writer.records)
     from controlroom.window.timeline import TimedState
 
     scene.frame(1.6, TimedState(0.0, state), EYE)
@@ -198,14 +198,14 @@ def test_objects_out_of_focus_are_dimmed() -> None:
 
 
 def test_health_is_shown_by_more_than_colour() -> None:
-    ill = calm()
+    unhealthy = calm()
     services = {
         name: replace(row, health=Health.BROKEN) if name == "cart" else row
-        for name, row in ill.services.items()
+        for name, row in unhealthy.services.items()
     }
 
-    well, broken = _drawn(calm()), _drawn(replace(ill, services=services))
+    healthy, broken = _drawn(calm()), _drawn(replace(unhealthy, services=services))
 
     # The cross and the dashes are distinguishable in greyscale too.
-    apart = np.abs(well.mean(axis=-1) - broken.mean(axis=-1))
+    apart = np.abs(healthy.mean(axis=-1) - broken.mean(axis=-1))
     assert int((apart > 20).sum()) > 40

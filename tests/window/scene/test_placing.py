@@ -22,7 +22,7 @@ def label(name: str, at: tuple[float, float, float], priority: int, *sides: Labe
     return Label(name, at, name, "", INK, priority, sides, DIM, 1.0)
 
 
-def place_of(found: list[PlacedLabel], name: str) -> PlacedLabel:
+def placed_label(found: list[PlacedLabel], name: str) -> PlacedLabel:
     return next(it for it in found if it.label.id == name)
 
 
@@ -32,8 +32,8 @@ def test_a_label_takes_its_second_side_where_the_first_lies_over_a_thing() -> No
         label("neighbour", RIGHT_OF_IT, URGENT + 2, LabelSide.ABOVE),
     ]
 
-    alone = place_of(place_labels(wanted[:1], EYE, measure), "chosen")
-    beside = place_of(place_labels(wanted, EYE, measure), "chosen")
+    alone = placed_label(place_labels(wanted[:1], EYE, measure), "chosen")
+    beside = placed_label(place_labels(wanted, EYE, measure), "chosen")
 
     assert alone.x > EYE.width / 2
     assert beside.x < EYE.width / 2
@@ -62,10 +62,10 @@ def test_what_a_panel_covers_is_not_named() -> None:
 def test_a_label_moves_sideways_rather_than_cover_a_healthy_neighbour() -> None:
     chosen = label("chosen", (0.0, 0.0, 0.0), URGENT, LabelSide.BELOW, LabelSide.RIGHT)
     neighbour = label("neighbour", RIGHT_OF_IT, URGENT + 1, LabelSide.ABOVE)
-    below = place_of(place_labels([chosen], EYE, measure), "chosen")
+    below = placed_label(place_labels([chosen], EYE, measure), "chosen")
     corner = (0.0, below.y, below.x - 55.0, below.y + 30.0)
 
-    moved = place_of(place_labels([chosen, neighbour], EYE, measure, [corner]), "chosen")
+    moved = placed_label(place_labels([chosen, neighbour], EYE, measure, [corner]), "chosen")
 
     assert moved.y == below.y
     assert below.x < moved.x < below.x + 60.0

@@ -49,7 +49,7 @@ def test_a_vote_for_another_digest_counts_against() -> None:
     for sender in FIVE[1:3]:
         for receiver in FIVE:
             if receiver != sender:
-                writer.say(sender, receiver, "prepare", 10.004, 10.006)
+                writer.send(sender, receiver, "prepare", 10.004, 10.006)
     messages = messages_of(writer)
 
     now = tally(messages, 5, 12.0)
@@ -75,6 +75,6 @@ def test_of_overlapping_rounds_the_oldest_is_shown_and_the_others_are_counted() 
 @pytest.mark.parametrize("kind", ["status", "relay"])
 def test_messages_that_are_not_votes_form_no_round(kind: str) -> None:
     writer = Writer()
-    writer.say(FIVE[0], FIVE[1], kind, 1.0, 1.001)
+    writer.send(FIVE[0], FIVE[1], kind, 1.0, 1.001)
 
     assert tally(messages_of(writer), 5, 1.2) is None

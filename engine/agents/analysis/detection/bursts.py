@@ -50,8 +50,8 @@ class BurstLengths:
         All are added at once, so their order within a time bin has no effect.
         """
         for length in self._over:
-            for place in range(length):
-                self._reached[place] += 1.0
+            for index in range(length):
+                self._reached[index] += 1.0
         self._over.clear()
         if self._reached[0] > HALVE_COUNTS_AFTER:
             self._reached = [reached / 2.0 for reached in self._reached]

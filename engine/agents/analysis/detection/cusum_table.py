@@ -68,7 +68,7 @@ class CusumTable:
 
         An observation that arrives late is counted in the current time bin.
         """
-        self._turn_to(at_s)
+        self._advance_to(at_s)
         trials = self._rows.get(row)
         if trials is None:
             if len(self._rows) >= MAX_SIGNALS:
@@ -82,7 +82,7 @@ class CusumTable:
 
     def broken(self, now_s: float) -> list[FailingSeries]:
         """Return the series that are currently failing, highest score first."""
-        self._turn_to(now_s)
+        self._advance_to(now_s)
         if self._first_s is None or now_s - self._first_s < WARM_UP_S:
             return []
         found = [
@@ -91,12 +91,12 @@ class CusumTable:
         ]
         return sorted(found, key=lambda broken: (-broken.nats, broken.row))
 
-    def _turn_to(self, at_s: float) -> None:
+    def _advance_to(self, at_s: float) -> None:
         """If ``at_s`` is past the current time bin, update the scores and start a new bin."""
-        place = int(at_s // BIN_S)
+        bin_index = int(at_s // BIN_S)
         if self._bin is None or self._first_s is None:
-            self._bin, self._first_s = place, at_s
-        if place <= self._bin:
+            self._bin, self._first_s = bin_index, at_s
+        if bin_index <= self._bin:
             return
         for row, trials in self._touched.items():
             nats = trials.close()
@@ -111,4 +111,4 @@ class CusumTable:
         for bursts in self._bursts.values():
             bursts.learn()
         self._touched.clear()
-        self._bin = place
+        self._bin = bin_index

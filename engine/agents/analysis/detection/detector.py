@@ -110,7 +110,9 @@ class AnomalyDetector:
 
     def read_along(self, history: History) -> None:
         """Subscribe to the samples, log templates and joined spans that ``history`` receives."""
-        history.tell(HistorySubscriber(self._take_sample, self._surges.count, self._requests))
+        history.set_subscriber(
+            HistorySubscriber(self._take_sample, self._surges.count, self._requests)
+        )
 
     def take(self, record: MetricPoint | LogRecord | TraceSpan, times: int = 1) -> None:
         """Feed one telemetry record to the detector directly, instead of through a ``History`` subscription.
@@ -148,12 +150,12 @@ class AnomalyDetector:
         self._taken_s[signal] = point.t
         return True
 
-    def metrics_judged(self, most: int | None = None) -> Iterator[GroupOutliers]:
+    def metrics_judged(self, max_groups: int | None = None) -> Iterator[GroupOutliers]:
         """Score the pending metric samples and yield the outliers, up to the given number of results.
 
         There is one result for each group of services and each sampling interval.
         """
-        return self._metrics.judged(most)
+        return self._metrics.judged(max_groups)
 
     def metrics_off(self) -> Iterator[DetectedAnomaly]:
         """Score the pending metric samples and yield an anomaly for each score above the threshold."""

@@ -27,9 +27,9 @@ MAX_ACTIVE_ANOMALIES = 64
 class _LatchedLevel(NamedTuple):
     """A latched anomaly and the metric value that later samples are compared with."""
 
-    sign: DetectedAnomaly
+    anomaly: DetectedAnomaly
     since_s: float
-    heard_s: float
+    last_seen_s: float
     believed: float | None = None
     """Severity of the first sample after confirmation, or None until that sample arrives."""
 
@@ -63,23 +63,23 @@ class LatchedAnomalies:
         if bad < RELEASE_SHARE * believed:
             del self._levels[signal]
         else:
-            self._levels[signal] = level._replace(heard_s=point.t, believed=believed)
+            self._levels[signal] = level._replace(last_seen_s=point.t, believed=believed)
 
     def forget(self, keep: Container[str] = ()) -> None:
         """Release all latched anomalies, except those of the services in ``keep``."""
         self._levels = {signal: it for signal, it in self._levels.items() if signal[0] in keep}
 
-    def hold(self, sign: DetectedAnomaly, now_s: float) -> None:
+    def hold(self, anomaly: DetectedAnomaly, now_s: float) -> None:
         """Keep a newly confirmed metric anomaly active ("latched") until the metric improves."""
-        signal = (sign.service, sign.signal)
+        signal = (anomaly.service, anomaly.signal)
         if signal not in self._levels and len(self._levels) < MAX_ACTIVE_ANOMALIES:
-            self._levels[signal] = _LatchedLevel(sign, now_s, now_s)
+            self._levels[signal] = _LatchedLevel(anomaly, now_s, now_s)
 
-    def standing(self, now_s: float) -> list[DetectedAnomaly]:
+    def active_anomalies(self, now_s: float) -> list[DetectedAnomaly]:
         """Drop expired anomalies and return those that are still latched."""
         self._levels = {
             signal: level
             for signal, level in self._levels.items()
-            if now_s - level.since_s <= MAX_LATCHED_S and now_s - level.heard_s <= STALE_AFTER_S
+            if now_s - level.since_s <= MAX_LATCHED_S and now_s - level.last_seen_s <= STALE_AFTER_S
         }
-        return [level.sign for level in self._levels.values()]
+        return [level.anomaly for level in self._levels.values()]

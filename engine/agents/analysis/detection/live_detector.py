@@ -51,20 +51,20 @@ _KINDS = {FAILED: SignalKind.ERRORS, MISSING: SignalKind.TRAFFIC, ERROR_LOG_SPIK
 class _CappedScore:
     """The score of one anomaly, with an upper limit so that it falls quickly on recovery."""
 
-    __slots__ = ("confirmed_s", "heard", "nats", "sign")
+    __slots__ = ("anomaly", "confirmed_s", "nats", "raw_nats")
 
-    def __init__(self, sign: DetectedAnomaly) -> None:
-        self.sign = sign
-        self.heard = self.nats = 0.0
+    def __init__(self, anomaly: DetectedAnomaly) -> None:
+        self.anomaly = anomaly
+        self.raw_nats = self.nats = 0.0
         self.confirmed_s = 0.0
 
-    def hear(self, sign: DetectedAnomaly, most: float) -> None:
+    def update(self, anomaly: DetectedAnomaly, max_nats: float) -> None:
         """Update this capped score by how much the anomaly's raw score has changed since the previous call.
 
         The capped score stays between 0 and the given maximum.
         """
-        self.nats = min(most, max(0.0, self.nats + sign.nats - self.heard))
-        self.heard, self.sign = sign.nats, sign
+        self.nats = min(max_nats, max(0.0, self.nats + anomaly.nats - self.raw_nats))
+        self.raw_nats, self.anomaly = anomaly.nats, anomaly
 
 
 class LiveDetector:
@@ -77,8 +77,8 @@ class LiveDetector:
         self._requests: dict[_Key, _CappedScore] = {}
         self._metrics: dict[int, dict[_Key, _CappedScore]] = {}
         """Scores from the latest row of samples, by service group."""
-        self._looked_s = float("-inf")
-        self._standing: list[ActiveAnomaly] = []
+        self._checked_s = float("-inf")
+        self._active_anomalies: list[ActiveAnomaly] = []
 
     @property
     def dropped(self) -> int:
@@ -103,77 +103,81 @@ class LiveDetector:
         for group, scores in self._metrics.items():
             self._metrics[group] = {key: it for key, it in scores.items() if key[0] in names}
         self._held.forget(keep=names)
-        self._looked_s = float("-inf")
+        self._checked_s = float("-inf")
 
-    def standing(self, now_s: float) -> Sequence[ActiveAnomaly]:
+    def active_anomalies(self, now_s: float) -> Sequence[ActiveAnomaly]:
         """Return the active anomalies, most likely first. The result is cached for one second."""
-        if 0.0 <= now_s - self._looked_s < EVALUATE_EVERY_S:
-            return self._standing
-        self._looked_s = now_s
+        if 0.0 <= now_s - self._checked_s < EVALUATE_EVERY_S:
+            return self._active_anomalies
+        self._checked_s = now_s
         # Score only a few row parts per call to avoid blocking. Rows arrive many calls apart.
         for judged in self._detector.metrics_judged(ROW_PARTS_PER_EVALUATION):
-            self._hear_metrics(judged, now_s)
-        self._hear_requests(now_s)
+            self._ingest_metrics(judged, now_s)
+        self._update_request_scores(now_s)
         found = [
             ActiveAnomaly(
-                strength.sign.service,
-                _KINDS.get(strength.sign.signal, SignalKind.LATENCY),
+                strength.anomaly.service,
+                _KINDS.get(strength.anomaly.signal, SignalKind.LATENCY),
                 "",
                 _likelihood(strength.nats, CONFIRM_REQUESTS_NATS),
-                strength.sign.since_s,
+                strength.anomaly.since_s,
             )
             for strength in self._requests.values()
             if now_s - strength.confirmed_s <= STALE_AFTER_S
         ]
         found += self._of_metrics(now_s)
-        found.sort(key=lambda sign: (-sign.likelihood, sign.service, sign.kind))
-        self._standing = found[:MAX_ACTIVE_ANOMALIES]
-        return self._standing
+        found.sort(key=lambda anomaly: (-anomaly.likelihood, anomaly.service, anomaly.kind))
+        self._active_anomalies = found[:MAX_ACTIVE_ANOMALIES]
+        return self._active_anomalies
 
-    def _hear_metrics(self, judged: GroupOutliers, now_s: float) -> None:
+    def _ingest_metrics(self, judged: GroupOutliers, now_s: float) -> None:
         """Replace the anomaly scores of a group of services with those of its latest metric samples."""
         before = self._metrics.get(judged.group, {})
-        heard: dict[_Key, _CappedScore] = {}
-        for standout in judged.standouts:
-            sign = self._detector.sign_of(standout, judged.at_s)
+        scores: dict[_Key, _CappedScore] = {}
+        for outlier in judged.standouts:
+            anomaly = self._detector.sign_of(outlier, judged.at_s)
             # The score belongs to the service, whichever metric deviates most.
-            key = (sign.service, "", "")
-            heard[key] = strength = before.get(key) or _CappedScore(sign)
-            strength.hear(sign, CONFIRM_METRICS_NATS + HEADROOM_NATS)
+            key = (anomaly.service, "", "")
+            scores[key] = strength = before.get(key) or _CappedScore(anomaly)
+            strength.update(anomaly, CONFIRM_METRICS_NATS + HEADROOM_NATS)
             strength.confirmed_s = now_s
             if strength.nats >= CONFIRM_METRICS_NATS:
-                self._held.hold(sign, now_s)
-        self._metrics[judged.group] = heard
+                self._held.hold(anomaly, now_s)
+        self._metrics[judged.group] = scores
 
-    def _hear_requests(self, now_s: float) -> None:
+    def _update_request_scores(self, now_s: float) -> None:
         """Update the scores of request and log anomalies, which change with each new time bin."""
-        heard: dict[_Key, _CappedScore] = {}
-        for sign in self._detector.going_wrong(now_s):
-            key = (sign.service, sign.signal, sign.detail)
-            if key in heard:
+        scores: dict[_Key, _CappedScore] = {}
+        for anomaly in self._detector.going_wrong(now_s):
+            key = (anomaly.service, anomaly.signal, anomaly.detail)
+            if key in scores:
                 continue  # Sorted by score, so a duplicate is weaker.
-            heard[key] = strength = self._requests.get(key) or _CappedScore(sign)
-            if sign.nats != strength.heard:
+            scores[key] = strength = self._requests.get(key) or _CappedScore(anomaly)
+            if anomaly.nats != strength.raw_nats:
                 strength.confirmed_s = now_s
-            strength.hear(sign, CONFIRM_REQUESTS_NATS + HEADROOM_NATS)
-        self._requests = heard
+            strength.update(anomaly, CONFIRM_REQUESTS_NATS + HEADROOM_NATS)
+        self._requests = scores
 
     def _of_metrics(self, now_s: float) -> list[ActiveAnomaly]:
-        nats = [(sign, CONFIRM_METRICS_NATS + HEADROOM_NATS) for sign in self._held.standing(now_s)]
-        held = {sign.service for sign, _ in nats}
+        nats = [
+            (anomaly, CONFIRM_METRICS_NATS + HEADROOM_NATS)
+            for anomaly in self._held.active_anomalies(now_s)
+        ]
+        held = {anomaly.service for anomaly, _ in nats}
         nats += [
-            (strength.sign, strength.nats)
+            (strength.anomaly, strength.nats)
             for strengths in self._metrics.values()
             for strength in strengths.values()
-            if now_s - strength.confirmed_s <= STALE_AFTER_S and strength.sign.service not in held
+            if now_s - strength.confirmed_s <= STALE_AFTER_S
+            and strength.anomaly.service not in held
         ]
-        return [self._of_metric(sign, each) for sign, each in nats]
+        return [self._of_metric(anomaly, each) for anomaly, each in nats]
 
-    def _of_metric(self, sign: DetectedAnomaly, nats: float) -> ActiveAnomaly:
-        is_slow = self._harm.measure(sign.signal) is MetricCategory.LATENCY
+    def _of_metric(self, anomaly: DetectedAnomaly, nats: float) -> ActiveAnomaly:
+        is_slow = self._harm.measure(anomaly.signal) is MetricCategory.LATENCY
         kind = SignalKind.LATENCY if is_slow else SignalKind.ERRORS
         likelihood = _likelihood(nats, CONFIRM_METRICS_NATS)
-        return ActiveAnomaly(sign.service, kind, sign.signal, likelihood, sign.since_s)
+        return ActiveAnomaly(anomaly.service, kind, anomaly.signal, likelihood, anomaly.since_s)
 
 
 def _likelihood(nats: float, sure: float) -> float:

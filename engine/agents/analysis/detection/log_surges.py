@@ -33,10 +33,10 @@ SPREADS = 3.0
 class _LogCounts:
     """Log line counts and baseline of one service."""
 
-    __slots__ = ("bins", "lines", "loud", "new", "usual")
+    __slots__ = ("bins", "high_severity", "lines", "new", "usual")
 
     def __init__(self) -> None:
-        self.lines = self.loud = self.new = 0
+        self.lines = self.high_severity = self.new = 0
         """Counts of all, high-severity and new lines in the current bin."""
         self.bins = 0
         """Number of bins so far that contained any line."""
@@ -67,12 +67,12 @@ class LogSurges:
 
     def count(self, at_s: float, key: LogKey, times: int) -> None:
         """Add log lines that share one template to their service's counts for the current time bin."""
-        place = int(at_s // BIN_S)
+        bin_index = int(at_s // BIN_S)
         if self._bin is None or self._first_s is None:
-            self._bin, self._first_s = place, at_s
-        if place > self._bin:
-            self._turn(at_s)
-            self._bin = place
+            self._bin, self._first_s = bin_index, at_s
+        if bin_index > self._bin:
+            self._close_bin(at_s)
+            self._bin = bin_index
         log = self._logs.get(key.service)
         if log is None:
             if len(self._logs) >= MAX_KINDS:
@@ -81,7 +81,7 @@ class LogSurges:
             log = self._logs[key.service] = _LogCounts()
         log.lines += times
         if key.loudness == HIGH_SEVERITY:
-            log.loud += times
+            log.high_severity += times
             log.new += times * self._is_new(at_s, key)
 
     def _is_new(self, at_s: float, kind: LogKey) -> bool:
@@ -95,7 +95,7 @@ class LogSurges:
         # During warm-up every template is new, so none of them counts as new.
         return at_s - first_s < NEW_FOR_S and first_s - self._first_s >= WARM_UP_S
 
-    def _turn(self, now_s: float) -> None:
+    def _close_bin(self, now_s: float) -> None:
         """Check each service's log counts for an error spike at the end of a time bin.
 
         The results are recorded in the next time bin.
@@ -105,14 +105,16 @@ class LogSurges:
                 self._judge(service, log, now_s)
 
     def _judge(self, service: str, log: _LogCounts, now_s: float) -> None:
-        most = log.usual + SPREADS * sqrt(OVERDISPERSION * log.usual)
+        upper_bound = log.usual + SPREADS * sqrt(OVERDISPERSION * log.usual)
         log.bins += 1
         if log.bins <= LEARNING_BINS:
-            log.usual += (log.loud - log.usual) / log.bins
+            log.usual += (log.high_severity - log.usual) / log.bins
         else:
             self._rows.add(
-                now_s, CusumKey(service, ERROR_LOG_SPIKE), wrong=log.new > 0 or log.loud > most
+                now_s,
+                CusumKey(service, ERROR_LOG_SPIKE),
+                wrong=log.new > 0 or log.high_severity > upper_bound,
             )
             # Clip spikes so that they do not inflate the baseline.
-            log.usual += SMOOTHING_FACTOR * (min(log.loud, most + 1.0) - log.usual)
-        log.lines = log.loud = log.new = 0
+            log.usual += SMOOTHING_FACTOR * (min(log.high_severity, upper_bound + 1.0) - log.usual)
+        log.lines = log.high_severity = log.new = 0

@@ -63,7 +63,7 @@ class MetricGroups:
         """Queue one metric sample for outlier scoring."""
         self._gathering.add(at_s, signal, value)
 
-    def judged(self, most: int | None = None) -> Iterator[GroupOutliers]:
+    def judged(self, max_groups: int | None = None) -> Iterator[GroupOutliers]:
         """Score the pending metric samples and yield the outliers, up to the given number of results.
 
         There is one result for each group of services and each sampling interval.
@@ -72,7 +72,9 @@ class MetricGroups:
             self._waiting.extend((at_s, group, part) for group, part in self._parts(row))
         while len(self._waiting) > MAX_QUEUED_PARTS:
             self.dropped += len(self._waiting.popleft()[2])
-        for _ in range(len(self._waiting) if most is None else min(most, len(self._waiting))):
+        for _ in range(
+            len(self._waiting) if max_groups is None else min(max_groups, len(self._waiting))
+        ):
             at_s, group, part = self._waiting.popleft()
             yield GroupOutliers(at_s, group, self._groups[group].crowd.step(part))
 
@@ -83,15 +85,15 @@ class MetricGroups:
             if signal[0] in self._services:
                 by_service.setdefault(signal[0], {})[signal] = value
         parts: dict[int, Row] = {}
-        for service, told in by_service.items():
-            place = self._group_of.get(service)
-            if place is None:
-                place = self._group_of[service] = self._with_room()
-            known = self._groups[place].signals
-            for signal, value in told.items():
+        for service, samples in by_service.items():
+            group_index = self._group_of.get(service)
+            if group_index is None:
+                group_index = self._group_of[service] = self._with_room()
+            known = self._groups[group_index].signals
+            for signal, value in samples.items():
                 if signal in known or len(known) < MAX_GROUP_SIGNALS:
                     known.add(signal)
-                    parts.setdefault(place, {})[signal] = value
+                    parts.setdefault(group_index, {})[signal] = value
                 else:
                     self.dropped += 1
         yield from parts.items()

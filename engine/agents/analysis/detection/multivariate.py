@@ -97,7 +97,7 @@ class MultivariateDetector:
         nats = dict(zip(self._services, self._nats.tolist(), strict=True))
         lasted = dict(zip(self._services, self._lasted.tolist(), strict=True))
         self._services = tuple(services)
-        self._places = {name: place for place, name in enumerate(self._services)}
+        self._service_indexes = {name: index for index, name in enumerate(self._services)}
         self._nats = np.array([nats.get(it, 0.0) for it in services], dtype=np.float64)
         self._lasted = np.array([lasted.get(it, 0) for it in services], dtype=np.int64)
         callees: dict[str, set[str]] = {}
@@ -106,13 +106,15 @@ class MultivariateDetector:
         self._views = MetricAttributor(
             services, {name: frozenset(below) for name, below in callees.items()}
         )
-        kept = {it: column for it, column in self._signals.items() if it[0] in self._places}
+        kept = {
+            it: column for it, column in self._signals.items() if it[0] in self._service_indexes
+        }
         past = self._values[:, list(kept.values())]
         self._signals, self._values = {}, self._values[:, :0]
         self._names: list[str] = []
         self._seen: list[MetricAttribution] = []
         self._families: dict[str, int] = {}
-        self._told = np.zeros(0, dtype=bool)
+        self._present_mask = np.zeros(0, dtype=bool)
         """Mask of the signals that were present in the latest row."""
         self._meet(list(kept))
         self._values[:] = past
@@ -122,14 +124,14 @@ class MultivariateDetector:
 
         Nothing is returned during the warm-up period.
         """
-        new = [it for it in row if it not in self._signals and it[0] in self._places]
+        new = [it for it in row if it not in self._signals and it[0] in self._service_indexes]
         if new:
             self._meet(new)
-        came = [place for place in map(self._signals.get, row) if place is not None]
-        self._told[:] = False
-        self._told[came] = True
+        came = [index for index in map(self._signals.get, row) if index is not None]
+        self._present_mask[:] = False
+        self._present_mask[came] = True
         # Each signal has its own history, so rare or late signals get a baseline of the same size.
-        moved = slice(None) if self._told.all() else came
+        moved = slice(None) if self._present_mask.all() else came
         self._values[:-1, moved] = self._values[1:, moved]
         self._values[-1, came] = [
             value if is_sample(value) else np.nan
@@ -139,8 +141,10 @@ class MultivariateDetector:
         self.steps += 1
         if self.steps <= LEARNING_STEPS or not self._signals:
             return []
-        together, loudest = self._of_services(self._says())
-        gain = np.clip(together - self._looks, -MAX_DECREASE_PER_STEP, MAX_NATS_PER_BIN)
+        together, loudest = self._of_services(self._latest_scores())
+        gain = np.clip(
+            together - self._multiple_test_penalty, -MAX_DECREASE_PER_STEP, MAX_NATS_PER_BIN
+        )
         # The score of a service without samples in this row stays unchanged.
         gain = np.where(loudest < 0, 0.0, gain)
         self._nats = np.clip(self._nats + gain, 0.0, MAX_NATS)
@@ -160,7 +164,7 @@ class MultivariateDetector:
             self._families.setdefault(view.family.name, len(self._families))
         columns = np.full((BASELINE_STEPS + BASELINE_DELAY_STEPS, len(new)), np.nan)
         self._values = np.hstack((self._values, columns))
-        self._told = np.append(self._told, np.zeros(len(new), dtype=bool))
+        self._present_mask = np.append(self._present_mask, np.zeros(len(new), dtype=bool))
         self._sort()
 
     def _sort(self) -> None:
@@ -179,7 +183,7 @@ class MultivariateDetector:
             [
                 -1
                 if view.family.outward and view.subject in inward
-                else self._places.get(view.subject, -1)
+                else self._service_indexes.get(view.subject, -1)
                 for view in self._seen
             ],
             dtype=np.int64,
@@ -190,10 +194,12 @@ class MultivariateDetector:
             [kinds.setdefault(pair, len(kinds)) for pair in pairs], dtype=np.int64
         )
         self._service_of_kind = np.array([subject for subject, _ in kinds], dtype=np.int64)
-        counted = np.bincount(self._subject_of[self._subject_of >= 0], minlength=len(self._places))
-        self._looks = DEPENDENCE_EXPONENT * np.log(np.maximum(counted, 1))
+        counted = np.bincount(
+            self._subject_of[self._subject_of >= 0], minlength=len(self._service_indexes)
+        )
+        self._multiple_test_penalty = DEPENDENCE_EXPONENT * np.log(np.maximum(counted, 1))
 
-    def _says(self) -> Floats:
+    def _latest_scores(self) -> Floats:
         """Return the anomaly score of each metric series' latest sample, or NaN for a series without one.
 
         The score is a log-likelihood ratio.
@@ -209,7 +215,9 @@ class MultivariateDetector:
         with np.errstate(over="ignore", invalid="ignore"):
             usual = np.arcsinh(middle / linear)
             off = np.sort(np.abs(np.arcsinh(past / linear) - usual), axis=0)
-            now = np.where(self._told, np.arcsinh(self._values[-1] / linear) - usual, np.nan)
+            now = np.where(
+                self._present_mask, np.arcsinh(self._values[-1] / linear) - usual, np.nan
+            )
         spread = np.maximum(
             NORMAL_MAD * _quantile(off, counted, 0.5),
             _quantile(off, counted, INNER_SHARE) / _NORMAL_INNER,
@@ -233,38 +241,42 @@ class MultivariateDetector:
             lent[family] = float(np.median(members)) if len(members) else 0.0
         return np.asarray(lent[self._family_of])
 
-    def _of_services(self, says: Floats) -> tuple[Floats, NDArray[np.int64]]:
+    def _of_services(self, scores: Floats) -> tuple[Floats, NDArray[np.int64]]:
         """Combine the anomaly scores of single metric series into one score per service.
 
         Within a metric category, such as latency, only the highest score counts. Also return, for
         each service, the index of its highest-scoring series, or -1 if it has none.
         """
-        order = np.argsort(says, kind="stable")
-        order = order[(self._subject_of[order] >= 0) & np.isfinite(says[order])]
+        order = np.argsort(scores, kind="stable")
+        order = order[(self._subject_of[order] >= 0) & np.isfinite(scores[order])]
         # The scores are sorted, so the last assignment leaves the maximum.
         of_kind = np.full(len(self._service_of_kind), -np.inf)
-        of_kind[self._kind_of[order]] = says[order]
+        of_kind[self._kind_of[order]] = scores[order]
         best = np.full(len(self._services), -MAX_DECREASE_PER_STEP)
-        best[self._subject_of[order]] = says[order]
+        best[self._subject_of[order]] = scores[order]
         loudest = np.full(len(self._services), -1, dtype=np.int64)
         loudest[self._subject_of[order]] = order
-        told = of_kind > EXTRA_MEASURE_PENALTY
+        significant = of_kind > EXTRA_MEASURE_PENALTY
         together = best - np.maximum(best - EXTRA_MEASURE_PENALTY, 0.0)
-        np.add.at(together, self._service_of_kind[told], of_kind[told] - EXTRA_MEASURE_PENALTY)
+        np.add.at(
+            together,
+            self._service_of_kind[significant],
+            of_kind[significant] - EXTRA_MEASURE_PENALTY,
+        )
         return together, loudest
 
     def _standouts(self, loudest: NDArray[np.int64]) -> list[ServiceOutlier]:
         found = [
             ServiceOutlier(
-                self._services[place],
-                self._names[int(loudest[place])],
+                self._services[index],
+                self._names[int(loudest[index])],
                 float(nats),
-                int(self._lasted[place]),
+                int(self._lasted[index]),
             )
-            for place, nats in enumerate(self._nats)
-            if nats > 0.0 and loudest[place] >= 0
+            for index, nats in enumerate(self._nats)
+            if nats > 0.0 and loudest[index] >= 0
         ]
-        return sorted(found, key=lambda standout: (-standout.nats, standout.service))
+        return sorted(found, key=lambda outlier: (-outlier.nats, outlier.service))
 
 
 def _typical_magnitude(ordered: Floats, counted: NDArray[np.int64]) -> Floats:
@@ -282,9 +294,9 @@ def _typical_magnitude(ordered: Floats, counted: NDArray[np.int64]) -> Floats:
 def _quantile(ordered: Floats, counted: NDArray[np.int64], share: float) -> Floats:
     """Return each column's quantile by linear interpolation, ignoring gaps (which sort last)."""
     columns = np.arange(ordered.shape[1])
-    place = share * np.maximum(counted - 1, 0)
-    below = np.floor(place).astype(np.int64)
+    position = share * np.maximum(counted - 1, 0)
+    below = np.floor(position).astype(np.int64)
     above = np.minimum(below + 1, np.maximum(counted - 1, 0))
-    part = place - below
+    part = position - below
     found = ordered[below, columns] * (1.0 - part) + ordered[above, columns] * part
     return np.where(counted > 0, found, np.nan)

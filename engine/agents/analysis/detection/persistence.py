@@ -76,7 +76,7 @@ class FailureCusum:
         self.wrong += wrong
 
     @property
-    def habit(self) -> float:
+    def baseline(self) -> float:
         """Baseline share of bad observations."""
         return max(MIN_BASELINE_SHARE, (self._wrong + _PRIOR_BAD) / (self._seen + MIN_OBSERVATIONS))
 
@@ -102,12 +102,12 @@ class FailureCusum:
 
         The change is the natural-log likelihood ratio of "failing" against the baseline.
         """
-        habit, fine = self.habit, self.trials - self.wrong
-        if habit > MAX_BASELINE_SHARE:
+        baseline, fine = self.baseline, self.trials - self.wrong
+        if baseline > MAX_BASELINE_SHARE:
             self._lasted = 0
             return -MAX_DECREASE_PER_BIN
-        gain = self.wrong * log(FAULT_BAD_SHARE / habit) + fine * log(
-            (1.0 - FAULT_BAD_SHARE) / (1.0 - habit)
+        gain = self.wrong * log(FAULT_BAD_SHARE / baseline) + fine * log(
+            (1.0 - FAULT_BAD_SHARE) / (1.0 - baseline)
         )
         if gain > 0.0:
             self._lasted += 1

@@ -108,14 +108,14 @@ class RequestMonitor:
         """Add one trace span to be checked for slow, failed and missing calls."""
         self._join.add(span)
 
-    def tell_way(self, edge: Edge, span: TraceSpan, own_ms: float, *, failed: bool) -> None:
+    def record_transit(self, edge: Edge, span: TraceSpan, own_ms: float, *, failed: bool) -> None:
         """Record whether a call spent unusually long in transit between caller and callee."""
         late = self._is_late(edge, own_ms)
         if late is not None:
             self._rows.add(span.end_s, CusumKey(edge.callee, LATE_IN), wrong=late)
             self._rows.add(span.end_s, CusumKey(edge.caller, LATE_OUT), wrong=late)
 
-    def tell_work(
+    def record_work(
         self, operation: Operation, span: TraceSpan, own_ms: float | None, *, failed: bool
     ) -> None:
         """Record whether an operation failed and whether it was slow.
@@ -129,7 +129,7 @@ class RequestMonitor:
             span.end_s, CusumKey(operation.service, FAILED, operation.name), wrong=failed
         )
 
-    def tell_entry(self, operation: Operation, span: TraceSpan, called: Sequence[str]) -> None:
+    def record_entry(self, operation: Operation, span: TraceSpan, called: Sequence[str]) -> None:
         """Record whether an incoming request skipped a downstream service that it usually calls.
 
         ``called`` lists the services that this request did call.

@@ -50,7 +50,7 @@ class CallSymptoms(NamedTuple):
     """The symptoms of one service, derived from its incoming and outgoing calls."""
 
     service: str
-    ground: EvidenceKind
+    evidence_kind: EvidenceKind
     """``FAILURES`` or ``TIME``, whichever is worse."""
     weight: float
     """Tempered log odds that incoming calls fail or are slow more often than the baseline."""
@@ -77,7 +77,7 @@ class SuspectContribution(NamedTuple):
 
     suspect: str
     weight: float
-    trouble: CallSymptoms
+    symptoms: CallSymptoms
 
 
 class DependencyGraph(NamedTuple):
@@ -87,7 +87,7 @@ class DependencyGraph(NamedTuple):
     """For each service, its direct and indirect callers and the service itself."""
     hidden: Mapping[str, frozenset[str]]
     """For each service whose failed statements are not counted on any link, its callers."""
-    ill: frozenset[tuple[str, str]] = frozenset()
+    broken_links: frozenset[tuple[str, str]] = frozenset()
     """Broken (caller, callee) links to healthy callees. Services further down cannot be the cause."""
 
 
@@ -107,7 +107,7 @@ def attribute_broken_links(
     counts alone cannot explain the caller's failures in this case.
     """
     found = dict(seen)
-    for caller, callee in graph.ill:
+    for caller, callee in graph.broken_links:
         shares = {**found[caller].callee_shares, callee: 1.0}
         found[caller] = found[caller]._replace(callee_shares=shares)
     return found
@@ -123,12 +123,12 @@ def suspect_contributions(
     found = []
     for suspect in seen:
         hidden = graph.hidden.get(suspect, frozenset())
-        for name, trouble in seen.items():
-            weight = trouble.weight * _explained(suspect, trouble, graph)
-            if name in hidden and trouble.weight <= 0 and trouble.attempts >= MIN_ATTEMPTS:
+        for name, symptoms in seen.items():
+            weight = symptoms.weight * _explained(suspect, symptoms, graph)
+            if name in hidden and symptoms.weight <= 0 and symptoms.attempts >= MIN_ATTEMPTS:
                 weight = HEALTHY_CALLER_WEIGHT
             if abs(weight) >= MIN_WEIGHT:
-                found.append(SuspectContribution(suspect, weight, trouble))
+                found.append(SuspectContribution(suspect, weight, symptoms))
     return found
 
 
@@ -142,15 +142,15 @@ def call_reasons(found: Sequence[SuspectContribution]) -> list[CauseEvidence]:
     for each in found:
         by_suspect[each.suspect].append(each)
     totals = {name: sum(each.weight for each in of) for name, of in by_suspect.items()}
-    most = max(totals.values(), default=0.0)
-    if most <= 0:
+    max_total = max(totals.values(), default=0.0)
+    if max_total <= 0:
         return []
     # Cancel out the ranking's weight for this evidence type. If the top total exceeds the cap,
     # scale all totals down so that the top suspect gets the cap.
-    part = min(1.0 / EVIDENCE_WEIGHTS[EvidenceKind.CALLS], MAX_WEIGHT_PER_KIND / most)
+    part = min(1.0 / EVIDENCE_WEIGHTS[EvidenceKind.CALLS], MAX_WEIGHT_PER_KIND / max_total)
     reasons = []
     for name, total in totals.items():
-        strongest = max(by_suspect[name], key=lambda each: each.weight).trouble
+        strongest = max(by_suspect[name], key=lambda each: each.weight).symptoms
         if total > 0:
             reasons.append(
                 CauseEvidence(name, EvidenceKind.CALLS, part * total, "calls", strongest.caller)
@@ -158,20 +158,20 @@ def call_reasons(found: Sequence[SuspectContribution]) -> list[CauseEvidence]:
     return reasons
 
 
-def _explained(suspect: str, trouble: CallSymptoms, graph: DependencyGraph) -> float:
+def _explained(suspect: str, symptoms: CallSymptoms, graph: DependencyGraph) -> float:
     """Return the share of a service's symptoms that a fault in ``suspect`` would explain."""
-    if trouble.service == suspect:
-        return trouble.own_share
+    if symptoms.service == suspect:
+        return symptoms.own_share
     reached_by: Collection[str] = graph.reached_by.get(suspect, frozenset({suspect}))
-    on_the_way = sum(
+    path_share = sum(
         share
-        for callee, share in trouble.callee_shares.items()
+        for callee, share in symptoms.callee_shares.items()
         if callee == suspect
-        or (callee in reached_by and (trouble.service, callee) not in graph.ill)
+        or (callee in reached_by and (symptoms.service, callee) not in graph.broken_links)
     )
-    if trouble.service in graph.hidden.get(suspect, frozenset()):
-        on_the_way += HIDDEN_SHARE * trouble.own_share
-    return min(1.0, on_the_way)
+    if symptoms.service in graph.hidden.get(suspect, frozenset()):
+        path_share += HIDDEN_SHARE * symptoms.own_share
+    return min(1.0, path_share)
 
 
 # --- Symptoms of one service ----------------------------------------------------------------------
@@ -181,18 +181,18 @@ def _call_symptoms(service: str, links: Links, now_ms: int) -> CallSymptoms:
     into = {caller: at for (caller, callee), at in links.items() if callee == service}
     failures, worst = _weight(into, EvidenceKind.FAILURES, now_ms)
     late, latest = _weight(into, EvidenceKind.TIME, now_ms)
-    ground, weight, caller = EvidenceKind.FAILURES, failures, worst
+    evidence_kind, weight, caller = EvidenceKind.FAILURES, failures, worst
     if late > failures:
-        ground, weight, caller = EvidenceKind.TIME, late, latest
+        evidence_kind, weight, caller = EvidenceKind.TIME, late, latest
     return CallSymptoms(
         service=service,
-        ground=ground,
+        evidence_kind=evidence_kind,
         weight=weight,
         late_weight=late,
         caller=caller,
         attempts=sum(_recent(at, now_ms).attempts for at in into.values()),
-        callee_shares=_callee_shares(service, links, into, ground, now_ms),
-        onset_ms=_onset(into, ground, now_ms) if weight > 0 else None,
+        callee_shares=_callee_shares(service, links, into, evidence_kind, now_ms),
+        onset_ms=_onset(into, evidence_kind, now_ms) if weight > 0 else None,
         unanswered=sum(_is_unanswered(at, now_ms) for at in into.values()),
     )
 
@@ -201,82 +201,91 @@ def _recent(series: LinkSeries, now_ms: int) -> Counts:
     return series.counts(now_ms - RECENT_MS, now_ms)
 
 
-def _bad(series: LinkSeries, counts: Counts, ground: EvidenceKind) -> int:
-    return series.failures(counts) if ground is EvidenceKind.FAILURES else counts.late
+def _bad(series: LinkSeries, counts: Counts, evidence_kind: EvidenceKind) -> int:
+    return series.failures(counts) if evidence_kind is EvidenceKind.FAILURES else counts.late
 
 
-def _weight(into: Mapping[str, LinkSeries], ground: EvidenceKind, now_ms: int) -> tuple[float, str]:
+def _weight(
+    into: Mapping[str, LinkSeries], evidence_kind: EvidenceKind, now_ms: int
+) -> tuple[float, str]:
     """Return the evidence weight of the failed or slow calls to a service, and its worst-affected caller.
 
     The input is each caller's request counts, and the symptom type to consider (failed or slow).
     """
     best, worst = 0.0, ""
     for caller, series in into.items():
-        counts, habit = _recent(series, now_ms), series.habit
-        usual = habit.error_share if ground is EvidenceKind.FAILURES else series.late_share
-        bad = _bad(series, counts, ground)
-        factor = log_bayes_factor(bad, counts.attempts, usual, habit.requests)
-        if bad >= MIN_BAD and factor > best and not _has_recovered(series, ground, now_ms):
+        counts, baseline = _recent(series, now_ms), series.baseline
+        usual = (
+            baseline.error_share if evidence_kind is EvidenceKind.FAILURES else series.late_share
+        )
+        bad = _bad(series, counts, evidence_kind)
+        factor = log_bayes_factor(bad, counts.attempts, usual, baseline.requests)
+        if bad >= MIN_BAD and factor > best and not _has_recovered(series, evidence_kind, now_ms):
             best, worst = min(MAX_WEIGHT, factor), caller
     return TEMPERING_FACTOR * best, worst
 
 
-def _has_recovered(series: LinkSeries, ground: EvidenceKind, now_ms: int) -> bool:
+def _has_recovered(series: LinkSeries, evidence_kind: EvidenceKind, now_ms: int) -> bool:
     """Check whether a call link has recovered: it had at least five recent calls, and none was bad.
 
     A bad call is a failed or a slow one, depending on the given symptom type.
     """
     counts = series.counts(now_ms - RECOVERED_AFTER_MS, now_ms)
-    return counts.attempts >= 5 and not _bad(series, counts, ground)
+    return counts.attempts >= 5 and not _bad(series, counts, evidence_kind)
 
 
 def _is_unanswered(series: LinkSeries, now_ms: int) -> bool:
     """Check whether the callee receives bytes but sends none, as a hung process does."""
     counts = series.counts(now_ms - RECOVERED_AFTER_MS, now_ms)
-    return counts.asked_bytes > 0 and not counts.answered_bytes and counts.span_ms >= 1_500
+    return counts.request_bytes > 0 and not counts.answered_bytes and counts.span_ms >= 1_500
 
 
 def _callee_shares(
-    service: str, links: Links, into: Mapping[str, LinkSeries], ground: EvidenceKind, now_ms: int
+    service: str,
+    links: Links,
+    into: Mapping[str, LinkSeries],
+    evidence_kind: EvidenceKind,
+    now_ms: int,
 ) -> dict[str, float]:
     """Return, for each callee of ``service``, the share of the service's symptoms that the callee explains.
 
     The given symptom type selects failed calls or latency above the baseline.
     """
-    incoming = sum(_amount(series, ground, now_ms) for series in into.values())
+    incoming = sum(_amount(series, evidence_kind, now_ms) for series in into.values())
     if incoming <= 0:
         return {}
     shares = {}
     for (caller, callee), series in links.items():
         if caller == service:
-            share = min(1.0, _amount(series, ground, now_ms) / incoming)
+            share = min(1.0, _amount(series, evidence_kind, now_ms) / incoming)
             if share > 0:
                 shares[callee] = share
     return shares
 
 
-def _amount(series: LinkSeries, ground: EvidenceKind, now_ms: int) -> float:
+def _amount(series: LinkSeries, evidence_kind: EvidenceKind, now_ms: int) -> float:
     """Return the size of a call link's recent symptoms of the given type.
 
     For failures, this is the number of failed calls. For latency, it is the total milliseconds
     above the baseline, which is estimated from the number of slow calls if it was not measured.
     """
     counts = _recent(series, now_ms)
-    if ground is EvidenceKind.FAILURES:
+    if evidence_kind is EvidenceKind.FAILURES:
         return series.failures(counts)
-    usual = series.habit.mean_ms
+    usual = series.baseline.mean_ms
     if counts.busy_ms and usual is not None:
         return max(0.0, counts.busy_ms - usual * counts.requests)
     return 1_000.0 * counts.late
 
 
-def _onset(into: Mapping[str, LinkSeries], ground: EvidenceKind, now_ms: int) -> int | None:
+def _onset(into: Mapping[str, LinkSeries], evidence_kind: EvidenceKind, now_ms: int) -> int | None:
     """Return when the latest unbroken period of failed or slow calls to a service began, or None."""
     begins = sorted(
         (step.begin_ms - series.lag_ms, step.end_ms - series.lag_ms)
         for series in into.values()
         for step in series.steps(now_ms - ONSET_LOOKBACK_MS, now_ms)
-        if (bad := _bad(series, step.counts, ground)) and bad * 20 >= step.counts.attempts > 0
+        if (bad := _bad(series, step.counts, evidence_kind))
+        and bad * 20 >= step.counts.attempts > 0
     )
     onset_ms = None
     for begin_ms, end_ms in reversed(begins):

@@ -47,7 +47,7 @@ def weight_by_correlation(
     for reason in reasons:
         # An edge's metric is stored under the service at the other end.
         own = _oriented_signal(history, reason.witness or reason.service, reason.signal, stretch)
-        if reason.ground is EvidenceKind.SILENT:
+        if reason.evidence_kind is EvidenceKind.SILENT:
             own = _no_data_signal(history, reason.service, paged)
         part = 1.0 if own is None else _squared_correlation(paged, own)
         found.append(reason._replace(weight=part * reason.weight))
@@ -63,11 +63,11 @@ def _oriented_signal(
     series = as_rate_series(metric, series)
     times = np.frombuffer(series.times_s, dtype=np.float64)
     values = np.frombuffer(series.values, dtype=np.float64)
-    within = (times >= stretch.from_s) & (times <= stretch.to_s)
-    if np.count_nonzero(within) < MIN_SAMPLES:
+    in_window = (times >= stretch.from_s) & (times <= stretch.to_s)
+    if np.count_nonzero(in_window) < MIN_SAMPLES:
         return None
     falls = family(metric).measure is MetricCategory.AVAILABILITY
-    return _Signal(times[within], values[within] * (-1.0 if falls else 1.0))
+    return _Signal(times[in_window], values[in_window] * (-1.0 if falls else 1.0))
 
 
 def _no_data_signal(history: History, service: str, paged: _Signal) -> _Signal:
@@ -76,14 +76,14 @@ def _no_data_signal(history: History, service: str, paged: _Signal) -> _Signal:
     The series has the same timestamps as the metric that triggered the alert.
     """
     edges = np.concatenate(([paged.times_s[0] - history.step_s], paged.times_s))
-    heard = np.zeros(len(paged.times_s), dtype=np.int64)
+    sample_counts = np.zeros(len(paged.times_s), dtype=np.int64)
     for (name, _), series in history.series.items():
         if name == service:
-            places = np.searchsorted(
+            edge_indexes = np.searchsorted(
                 np.frombuffer(series.times_s, dtype=np.float64), edges, "right"
             )
-            heard += np.diff(places)
-    return _Signal(paged.times_s, (heard == 0).astype(np.float64))
+            sample_counts += np.diff(edge_indexes)
+    return _Signal(paged.times_s, (sample_counts == 0).astype(np.float64))
 
 
 def _squared_correlation(paged: _Signal, own: _Signal) -> float:

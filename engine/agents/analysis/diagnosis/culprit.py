@@ -66,10 +66,10 @@ def blame(
     symptoms = _symptoms(ranking.suspects, page)
     live = _deployed_changes(history.changes)
     common = Counter(word for _, reading in live for word in reading.touched)
-    places = {suspect.service: place for place, suspect in enumerate(ranking.suspects)}
+    ranks = {suspect.service: rank for rank, suspect in enumerate(ranking.suspects)}
     weighed = sorted(
         (
-            ScoredChange(change, _score(change, reading, symptoms, common, places, onset_s))
+            ScoredChange(change, _score(change, reading, symptoms, common, ranks, onset_s))
             for change, reading in live
             # The start time is only accurate to one bin.
             if change.at_s <= onset_s + BIN_S
@@ -111,9 +111,9 @@ def _symptoms(suspects: Sequence[RankedSuspect], page: ExternalPage | None) -> f
 
     The words come from the alert and from the evidence against the three most suspected services.
     """
-    told = [reason.signal for suspect in suspects[:3] for reason in suspect.reasons]
-    told += [page.metric, page.summary] if page is not None else []
-    return frozenset(word for text in told for word in words_of(text))
+    texts = [reason.signal for suspect in suspects[:3] for reason in suspect.reasons]
+    texts += [page.metric, page.summary] if page is not None else []
+    return frozenset(word for text in texts for word in words_of(text))
 
 
 def _score(
@@ -121,12 +121,12 @@ def _score(
     reading: DiffAnalysis,
     symptoms: frozenset[str],
     common: Counter[str],
-    places: Mapping[str, int],
+    ranks: Mapping[str, int],
     onset_s: float,
 ) -> float:
-    place = places.get(change.service, 99) if change.service else 1
+    rank = ranks.get(change.service, 99) if change.service else 1
     score = (
-        TOP_SUSPECT_SCORE if place == 0 else RUNNER_UP_SCORE if place <= 2 else OTHER_SERVICE_SCORE
+        TOP_SUSPECT_SCORE if rank == 0 else RUNNER_UP_SCORE if rank <= 2 else OTHER_SERVICE_SCORE
     )
     if ChangeRisk.GROWTH not in reading.risks or _EXHAUSTION_WORDS.isdisjoint(symptoms):
         # Penalize old changes, except for leaks, which take time to show.

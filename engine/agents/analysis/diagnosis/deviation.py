@@ -39,7 +39,7 @@ class Deviation(NamedTuple):
     up_amount: float
     """Mean excess over the baseline in the window, in the signal's unit."""
     down_amount: float
-    habit: float
+    baseline: float
     now: float
     """Median in the analysis window."""
 
@@ -65,9 +65,9 @@ class SplitSeries(NamedTuple):
     """A metric's samples, split into those before and those within the period under analysis."""
 
     before: Floats
-    within: Floats
+    during: Floats
     focus: int = -1
-    """Index in ``within`` of the sample that triggered the page, or -1."""
+    """Index in ``during`` of the sample that triggered the page, or -1."""
 
 
 def split_series(
@@ -101,44 +101,44 @@ def deviations(
     listed = list(cuts)
     found: list[Deviation | None] = [None] * len(listed)
     alike: dict[tuple[int, int, int], list[int]] = {}
-    for place, each in enumerate(listed):
-        if len(each.before) >= MIN_BASELINE_SAMPLES and len(each.within):
-            alike.setdefault((len(each.before), len(each.within), each.focus), []).append(place)
-    for (_, _, focus), places in alike.items():
-        before = np.stack([listed[place].before for place in places])
-        within = np.stack([listed[place].within for place in places])
-        rows = _batch_deviations(before, within, focus, relative_floor)
-        for place, deviation in zip(places, rows, strict=True):
-            found[place] = deviation
+    for index, each in enumerate(listed):
+        if len(each.before) >= MIN_BASELINE_SAMPLES and len(each.during):
+            alike.setdefault((len(each.before), len(each.during), each.focus), []).append(index)
+    for (_, _, focus), indexes in alike.items():
+        before = np.stack([listed[index].before for index in indexes])
+        during = np.stack([listed[index].during for index in indexes])
+        rows = _batch_deviations(before, during, focus, relative_floor)
+        for index, deviation in zip(indexes, rows, strict=True):
+            found[index] = deviation
     return found
 
 
 def _batch_deviations(
-    before: Floats, within: Floats, focus: int, relative_floor: float
+    before: Floats, during: Floats, focus: int, relative_floor: float
 ) -> list[Deviation]:
     """Compute the deviation from the baseline for many metric series at once.
 
-    Each matrix row is one series. ``before`` holds the baseline samples, and ``within`` the samples
+    Each matrix row is one series. ``before`` holds the baseline samples, and ``during`` the samples
     under analysis.
     """
     ordered = np.sort(before, axis=1)
-    habit = np.median(ordered, axis=1)
-    spread = NORMAL_MAD * np.median(np.abs(before - habit[:, None]), axis=1)
+    baseline = np.median(ordered, axis=1)
+    spread = NORMAL_MAD * np.median(np.abs(before - baseline[:, None]), axis=1)
     low, high = (_quantile(ordered, q) for q in (0.025, 0.975))
-    largest = np.maximum(np.abs(before).max(axis=1), np.abs(within).max(axis=1))
-    floor = np.maximum(relative_floor * np.abs(habit), RANGE_FLOOR * largest)
+    largest = np.maximum(np.abs(before).max(axis=1), np.abs(during).max(axis=1))
+    floor = np.maximum(relative_floor * np.abs(baseline), RANGE_FLOOR * largest)
     floor = np.maximum(np.maximum(floor, spread), np.finfo(np.float64).tiny * 1e10)
-    scale_up = np.maximum(floor, (high - habit) / _NORMAL_TAIL)
-    scale_down = np.maximum(floor, (habit - low) / _NORMAL_TAIL)
-    off = within - habit[:, None]
+    scale_up = np.maximum(floor, (high - baseline) / _NORMAL_TAIL)
+    scale_down = np.maximum(floor, (baseline - low) / _NORMAL_TAIL)
+    off = during - baseline[:, None]
     ups, downs = np.maximum(off, 0.0), np.maximum(-off, 0.0)
     rows = zip(
         _typical_peak(ups, focus) / scale_up,
         _typical_peak(downs, focus) / scale_down,
         ups.mean(axis=1),
         downs.mean(axis=1),
-        habit,
-        np.median(within, axis=1),
+        baseline,
+        np.median(during, axis=1),
         strict=True,
     )
     return [Deviation(*map(float, row)) for row in rows]
@@ -146,10 +146,10 @@ def _batch_deviations(
 
 def _quantile(ordered: Floats, share: float) -> Floats:
     """Return the quantile of each sorted row, by linear interpolation."""
-    place = share * (ordered.shape[1] - 1)
-    below = int(place)
+    position = share * (ordered.shape[1] - 1)
+    below = int(position)
     above = min(below + 1, ordered.shape[1] - 1)
-    weight = place - below
+    weight = position - below
     quantile: Floats = ordered[:, below] * (1 - weight) + ordered[:, above] * weight
     return quantile
 

@@ -15,7 +15,7 @@ class EvidenceKind(StrEnum):
 
     TIME = "time"
     """The service responds slowly, and its outgoing calls do not explain the delay."""
-    WAY = "way"
+    TRANSIT = "way"
     """Calls to or from the service are delayed in transit."""
     FAILURES = "failures"
     LINES = "lines"
@@ -43,7 +43,7 @@ class CauseEvidence(NamedTuple):
     """One piece of evidence that a service is the root cause."""
 
     service: str
-    ground: EvidenceKind
+    evidence_kind: EvidenceKind
     weight: float
     """Natural-log odds, before the weight of the evidence type is applied."""
     signal: str

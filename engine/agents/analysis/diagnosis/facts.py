@@ -105,12 +105,12 @@ class ServiceFacts(NamedTuple):
     """Time at which the latest release went live, if it is recent."""
     new_template: str = ""
     """Template of an error message that first appeared after the symptoms began."""
-    complaints: tuple[OrchestratorFinding, ...] = ()
+    findings: tuple[OrchestratorFinding, ...] = ()
     """The orchestrator's findings on why the service's instances do not work, strongest first."""
     named_cause: bool = False
     """Whether the service's log names a cause that only a person can fix."""
     inside: ServiceInternals = ServiceInternals()
-    stands_still: bool = False
+    is_stalled: bool = False
     """Whether the service's backlog is stalled and growing."""
     fails_tls: bool = False
     """Whether the probe or the health check cannot establish TLS with the service."""
@@ -134,27 +134,27 @@ class ServiceFacts(NamedTuple):
 _UNCONNECTED = DependencyGraph({}, {})
 
 
-def onset_ms(trouble: CallSymptoms, fact: ServiceFacts) -> int | None:
+def onset_ms(symptoms: CallSymptoms, fact: ServiceFacts) -> int | None:
     """Return when a service's symptoms began, from its request counts or its live state."""
-    began = [trouble.onset_ms, fact.gone_ms, fact.alerted_ms]
+    began = [symptoms.onset_ms, fact.gone_ms, fact.alerted_ms]
     known = [at_ms for at_ms in began if at_ms is not None]
     if not known and fact.running_out_ms is not None:
         return fact.running_out_ms
     return min(known, default=None)
 
 
-def follows_change(trouble: CallSymptoms, fact: ServiceFacts) -> bool:
+def follows_change(symptoms: CallSymptoms, fact: ServiceFacts) -> bool:
     """Check whether the service's symptoms began shortly after its latest change."""
-    began_ms, changed_ms = onset_ms(trouble, fact), fact.newest_change_ms
-    said = _release_finding(fact)
-    if changed_ms is not None and began_ms is None and said is not None:
+    began_ms, changed_ms = onset_ms(symptoms, fact), fact.newest_change_ms
+    finding = _release_finding(fact)
+    if changed_ms is not None and began_ms is None and finding is not None:
         # A finding about a pod dates from its creation, but a release dates from its start.
         began_ms = (
-            changed_ms if abs(said.since_ms - changed_ms) <= POD_STARTUP_MS else said.since_ms
+            changed_ms if abs(finding.since_ms - changed_ms) <= POD_STARTUP_MS else finding.since_ms
         )
     if changed_ms is None or began_ms is None:
         return False
-    latest_ms = LATEST_REPORTED_ONSET_MS if said is not None else LATEST_ONSET_MS
+    latest_ms = LATEST_REPORTED_ONSET_MS if finding is not None else LATEST_ONSET_MS
     return -ONSET_SLACK_MS <= began_ms - changed_ms <= latest_ms
 
 
@@ -163,8 +163,8 @@ def _release_finding(fact: ServiceFacts) -> OrchestratorFinding | None:
 
     Only problems that affect all instances of the service count.
     """
-    said = (it for it in fact.complaints if not it.serves and it.meaning.release_may_bring)
-    return next(said, None)
+    findings = (it for it in fact.findings if not it.serves and it.meaning.release_may_bring)
+    return next(findings, None)
 
 
 def fact_reasons(
@@ -186,9 +186,9 @@ def fact_reasons(
     found = []
     facts = {name: _for_failure_since(it, began_ms) for name, it in facts.items()}
     suspects = [it for name, it in facts.items() if among is None or name in among]
-    strongest = [it.complaints[0] for it in suspects if it.complaints]
+    strongest = [it.findings[0] for it in suspects if it.findings]
     is_down = any(map(_is_down, strongest))
-    victims = Counter(fact.complaints[0].thing for fact in facts.values() if fact.complaints)
+    victims = Counter(fact.findings[0].thing for fact in facts.values() if fact.findings)
     for service, fact in facts.items():
         below = [facts[it] for it in facts if _depends(service, it, graph)]
         weights = {
@@ -196,7 +196,7 @@ def fact_reasons(
             EvidenceKind.EVENTS: _flaw_weight(fact, strongest, began_ms)
             or _finding_weight(fact, below, victims, strongest, is_down=is_down),
             EvidenceKind.ALERT: (ALERTED + HINT * fact.alerts) if fact.alerts else 0.0,
-            EvidenceKind.RUNNING_OUT: RUNNING_OUT if fact.running_out or fact.stands_still else 0.0,
+            EvidenceKind.RUNNING_OUT: RUNNING_OUT if fact.running_out or fact.is_stalled else 0.0,
             EvidenceKind.CHANGE: _change(fact, seen[service]),
             EvidenceKind.LINES: _lines(fact, seen[service]),
         }
@@ -204,11 +204,13 @@ def fact_reasons(
             EvidenceKind.RUNNING_OUT: fact.running_out or str(SignalKind.QUEUE),
             EvidenceKind.LINES: fact.new_template,
         }
-        if fact.complaints:
-            signals[EvidenceKind.EVENTS] = fact.complaints[0].in_words
+        if fact.findings:
+            signals[EvidenceKind.EVENTS] = fact.findings[0].in_words
         found += [
-            CauseEvidence(service, ground, weight, signals.get(ground, str(ground)))
-            for ground, weight in weights.items()
+            CauseEvidence(
+                service, evidence_kind, weight, signals.get(evidence_kind, str(evidence_kind))
+            )
+            for evidence_kind, weight in weights.items()
             if weight >= MIN_WEIGHT
         ]
         found += internal_state_evidence(service, fact.inside)
@@ -243,9 +245,11 @@ def _is_newly_down_or_hung(fact: ServiceFacts, now_ms: int) -> bool:
     return max(fact.silent, fact.refused) >= HUNG_AFTER_CHECKS
 
 
-def _is_down(complaint: OrchestratorFinding) -> bool:
-    is_blocked = complaint.meaning.blocks_requests and not (complaint.is_guess or complaint.suffers)
-    return is_blocked or (complaint.meaning.keeps_from_work and not complaint.serves)
+def _is_down(finding: OrchestratorFinding) -> bool:
+    is_blocked = finding.meaning.blocks_requests and not (
+        finding.is_guess or finding.may_be_symptom
+    )
+    return is_blocked or (finding.meaning.keeps_from_work and not finding.serves)
 
 
 def is_preexisting(finding: OrchestratorFinding, began_ms: int) -> bool:
@@ -259,7 +263,7 @@ def _for_failure_since(fact: ServiceFacts, began_ms: int | None) -> ServiceFacts
     if began_ms is None:
         return fact
     return fact._replace(
-        complaints=tuple(it for it in fact.complaints if not is_preexisting(it, began_ms))
+        findings=tuple(it for it in fact.findings if not is_preexisting(it, began_ms))
     )
 
 
@@ -270,9 +274,9 @@ def _flaw_weight(
 
     ``strongest`` holds the strongest finding of each suspect. Of several flaws, the newest weighs most.
     """
-    if not fact.complaints or (flaw := fact.complaints[0]).meaning.keeps_from_work:
+    if not fact.findings or (flaw := fact.findings[0]).meaning.keeps_from_work:
         return 0.0
-    if flaw.meaning.is_symptom or flaw.suffers or flaw.is_guess:
+    if flaw.meaning.is_symptom or flaw.may_be_symptom or flaw.is_guess:
         return MIN_FINDING_WEIGHT / 2
     if not flaw.meaning.blocks_requests:
         return MIN_FINDING_WEIGHT
@@ -285,13 +289,13 @@ def _flaw_weight(
     return weight - HINT * is_older - 2 * HINT * is_uncalled
 
 
-def _is_partial(complaint: OrchestratorFinding) -> bool:
+def _is_partial(finding: OrchestratorFinding) -> bool:
     """Check whether an orchestrator-reported problem affects only one node or instance.
 
     The service's other instances must still be serving.
     """
-    is_one = complaint.meaning.restart_may_mend or complaint.kind is OrchestratorFindingKind.NODE
-    return complaint.serves and is_one
+    is_one = finding.meaning.restart_may_fix or finding.kind is OrchestratorFindingKind.NODE
+    return finding.serves and is_one
 
 
 def _finding_weight(
@@ -315,18 +319,18 @@ def _finding_weight(
         strongest: The strongest finding of each suspect.
         is_down: Whether the orchestrator reports any suspect as completely down or unreachable.
     """
-    if not fact.complaints:
+    if not fact.findings:
         return 0.0
     weight = FINDING_WEIGHT
-    if fact.complaints[0].suffers:
+    if fact.findings[0].may_be_symptom:
         weight = MIN_FINDING_WEIGHT
-    elif fact.complaints[0].meaning.is_symptom:
+    elif fact.findings[0].meaning.is_symptom:
         weight = MIN_FINDING_WEIGHT if any(map(_does_not_work, below)) else SYMPTOM
-    if is_down and _is_partial(fact.complaints[0]):
+    if is_down and _is_partial(fact.findings[0]):
         weight *= PARTIAL_OUTAGE_FACTOR
-    if not fact.complaints[0].suffers and _has_long_failed(fact.complaints[0], strongest):
+    if not fact.findings[0].may_be_symptom and _has_long_failed(fact.findings[0], strongest):
         weight *= OLD_FAILURE_FACTOR
-    others = min(MAX_AFFECTED_SERVICES, victims[fact.complaints[0].thing] - 1)
+    others = min(MAX_AFFECTED_SERVICES, victims[fact.findings[0].thing] - 1)
     weight += HINT * others
     return max(MIN_FINDING_WEIGHT, weight - DOWN_WEIGHTS[min(fact.gone, len(DOWN_WEIGHTS) - 1)])
 
@@ -338,21 +342,23 @@ def _has_long_failed(
     return finding.since_ms > 0 and any(
         it.since_ms - finding.since_ms > LATEST_REPORTED_ONSET_MS
         for it in strongest
-        if it.thing != finding.thing and not it.suffers and (_is_down(it) or it.is_new_release)
+        if it.thing != finding.thing
+        and not it.may_be_symptom
+        and (_is_down(it) or it.is_new_release)
     )
 
 
 def _does_not_work(fact: ServiceFacts) -> bool:
     return bool(fact.gone) or any(
         it.meaning.keeps_from_work or (it.meaning.blocks_requests and not it.is_guess)
-        for it in fact.complaints
+        for it in fact.findings
     )
 
 
-def _lines(fact: ServiceFacts, trouble: CallSymptoms) -> float:
+def _lines(fact: ServiceFacts, symptoms: CallSymptoms) -> float:
     if fact.named_cause:
         return ALERTED
-    return HINT * trouble.own_share if fact.new_template else 0.0
+    return HINT * symptoms.own_share if fact.new_template else 0.0
 
 
 def _depends(caller: str, callee: str, graph: DependencyGraph) -> bool:
@@ -364,7 +370,7 @@ def _depends(caller: str, callee: str, graph: DependencyGraph) -> bool:
     return caller != callee and caller in above and callee not in graph.reached_by.get(caller, ())
 
 
-def _liveness(fact: ServiceFacts, trouble: CallSymptoms, below: Sequence[ServiceFacts]) -> float:
+def _liveness(fact: ServiceFacts, symptoms: CallSymptoms, below: Sequence[ServiceFacts]) -> float:
     """Return the weight of the evidence that a service is down or hung.
 
     Many health checks also test the service's dependencies. A failed check is therefore ignored
@@ -374,14 +380,14 @@ def _liveness(fact: ServiceFacts, trouble: CallSymptoms, below: Sequence[Service
         return TLS_FAILURE
     if not fact.is_halted and any(it.gone or it.refused or it.silent for it in below):
         return DOWN_WEIGHTS[min(fact.gone, len(DOWN_WEIGHTS) - 1)]
-    not_answering = max(fact.refused, fact.silent, trouble.unanswered)
-    ill = min(MAX_NOT_ANSWERING, NOT_ANSWERING * not_answering)
-    ill += min(MAX_UNHEALTHY_WEIGHT, UNHEALTHY_WEIGHT * fact.unwell)
-    return max(DOWN_WEIGHTS[min(fact.gone, len(DOWN_WEIGHTS) - 1)], ill)
+    not_answering = max(fact.refused, fact.silent, symptoms.unanswered)
+    unhealthy_weight = min(MAX_NOT_ANSWERING, NOT_ANSWERING * not_answering)
+    unhealthy_weight += min(MAX_UNHEALTHY_WEIGHT, UNHEALTHY_WEIGHT * fact.unwell)
+    return max(DOWN_WEIGHTS[min(fact.gone, len(DOWN_WEIGHTS) - 1)], unhealthy_weight)
 
 
-def _change(fact: ServiceFacts, trouble: CallSymptoms) -> float:
-    if not follows_change(trouble, fact):
+def _change(fact: ServiceFacts, symptoms: CallSymptoms) -> float:
+    if not follows_change(symptoms, fact):
         return 0.0
     is_sure = fact.gone or fact.running_out or _release_finding(fact) is not None
-    return 1.0 if is_sure else trouble.own_share
+    return 1.0 if is_sure else symptoms.own_share

@@ -40,25 +40,25 @@ _FAILS_CHECK = frozenset(
 
 
 def fault_probabilities(
-    trouble: CallSymptoms, fact: ServiceFacts, callers: Sequence[CallSymptoms]
+    symptoms: CallSymptoms, fact: ServiceFacts, callers: Sequence[CallSymptoms]
 ) -> dict[FaultKind, float]:
     """Return the probability of each fault type (crash, hang and so on) for a service.
 
     Args:
-        trouble: The service's symptoms, from request counts.
+        symptoms: The service's symptoms, from request counts.
         fact: The service's live state.
         callers: The symptoms of its callers, if it is a data store without request counts.
     """
-    follows = follows_change(trouble, fact)
-    set_anew = follows and fact.is_reconfigured
-    witnesses = [trouble, *callers]
-    said = next(iter(fact.complaints), None)
-    stuck = said is not None and said.is_new_release
-    idle = said is not None and not said.serves
+    follows = follows_change(symptoms, fact)
+    is_reconfigured = follows and fact.is_reconfigured
+    witnesses = [symptoms, *callers]
+    finding = next(iter(fact.findings), None)
+    stuck = finding is not None and finding.is_new_release
+    idle = finding is not None and not finding.serves
     # The process is alive but does not respond.
-    mute = idle and said is not None and said.kind in _FAILS_CHECK and not fact.gone
+    mute = idle and finding is not None and finding.kind in _FAILS_CHECK and not fact.gone
     late = max(witness.late_weight for witness in witnesses)
-    failing = max(w.weight if w.ground is EvidenceKind.FAILURES else 0.0 for w in witnesses)
+    failing = max(w.weight if w.evidence_kind is EvidenceKind.FAILURES else 0.0 for w in witnesses)
     waiting = (
         SINGLE_REPORT_WEIGHT if callers and late and failing and not fact.answers_somebody else 0.0
     )
@@ -69,7 +69,7 @@ def fault_probabilities(
     )
     crash = max(crash, SINGLE_REPORT_WEIGHT * (idle and not mute))
     hang = min(
-        UNREACHABLE_WEIGHT, WEIGHT_PER_FAILED_CHECK * max(fact.silent, 2 * trouble.unanswered)
+        UNREACHABLE_WEIGHT, WEIGHT_PER_FAILED_CHECK * max(fact.silent, 2 * symptoms.unanswered)
     )
     hang = max(hang, SINGLE_REPORT_WEIGHT * mute)
     is_stopped = fact.gone or hang > SYMPTOM_WEIGHT or fact.works_on
@@ -78,8 +78,10 @@ def fault_probabilities(
         FaultKind.CRASH: crash or UNLIKELY,
         FaultKind.HANG: UNLIKELY
         if fact.gone or fact.works_on
-        else max(waiting, hang, EXPLICIT_WEIGHT * fact.stands_still),
-        FaultKind.BAD_DEPLOY: released if (follows and not set_anew) or stuck else IMPLAUSIBLE,
+        else max(waiting, hang, EXPLICIT_WEIGHT * fact.is_stalled),
+        FaultKind.BAD_DEPLOY: released
+        if (follows and not is_reconfigured) or stuck
+        else IMPLAUSIBLE,
         FaultKind.ERRORS: SYMPTOM_WEIGHT if failing or fact.named_cause or fact.fails_tls else 0.0,
         FaultKind.SLOW: SYMPTOM_WEIGHT if late and not failing else 0.0,
         # A leaking release is fixed like any bad release, but is reported as a leak.
@@ -87,7 +89,7 @@ def fault_probabilities(
     }
     if fact.works_on:
         weights[FaultKind.SLOW] = max(EXPLAINED, hang)
-    if set_anew:
+    if is_reconfigured:
         weights[FaultKind.BAD_SETTINGS] = released
     weights |= internal_fault_weights(fact.inside)
     if follows and FaultKind.OVERLOADED in weights:

@@ -49,8 +49,8 @@ class RootCauseResult(NamedTuple):
     def ruled_out(self) -> tuple[RankedSuspect, ...]:
         """Services that show symptoms but are not the root cause, most affected first."""
         best = self.ranking.suspects[0].score if self.conclusive else 0.0
-        looked = [s for s in self.ranking.suspects[1:] if s.score < RULED_OUT * best]
-        return tuple(sorted(looked, key=lambda s: -s.suffered)[:MAX_RULED_OUT])
+        ruled_out = [s for s in self.ranking.suspects[1:] if s.score < RULED_OUT * best]
+        return tuple(sorted(ruled_out, key=lambda s: -s.suffered)[:MAX_RULED_OUT])
 
 
 NOTHING_FOUND = Ranking((), 1.0)
@@ -62,7 +62,7 @@ def find_root_cause(
     now_s: float,
     page: ExternalPage | None,
     *,
-    told: bool,
+    is_onset_known: bool,
     known: Sequence[CauseEvidence] = (),
     weights: Mapping[EvidenceKind, float] = EVIDENCE_WEIGHTS,
     excused: Collection[str] = (),
@@ -75,19 +75,21 @@ def find_root_cause(
         now_s: The end of the period to analyze.
         page: The external alert, if any. With an alert, nothing is found unless the alerting
             metric or one of its dependencies deviates from its baseline.
-        told: Whether ``since_s`` is the start of the fault, not the time it was noticed.
+        is_onset_known: Whether ``since_s`` is the start of the fault, not the time it was noticed.
         known: Additional evidence, from request counts and from the services' live state.
         weights: The weight of each type of evidence.
         excused: Services for which only ``known`` evidence counts, except alerts and logs.
     """
-    lead_s = 0.0 if told else LEAD_STEPS * history.step_s
+    lead_s = 0.0 if is_onset_known else LEAD_STEPS * history.step_s
     stretch = AnalysisWindow(since_s - lead_s, now_s, page.at_s if page is not None else None)
     callees = topology(history)
     reasons = [
         it for it in gather_evidence(history, callees, stretch, page) if it.service not in excused
     ]
     reasons += [
-        it for it in known if it.service not in excused or it.ground not in _SECOND_HAND_KINDS
+        it
+        for it in known
+        if it.service not in excused or it.evidence_kind not in _SECOND_HAND_KINDS
     ]
     ranking = rank_suspects(history.services, reasons, callees, page, weights)
     suspects = tuple(s for s in ranking.suspects if s.score >= MIN_WEIGHT)
@@ -114,7 +116,7 @@ def _is_real(
     if paged.focus < 0 or not len(paged.before):
         return False
     off = paged.before - np.median(paged.before)
-    now = paged.within[paged.focus] - np.median(paged.before)
+    now = paged.during[paged.focus] - np.median(paged.before)
     measure = family(page.metric).measure
     if measure in (MetricCategory.LATENCY, MetricCategory.FAILURES):
         as_far = np.count_nonzero(off >= now)

@@ -61,11 +61,11 @@ class ServiceInternals(NamedTuple):
     """Number of sessions blocked by one session that holds a lock."""
     is_full: bool = False
     """Whether the service's storage is full."""
-    asked_times: float = 0.0
+    load_factor: float = 0.0
     """Load as a multiple of the baseline, if the service receives more requests than it answers."""
     is_cut_off: bool = False
     """Whether callers cannot reach the service although it is up and counts no errors itself."""
-    has_ill_run: bool = False
+    has_unhealthy_instance: bool = False
     """Whether one of the service's instances is unresponsive while others respond."""
     named: str = ""
     """ID in ``engine.observe.telemetry.known_causes`` of the cause that the service's log names."""
@@ -81,23 +81,23 @@ def internal_state_evidence(service: str, inside: ServiceInternals) -> Iterator[
     if inside.is_full:
         words = inside.full_by_check or "it is full and rejects new data"
         yield CauseEvidence(service, EvidenceKind.EVENTS, REPORTED_WEIGHT, words)
-    if inside.has_ill_run:
+    if inside.has_unhealthy_instance:
         yield CauseEvidence(
             service, EvidenceKind.EVENTS, REPORTED_WEIGHT, "one of its replicas is not responding"
         )
-    if inside.asked_times:
+    if inside.load_factor:
         yield CauseEvidence(service, EvidenceKind.RESOURCE, OVERLOAD_WEIGHT, "requests")
 
 
 def internal_fault_weights(inside: ServiceInternals) -> dict[FaultKind, float]:
     """Return the weight of each fault type that the internal state indicates, if any."""
     weights = {
-        FaultKind.HANG: CERTAIN_WEIGHT if inside.has_ill_run else 0.0,
+        FaultKind.HANG: CERTAIN_WEIGHT if inside.has_unhealthy_instance else 0.0,
         FaultKind.LOCKED: CERTAIN_WEIGHT if inside.waiting else 0.0,
         FaultKind.USED_UP: CERTAIN_WEIGHT if inside.is_full else 0.0,
         FaultKind.UNREACHABLE: UNREACHABLE_WEIGHT if inside.is_cut_off else 0.0,
         FaultKind.OVERLOADED: min(
-            EXPLICIT_WEIGHT, WEIGHT_PER_LOAD_MULTIPLE * max(0.0, inside.asked_times - 1.0)
+            EXPLICIT_WEIGHT, WEIGHT_PER_LOAD_MULTIPLE * max(0.0, inside.load_factor - 1.0)
         ),
     }
     if inside.named in FAULT_KIND_BY_CAUSE:

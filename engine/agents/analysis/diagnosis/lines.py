@@ -37,13 +37,13 @@ def line_reasons(history: History, from_s: float, to_s: float) -> list[CauseEvid
         if key.loudness != HIGH_SEVERITY:
             continue
         before = sum(each.count for each in counted.between(float("-inf"), first_s))
-        within = sum(each.count for each in counted.between(first_s, to_s))
+        window_count = sum(each.count for each in counted.between(first_s, to_s))
         just_before = sum(each.count for each in counted.between(first_s - ONSET_ERROR_S, first_s))
         if before == just_before:
             # First seen just before the window, when the fault may already have begun: treat it as
             # new.
-            before, within = 0, within + before
-        weight = _weight(before * share, within)
+            before, window_count = 0, window_count + before
+        weight = _weight(before * share, window_count)
         if weight > 0 and (key.service not in best or weight > best[key.service].weight):
             text = history.templates.text(key.template)
             best[key.service] = CauseEvidence(
@@ -52,8 +52,8 @@ def line_reasons(history: History, from_s: float, to_s: float) -> list[CauseEvid
     # Errors count for less when many services log them at the same time.
     total = sum(reason.weight for reason in best.values())
     best = {n: r._replace(weight=r.weight * r.weight / total) for n, r in best.items()}
-    told = list(best.values())
-    return [*told, *_mentions(history.services, told)]
+    evidence = list(best.values())
+    return [*evidence, *_mentions(history.services, evidence)]
 
 
 def _weight(expected: float, came: float) -> float:
@@ -62,14 +62,14 @@ def _weight(expected: float, came: float) -> float:
     return deviation_log_odds(max(0.0, off))
 
 
-def _mentions(services: Sequence[str], told: Sequence[CauseEvidence]) -> list[CauseEvidence]:
+def _mentions(services: Sequence[str], evidence: Sequence[CauseEvidence]) -> list[CauseEvidence]:
     """Return evidence against each service that another service's error log mentions by name.
 
     The log evidence found so far is searched for the names in ``services``.
     """
     known = frozenset(services)
     found = []
-    for reason in told:
+    for reason in evidence:
         named = known.intersection(_WORD.findall(reason.signal)) - {reason.service}
         if len(named) == 1:
             (other,) = named

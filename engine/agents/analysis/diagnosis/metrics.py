@@ -86,7 +86,7 @@ def metric_evidence(
     traffic = _traffic(seen)
     reasons: list[CauseEvidence] = []
     harm: dict[str, float] = defaultdict(float)
-    for measure, ground in (
+    for measure, evidence_kind in (
         (MetricCategory.LATENCY, EvidenceKind.TIME),
         (MetricCategory.FAILURES, EvidenceKind.FAILURES),
         (MetricCategory.AVAILABILITY, EvidenceKind.FAILURES),
@@ -95,7 +95,9 @@ def metric_evidence(
         for each in of_measure:
             subject = each.view.subject
             harm[subject] = max(harm[subject], _harmful_deviation(each)[0])
-        reasons += _attribute_losses(of_measure, ground, callees, traffic, span_losses, paged)
+        reasons += _attribute_losses(
+            of_measure, evidence_kind, callees, traffic, span_losses, paged
+        )
     reasons += _missing(seen, callees)
     reasons += _resources(seen)
     reasons += _silent(keyed)
@@ -160,7 +162,7 @@ class _Loss(NamedTuple):
 
 def _attribute_losses(
     seen: list[MetricDeviation],
-    ground: EvidenceKind,
+    evidence_kind: EvidenceKind,
     callees: Mapping[str, frozenset[str]],
     traffic: Mapping[str, float],
     span_losses: Mapping[str, float],
@@ -188,7 +190,7 @@ def _attribute_losses(
     best: dict[str, CauseEvidence] = {}
     for family, losses in by_family.items():
         part = INDIRECT if is_about and family.name != paged else 1.0
-        for reason in _of_family(family, losses, ground, callees, worst):
+        for reason in _of_family(family, losses, evidence_kind, callees, worst):
             reason = reason._replace(weight=part * reason.weight)
             if reason.service not in best or reason.weight > best[reason.service].weight:
                 best[reason.service] = reason
@@ -198,31 +200,31 @@ def _attribute_losses(
 def _of_family(
     family: MetricFamily,
     losses: Mapping[str, _Loss],
-    ground: EvidenceKind,
+    evidence_kind: EvidenceKind,
     callees: Mapping[str, frozenset[str]],
     worst: Mapping[str, float],
 ) -> Iterable[CauseEvidence]:
     # A deviation of less than one scale counts only in proportion.
-    felt = {n: loss.amount * min(1.0, loss.off) for n, loss in losses.items()}
+    weighted_losses = {n: loss.amount * min(1.0, loss.off) for n, loss in losses.items()}
     own = {
         name: amount * (1.0 - _explained(name, losses[name], losses, callees, worst))
-        for name, amount in felt.items()
+        for name, amount in weighted_losses.items()
         if amount > 0
     }
-    total = max(sum(own.values()), max(felt.values(), default=0.0))
+    total = max(sum(own.values()), max(weighted_losses.values(), default=0.0))
     if total <= 0:
         return
     # The size of each loss sets the order; its statistical surprise sets the overall weight.
-    says = (
+    log_odds = (
         sum(deviation_log_odds(losses[name].off) * amount for name, amount in own.items()) / total
     )
-    most = max(own.values())
+    max_amount = max(own.values())
     for name, amount in own.items():
         loss = losses[name]
-        weight = says * amount / most * (INDIRECT if family.outward else 1.0)
+        weight = log_odds * amount / max_amount * (INDIRECT if family.outward else 1.0)
         if weight > 0:
             witness = loss.witness if loss.witness != name else ""
-            yield CauseEvidence(name, ground, weight, loss.metric, witness)
+            yield CauseEvidence(name, evidence_kind, weight, loss.metric, witness)
 
 
 def _explained(
@@ -260,7 +262,7 @@ def _missing(
         view, deviation = each.view, each.deviation
         if view.family.measure is not MetricCategory.TRAFFIC or view.family.outward:
             continue
-        share = 1.0 - deviation.now / deviation.habit if deviation.habit > 0 else 0.0
+        share = 1.0 - deviation.now / deviation.baseline if deviation.baseline > 0 else 0.0
         known = drops.get(view.subject, (0.0, 0.0, ""))
         drops[view.subject] = max(known, (max(0.0, share), deviation.down, each.metric))
     reasons: dict[str, CauseEvidence] = {}
@@ -314,14 +316,14 @@ def _silent(
     usual, longest = 0, 0
     listed = list(keyed)
     for _, _, _, each in listed:
-        usual, longest = max(usual, len(each.before)), max(longest, len(each.within))
+        usual, longest = max(usual, len(each.before)), max(longest, len(each.during))
     if longest < 3:
         return []
     counts: dict[str, list[int]] = defaultdict(lambda: [0, 0])
     for _, service, _, each in listed:
         if len(each.before) >= max(MIN_BASELINE_SAMPLES, REGULAR * usual):
             counts[service][0] += 1
-            counts[service][1] += len(each.within) <= longest // 4
+            counts[service][1] += len(each.during) <= longest // 4
     return [
         CauseEvidence(
             service,

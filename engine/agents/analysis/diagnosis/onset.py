@@ -40,14 +40,14 @@ def _of_series(
     page: ExternalPage | None,
     stretch: AnalysisWindow,
 ) -> Iterable[float]:
-    told = {
+    signals = {
         (suspect.service, reason.signal)
         for suspect in suspects[:MAX_SUSPECTS]
         for reason in suspect.reasons
     }
     if page is not None:
-        told.add((page.service, page.metric))
-    for key in told:
+        signals.add((page.service, page.metric))
+    for key in signals:
         series = history.series.get(key)
         began = None if series is None else _began(as_rate_series(key[1], series), stretch)
         if began is not None:
@@ -61,20 +61,20 @@ def _began(series: MetricSeries, stretch: AnalysisWindow) -> float | None:
     last = int(np.searchsorted(times, stretch.to_s, side="right"))
     first = int(np.searchsorted(times, stretch.from_s - LOOKBACK_S))
     middle = (first + int(np.searchsorted(times, stretch.from_s))) // 2
-    habit = values[:middle] if middle >= MIN_BASELINE_SAMPLES else values[:0]
-    if not len(habit):
+    baseline = values[:middle] if middle >= MIN_BASELINE_SAMPLES else values[:0]
+    if not len(baseline):
         return None
-    usual = float(np.median(habit))
-    spread = NORMAL_MAD * float(np.median(np.abs(habit - usual)))
-    tail = float(np.quantile(np.abs(habit - usual), 0.95)) / 1.96
+    usual = float(np.median(baseline))
+    spread = NORMAL_MAD * float(np.median(np.abs(baseline - usual)))
+    tail = float(np.quantile(np.abs(baseline - usual), 0.95)) / 1.96
     scale = max(spread, tail, 0.05 * abs(usual), 0.02 * float(np.abs(values[:last]).max()), 1e-12)
     off = np.flatnonzero(np.abs(values[middle:last] - usual) > ANOMALY_SCALES * scale) + middle
-    within = off[times[off] >= stretch.from_s]
-    if not len(within):
+    window_indexes = off[times[off] >= stretch.from_s]
+    if not len(window_indexes):
         return None
-    place = int(within[0])
-    for earlier in off[off < place][::-1]:
-        if place - int(earlier) > MAX_GAP_STEPS:
+    index = int(window_indexes[0])
+    for earlier in off[off < index][::-1]:
+        if index - int(earlier) > MAX_GAP_STEPS:
             break
-        place = int(earlier)
-    return float(times[place])
+        index = int(earlier)
+    return float(times[index])

@@ -60,7 +60,9 @@ class RankedSuspect(NamedTuple):
     @property
     def suffered(self) -> float:
         """Total weight of the symptoms that a dependency may have caused."""
-        return sum(reason.weight for reason in self.reasons if reason.ground in _INHERITED_KINDS)
+        return sum(
+            reason.weight for reason in self.reasons if reason.evidence_kind in _INHERITED_KINDS
+        )
 
 
 class Ranking(NamedTuple):
@@ -99,12 +101,12 @@ def gather_evidence(
     metrics = metric_evidence(history, callees, stretch, spans.losses, paged)
     lines = line_reasons(history, stretch.from_s, stretch.to_s)
     left = skipped_work_evidence(history, stretch.from_s, stretch.to_s)
-    told = (
+    evidence = (
         metrics.reasons
         if page is None
         else weight_by_correlation(metrics.reasons, history, page, stretch)
     )
-    return [*spans.reasons, *told, *lines, *left]
+    return [*spans.reasons, *evidence, *lines, *left]
 
 
 def _discount_inherited(
@@ -117,24 +119,30 @@ def _discount_inherited(
     """
     scores = {name: sum(r.weight for r in by.values()) for name, by in weighed.items()}
     hurts = {
-        name: sum(reason.weight for ground, reason in by.items() if ground in _BLOCKING_KINDS)
+        name: sum(
+            reason.weight
+            for evidence_kind, reason in by.items()
+            if evidence_kind in _BLOCKING_KINDS
+        )
         for name, by in weighed.items()
     }
     for name, by in weighed.items():
         below = dependencies(callees, name) - {name}
-        told: set[EvidenceKind] = set()
+        inherited_kinds: set[EvidenceKind] = set()
         if (
             max((scores.get(each, 0.0) for each in below), default=0.0)
             >= INHERITED_SCORE_SHARE * scores[name]
         ):
-            told |= _INHERITED_KINDS
+            inherited_kinds |= _INHERITED_KINDS
         if (
             max((hurts.get(each, 0.0) for each in below), default=0.0)
             >= INHERITED_SCORE_SHARE * scores[name]
         ):
-            told.add(EvidenceKind.MISSING)
-        for ground in told & by.keys():
-            by[ground] = by[ground]._replace(weight=INHERITED_DISCOUNT * by[ground].weight)
+            inherited_kinds.add(EvidenceKind.MISSING)
+        for evidence_kind in inherited_kinds & by.keys():
+            by[evidence_kind] = by[evidence_kind]._replace(
+                weight=INHERITED_DISCOUNT * by[evidence_kind].weight
+            )
 
 
 def rank_suspects(
@@ -146,16 +154,16 @@ def rank_suspects(
 ) -> Ranking:
     """Rank ``services`` by their evidence. Evidence about other services is ignored."""
     there = frozenset(services)
-    asked = _evidence_kind_of(page)
+    page_kind = _evidence_kind_of(page)
     weighed: dict[str, dict[EvidenceKind, CauseEvidence]] = defaultdict(dict)
     for reason in reasons:
         if reason.service not in there:
             continue
-        part = 1.0 if reason.ground is asked else weights[reason.ground]
+        part = 1.0 if reason.evidence_kind is page_kind else weights[reason.evidence_kind]
         reason = reason._replace(weight=min(MAX_WEIGHT_PER_KIND, reason.weight) * part)
-        known = weighed[reason.service].get(reason.ground)
+        known = weighed[reason.service].get(reason.evidence_kind)
         if known is None or reason.weight > known.weight:
-            weighed[reason.service][reason.ground] = reason
+            weighed[reason.service][reason.evidence_kind] = reason
     if not weighed:
         return Ranking((), 1.0)
     _discount_inherited(weighed, callees)

@@ -21,12 +21,12 @@ _Counts = Mapping[int, int]
 
 def skipped_work_evidence(history: History, from_s: float, to_s: float) -> list[CauseEvidence]:
     """Return evidence for services that log fewer lines per request in ``from_s..to_s`` than before."""
-    asked, written = _by_service(history)
-    looked = asked.keys() & written.keys()
+    requests, written = _by_service(history)
+    candidates = requests.keys() & written.keys()
     first, last = int(from_s // BIN_S), int(to_s // BIN_S)
     found = []
-    for service in sorted(looked):
-        weight = _nats(asked[service], written[service], first, last) - log(len(looked))
+    for service in sorted(candidates):
+        weight = _nats(requests[service], written[service], first, last) - log(len(candidates))
         if weight > 0:
             found.append(CauseEvidence(service, EvidenceKind.MISSING, weight, LINES))
     return found
@@ -34,43 +34,43 @@ def skipped_work_evidence(history: History, from_s: float, to_s: float) -> list[
 
 def _by_service(history: History) -> tuple[dict[str, Counter[int]], dict[str, Counter[int]]]:
     """Return each service's request counts and its counts of low-severity log lines."""
-    asked: dict[str, Counter[int]] = defaultdict(Counter)
+    requests: dict[str, Counter[int]] = defaultdict(Counter)
     written: dict[str, Counter[int]] = defaultdict(Counter)
     for operation, entries in history.traces.entries.items():
-        _count(asked[operation.service], entries)
+        _count(requests[operation.service], entries)
     for key, lines in history.logs.items():
         if not key.loudness:
             _count(written[key.service], lines)
-    return asked, written
+    return requests, written
 
 
 def _count(counts: Counter[int], kept: Binned) -> None:
     for each in kept.bins:
-        counts[each.place] += each.count
+        counts[each.index] += each.count
 
 
-def _nats(asked: _Counts, done: _Counts, first: int, last: int) -> float:
+def _nats(requests: _Counts, done: _Counts, first: int, last: int) -> float:
     """Return how significantly fewer log lines a service writes per request than before.
 
     The result is a natural-log likelihood ratio (nats), or 0 if no lines are missing.
 
     Args:
-        asked: Request counts by time bin.
+        requests: Request counts by time bin.
         done: Log line counts by time bin.
         first: The first time bin to test. Earlier bins form the baseline.
         last: The last time bin to test.
     """
     # The oldest bin of either series may be incomplete.
-    known_from = max(min(asked, default=last), min(done, default=last)) + 1
+    known_from = max(min(requests, default=last), min(done, default=last)) + 1
     before, now = range(known_from, first), range(first, last + 1)
-    asked_before = sum(asked.get(place, 0) for place in before)
-    if not asked_before:
+    requests_before = sum(requests.get(bin_index, 0) for bin_index in before)
+    if not requests_before:
         return 0.0
-    usual = sum(done.get(place, 0) for place in before) / asked_before
-    chance = sum((done.get(p, 0) - usual * asked.get(p, 0)) ** 2 for p in before) / len(before)
-    asked_now = sum(asked.get(place, 0) for place in now)
-    lacking = usual * asked_now - sum(done.get(place, 0) for place in now)
+    usual = sum(done.get(bin_index, 0) for bin_index in before) / requests_before
+    chance = sum((done.get(p, 0) - usual * requests.get(p, 0)) ** 2 for p in before) / len(before)
+    requests_now = sum(requests.get(bin_index, 0) for bin_index in now)
+    lacking = usual * requests_now - sum(done.get(bin_index, 0) for bin_index in now)
     # Allow for the uncertainty of the baseline, and for one request still in flight.
-    bins = len(now) + len(before) * (asked_now / asked_before) ** 2
+    bins = len(now) + len(before) * (requests_now / requests_before) ** 2
     variance = bins * chance + usual**2
     return lacking * lacking / variance / 2.0 if lacking > 0 else 0.0

@@ -101,31 +101,35 @@ def _time(
             off[operation.service] = max(
                 off.get(operation.service, (0.0, "")), (money.off, operation.name)
             )
-    way = _attribute_transit_time(gaps)
+    transit = _attribute_transit_time(gaps)
     total = sum(own.values()) + sum(m.lost_ms * min(1.0, m.off / NOTICEABLE) for m in gaps.values())
     if total <= 0:
         return [], {}
-    places = {
+    attributions = {
         name: _AttributedTime(
-            own.get(name, 0.0) + way.get(name, _NO_TRANSIT_TIME)[0],
-            max(off.get(name, (0.0, ""))[0], way.get(name, _NO_TRANSIT_TIME)[1]),
+            own.get(name, 0.0) + transit.get(name, _NO_TRANSIT_TIME)[0],
+            max(off.get(name, (0.0, ""))[0], transit.get(name, _NO_TRANSIT_TIME)[1]),
             off[name][1]
-            if own.get(name, 0.0) >= way.get(name, _NO_TRANSIT_TIME)[0]
+            if own.get(name, 0.0) >= transit.get(name, _NO_TRANSIT_TIME)[0]
             else "time in transit",
-            way[name][2] if way.get(name, _NO_TRANSIT_TIME)[0] > own.get(name, 0.0) else "",
+            transit[name][2] if transit.get(name, _NO_TRANSIT_TIME)[0] > own.get(name, 0.0) else "",
         )
-        for name in sorted({*own, *way})
+        for name in sorted({*own, *transit})
     }
-    most = max(place.credit for place in places.values())
-    credits_ = sum(place.credit for place in places.values())
-    says = sum(deviation_log_odds(p.off) * p.credit for p in places.values()) / credits_
+    max_credit = max(attribution.credit for attribution in attributions.values())
+    credits_ = sum(attribution.credit for attribution in attributions.values())
+    log_odds = sum(deviation_log_odds(p.off) * p.credit for p in attributions.values()) / credits_
     reasons = [
         CauseEvidence(
-            name, EvidenceKind.TIME, says * place.credit / most, place.signal, place.other
+            name,
+            EvidenceKind.TIME,
+            log_odds * attribution.credit / max_credit,
+            attribution.signal,
+            attribution.other,
         )
-        for name, place in places.items()
+        for name, attribution in attributions.items()
     ]
-    return reasons, {name: p.off * p.credit / most for name, p in places.items()}
+    return reasons, {name: p.off * p.credit / max_credit for name, p in attributions.items()}
 
 
 def _attribute_transit_time(
@@ -143,26 +147,26 @@ def _attribute_transit_time(
         outward[edge.caller].append((edge.callee, money))
     found: dict[str, tuple[float, float, str]] = {}
     for sides, part in ((inward, 1.0), (outward, CALLER_TRANSIT_WEIGHT)):
-        for service, ways in sides.items():
-            consistent = _consistency([money for _, money in ways]) * part
-            amount = sum(m.lost_ms * min(1.0, m.off / NOTICEABLE) for _, m in ways) * consistent
-            other, worst = max(ways, key=lambda way: (way[1].off, way[1].lost_ms))
+        for service, links in sides.items():
+            consistent = _consistency([money for _, money in links]) * part
+            amount = sum(m.lost_ms * min(1.0, m.off / NOTICEABLE) for _, m in links) * consistent
+            other, worst = max(links, key=lambda link: (link[1].off, link[1].lost_ms))
             before = found.get(service, (0.0, 0.0, ""))
             name = other if worst.off >= before[1] else before[2]
             found[service] = (before[0] + amount, max(before[1], worst.off), name)
     return {name: each for name, each in found.items() if each[0] > 0}
 
 
-def _consistency(ways: list[_ExcessTime]) -> float:
+def _consistency(links: list[_ExcessTime]) -> float:
     """Return how evenly slow calls are spread over a service's links, from 0 to 1.
 
     The result is 1 if all links have the same share of slow calls, and low if only one link is slow.
     """
-    most = max(way.slow_share for way in ways)
-    calls = sum(way.calls for way in ways)
-    if most <= 0 or not calls:
+    max_slow_share = max(link.slow_share for link in links)
+    calls = sum(link.calls for link in links)
+    if max_slow_share <= 0 or not calls:
         return 0.0
-    return sum(way.slow_share * way.calls for way in ways) / calls / most
+    return sum(link.slow_share * link.calls for link in links) / calls / max_slow_share
 
 
 def _excess_time(binned: Binned, from_s: float, to_s: float) -> _ExcessTime:
@@ -171,29 +175,31 @@ def _excess_time(binned: Binned, from_s: float, to_s: float) -> _ExcessTime:
     The input is the durations, by time bin, of one operation or of the calls between two services.
     """
     before = binned.between(float("-inf"), _first_bin(from_s))
-    within = binned.between(_first_bin(from_s), to_s)
+    window_bins = binned.between(_first_bin(from_s), to_s)
     durations = [value for each in before for value in each.values]
-    if len(durations) < MIN_BASELINE_SAMPLES or not within:
-        return _ExcessTime(0.0, 0.0, 0.0, sum(each.count for each in within))
+    if len(durations) < MIN_BASELINE_SAMPLES or not window_bins:
+        return _ExcessTime(0.0, 0.0, 0.0, sum(each.count for each in window_bins))
     usual = _duration_baseline(np.array(durations))
     earlier = [_lost(each, usual) for each in before]
-    now = [_lost(each, usual) for each in within]
-    earlier_s = max(BIN_S, (before[-1].place - before[0].place + 1) * BIN_S)
+    now = [_lost(each, usual) for each in window_bins]
+    earlier_s = max(BIN_S, (before[-1].index - before[0].index + 1) * BIN_S)
     now_s = max(BIN_S, to_s - _first_bin(from_s))
     # Drop the worst 5 % of bins, so that past stalls do not inflate the baseline.
     amounts = sorted(amount for amount, _ in earlier)
-    habit = amounts[: len(amounts) - max(1, len(amounts) // 20)] or amounts
-    usually = sum(habit) * now_s / earlier_s
+    baseline = amounts[: len(amounts) - max(1, len(amounts) // 20)] or amounts
+    usually = sum(baseline) * now_s / earlier_s
     lost = sum(amount for amount, _ in now)
-    calls = sum(each.count for each in within)
-    slow = sum(share * each.count for (_, share), each in zip(now, within, strict=True))
+    calls = sum(each.count for each in window_bins)
+    slow = sum(share * each.count for (_, share), each in zip(now, window_bins, strict=True))
     # Slow calls come in bursts, so estimate the noise from the variation between bins.
     bins = now_s / BIN_S
-    spread = float(np.std(habit)) * sqrt(bins)
+    spread = float(np.std(baseline)) * sqrt(bins)
     off = (lost - usually) / (spread + usual.scale_ms * sqrt(calls + 1.0))
     off *= min(1.0, slow / MIN_SLOW_CALLS)
-    most = sorted((part for _, part in now), reverse=True)
-    return _ExcessTime(max(0.0, lost - usually), max(0.0, off), most[min(1, len(most) - 1)], calls)
+    top_shares = sorted((part for _, part in now), reverse=True)
+    return _ExcessTime(
+        max(0.0, lost - usually), max(0.0, off), top_shares[min(1, len(top_shares) - 1)], calls
+    )
 
 
 def _first_bin(from_s: float) -> float:

@@ -146,12 +146,12 @@ def is_host_overloaded(window: SlidingWindow, service: ServiceName, now_ms: int)
     """Check whether the machine of ``service`` is overloaded, however long it has been."""
     spec = window.manifest.spec(service)
     return window.own_time.is_short(now_ms) or any(
-        it.check.id == OVERLOAD_CHECK and spec is not None and it.recorded.object.node == spec.place
+        it.check.id == OVERLOAD_CHECK and spec is not None and it.recorded.object.node == spec.node
         for it in window.checks.current(now_ms)
     )
 
 
 def _is_ready(window: SlidingWindow, service: ServiceName, since_ms: int, now_ms: int) -> bool:
-    if window.is_asked(service):
+    if window.has_health_checks(service):
         return max(window.health_ms(service)[1], default=0) > since_ms
     return window.checks.sockets(service, now_ms).listens

@@ -3,7 +3,7 @@
 from engine.agents.symptoms.call_graph import with_dependencies
 from engine.core.types import ChangeJudged, ChangeVerdict, ServiceName
 from engine.observe.changes.model import Change, ChangeReadings
-from engine.observe.changes.verdicts.blame import Judgement, Standing, settled_verdict
+from engine.observe.changes.verdicts.blame import BlameStatus, Judgement, settled_verdict
 from engine.observe.changes.verdicts.delayed import POLL_MS, DelayedEvidence, judge_delayed
 from engine.observe.changes.verdicts.ids import Reason
 from engine.observe.checks.delayed_traffic import DelayedTraffic
@@ -24,16 +24,16 @@ class DelayedWatch:
         traffic: DelayedTraffic,
         given: ChangeJudged | None,
         now_ms: int,
-    ) -> tuple[Judgement, Standing]:
+    ) -> tuple[Judgement, BlameStatus]:
         """Return the current verdict, and whether the change explains a failure now."""
         earlier, evidence = settled_verdict(given), self._evidence(readings, now_ms)
         if earlier is ChangeVerdict.HEALTHY and not evidence.is_confirmed:
-            return Judgement(), Standing.CLEARED
+            return Judgement(), BlameStatus.CLEARED
         found = judge_delayed(readings.started_ms, traffic, evidence, now_ms)
         if found.verdict is ChangeVerdict.UNHEALTHY:
-            return found, Standing.BLAMED if evidence.is_critical else Standing.CLEARED
+            return found, BlameStatus.BLAMED if evidence.is_critical else BlameStatus.CLEARED
         is_final = earlier in (ChangeVerdict.HEALTHY, ChangeVerdict.UNHEALTHY)
-        return Judgement() if is_final else found, Standing.CLEARED
+        return Judgement() if is_final else found, BlameStatus.CLEARED
 
     def _evidence(self, readings: ChangeReadings, now_ms: int) -> DelayedEvidence:
         window, service = self._window, ServiceName(readings.service)

@@ -111,7 +111,7 @@ class EvidenceCollector:
             self._service, started_ms - LAST_SECONDS_MS, max(made_ms, started_ms) - 2_000
         )
         earlier = window.answers(self._service, started_ms - CHECK_VALID_MS, started_ms - 2_000)
-        self._passed_before = earlier[-1:] == [HealthCheckResult.WELL]
+        self._passed_before = earlier[-1:] == [HealthCheckResult.HEALTHY]
         self._failed_before = has_begun or alive.count(False) >= MIN_FAILURES_BEFORE
 
     def collect(self, readings: ChangeReadings, around: Surroundings, now_ms: int) -> AgentEvidence:
@@ -135,7 +135,7 @@ class EvidenceCollector:
         # An edit counts as loaded once the service is down, although no new process has read it.
         is_unread = is_dead and 0 < _started_ms(window, service) < self._edited_ms
         answers = window.answers(service, readings.settled_ms, now_ms)
-        failed = sum(it is not HealthCheckResult.WELL for it in answers)
+        failed = sum(it is not HealthCheckResult.HEALTHY for it in answers)
         erring_ms = (
             view.erring_ms if view is not None and is_restarted and not view.serving_ms else 0
         )
@@ -177,8 +177,8 @@ class EvidenceCollector:
             and (manifest.is_server(service) or bool(self._links()) or self._has_listened),
             is_up=is_up and not window.is_stale(now_ms),
             up_ms=(view.serving_ms or view.life.up_ms) if view is not None and is_restarted else 0,
-            has_passed_check=window.is_asked(service)
-            and window.is_answered_well(service, readings.settled_ms),
+            has_passed_check=window.has_health_checks(service)
+            and window.has_passed_health_check(service, readings.settled_ms),
             has_worked=self._has_worked,
             # The demo shop switches to a release only when its process is ready.
             has_started=window.is_rehearsal and not is_dead,
@@ -298,8 +298,8 @@ class EvidenceCollector:
         status, view = self._window.status(self._service), self._window.life(self._service)
         found = [
             it
-            for it in (status.complaints if status is not None else ())
-            if it.meaning.release_may_bring and it.meaning.keeps_from_work and not it.suffers
+            for it in (status.findings if status is not None else ())
+            if it.meaning.release_may_bring and it.meaning.keeps_from_work and not it.may_be_symptom
             if it.is_new_release or (not it.serves and it.thing.startswith(_WORKLOADS))
         ]
         start_ms = max(START_MS, view.life.may_take_ms if view is not None else 0)
@@ -408,21 +408,21 @@ class EvidenceCollector:
         from_s, started_s = history.logs_from_s, readings.started_ms / 1_000
         if from_s is None or started_s - from_s < MIN_LOG_HISTORY_MS / 1_000:
             return 0, False
-        count, places = 0, set[int]()
+        count, bin_indexes = 0, set[int]()
         for line in self._window.logs(service, readings.started_ms, now_ms):
             is_exception = line.level in ERROR_LEVELS and names_exception(line.template)
             if not is_exception or line.template in self._routine or is_client_error(line.template):
                 continue
             key = LogKey(service, history.templates.number_of_typed(line.template), HIGH_SEVERITY)
-            seen = [it.place for it in history.logs[key].bins] if key in history.logs else []
+            seen = [it.index for it in history.logs[key].bins] if key in history.logs else []
             if seen and (seen[0] + 1) * BIN_S > started_s:
                 count += line.count
-                places.update(seen)
+                bin_indexes.update(seen)
         repeats = (
-            len(places) >= MIN_EXCEPTION_BINS
-            and (max(places) - min(places) - 1) * BIN_S * 1_000 >= JUST_BEFORE_MS
-            and min(places) * BIN_S * 1_000 <= readings.settled_ms + EXCEPTION_ONSET_MS
-            and (max(places) + 1) * BIN_S * 1_000 >= now_ms - RECENT_MS
+            len(bin_indexes) >= MIN_EXCEPTION_BINS
+            and (max(bin_indexes) - min(bin_indexes) - 1) * BIN_S * 1_000 >= JUST_BEFORE_MS
+            and min(bin_indexes) * BIN_S * 1_000 <= readings.settled_ms + EXCEPTION_ONSET_MS
+            and (max(bin_indexes) + 1) * BIN_S * 1_000 >= now_ms - RECENT_MS
             and not self._threw_before(readings.started_ms)
         )
         return count, repeats
@@ -466,7 +466,9 @@ def _awaits_process(window: SlidingWindow, service: ServiceName) -> bool:
 
 def _started_ms(window: SlidingWindow, service: ServiceName) -> int:
     status = window.status(service)
-    return status.generation.started_ms if status is not None and status.generation else 0
+    return (
+        status.process_instance.started_ms if status is not None and status.process_instance else 0
+    )
 
 
 def _is_wrong_page_of(service: ServiceName, outage: TrackedFinding, manifest: Manifest) -> bool:

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from engine.agents.diagnosis.scope import is_about_findings, scope_of
 from engine.agents.planning.changes.delayed_watch import is_still_judged
 from engine.agents.planning.changes.other_causes import survey
-from engine.agents.planning.changes.watch import UNDECIDED, DeploymentWatch, leak_standing
+from engine.agents.planning.changes.watch import UNDECIDED, DeploymentWatch, leak_status
 from engine.agents.planning.stopwatch import Now
 from engine.agents.symptoms.change_suspects import deployed_together, is_same_switch, unloaded_undo
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
@@ -31,7 +31,7 @@ from engine.core.types import (
     SignalKind,
 )
 from engine.observe.changes.model import ChangeReadings, Resource
-from engine.observe.changes.verdicts.blame import Judgement, Standing, Suspicion, settled_verdict
+from engine.observe.changes.verdicts.blame import BlameStatus, Judgement, Suspicion, settled_verdict
 from engine.observe.changes.verdicts.ids import Reason
 from engine.observe.changes.verdicts.leaks import judge_leak
 from engine.observe.changes.verdicts.rules import UNDECIDED_AFTER_MS
@@ -74,11 +74,11 @@ class ChangeJudge:
     """
 
     def __init__(
-        self, agent: AgentId, machine: IncidentStateMachine, window: SlidingWindow
+        self, agent: AgentId, state_machine: IncidentStateMachine, window: SlidingWindow
     ) -> None:
         """Start with no history. The caller keeps the state machine and the window up to date."""
         self._agent = agent
-        self._machine = machine
+        self._state_machine = state_machine
         self._window = window
         self._watches: dict[Digest, DeploymentWatch] = {}
         self._sent_ms: dict[tuple[Digest, str], int] = {}
@@ -89,11 +89,11 @@ class ChangeJudge:
 
     def due(self, now: Now) -> list[Operation]:
         """Update the suspicions in the window, and return the reports and verdicts to submit now."""
-        machine, window = self._machine, self._window
+        state_machine, window = self._state_machine, self._window
         if 0 <= now.monotonic_ms - self._ran_ms < INTERVAL_MS:
             return []
         self._ran_ms, window.changes.is_judged = now.monotonic_ms, True
-        self._agreed = {it.id: it for each in machine.service_changes.values() for it in each}
+        self._agreed = {it.id: it for each in state_machine.service_changes.values() for it in each}
         self._sent_ms = {
             key: at_ms
             for key, at_ms in self._sent_ms.items()
@@ -106,7 +106,7 @@ class ChangeJudge:
             found = self._suspicion(readings, newer.get(readings.service), now.unix_ms)
             if not readings.is_superseded and self._is_left_behind(found):
                 found = found._replace(
-                    standing=Standing.BLAMED, needs_incident=True, is_left_behind=True
+                    blame_status=BlameStatus.BLAMED, needs_incident=True, is_left_behind=True
                 )
             suspicions[readings.change] = found
             if window.changes.readings(readings.change) is not None:
@@ -161,25 +161,25 @@ class ChangeJudge:
         is_reverted = any(self._agreed[it].reverted_by for it in records if it in self._agreed)
         if earlier is not None and self._is_being_undone(readings.change):
             # A half-restored service says nothing about the change.
-            judgement, standing = earlier.judgement, earlier.standing
+            judgement, blame_status = earlier.judgement, earlier.blame_status
         elif readings.is_superseded and not is_still_judged(self._window, readings):
-            judgement, standing = self._judge_superseded(readings, kinds, newer, now_ms)
+            judgement, blame_status = self._judge_superseded(readings, kinds, newer, now_ms)
         elif is_reverted:
             # The ledger can show the undo before the readings do, which then measure the old version.
-            judgement, standing = UNDECIDED
+            judgement, blame_status = UNDECIDED
         else:
-            judgement, standing = self._judge_current(readings, kinds, now_ms)
+            judgement, blame_status = self._judge_current(readings, kinds, now_ms)
         if is_reverted or is_undo:
-            standing = Standing.CLEARED
+            blame_status = BlameStatus.CLEARED
         is_requested = not (is_reverted or readings.is_superseded) and any(
             self._is_requested(self._agreed[it]) for it in records if it in self._agreed
         )
         given = self._given(readings.change)
         # The ledger's reason bridges the moments in which a weak rise is not quite proven.
-        reason = judgement.reason if standing is Standing.BLAMED else given and given.reason
+        reason = judgement.reason if blame_status is BlameStatus.BLAMED else given and given.reason
         harms_users = reason in _HARMS_USERS and (
             bool(readings.routes)
-            or self._machine.manifest.is_server(service)
+            or self._state_machine.manifest.is_server(service)
             or reason == Reason.ERRORS
         )
         main = self._window.changes.by_id.get(readings.change)
@@ -188,14 +188,18 @@ class ChangeJudge:
             tuple(records),
             kinds,
             readings.started_ms,
-            Standing.BLAMED if is_requested else standing,
+            BlameStatus.BLAMED if is_requested else blame_status,
             judgement,
             version=f"{main.name} {main.new_version}"
             if main and main.new_version and kinds[0] is ChangeKind.RELEASE
             else "",
             is_requested=is_requested,
             needs_incident=is_requested
-            or (standing is not Standing.CLEARED and harms_users and not readings.is_superseded),
+            or (
+                blame_status is not BlameStatus.CLEARED
+                and harms_users
+                and not readings.is_superseded
+            ),
             has_incident=self._has_incident(service, is_requested=is_requested),
         )
 
@@ -217,8 +221,8 @@ class ChangeJudge:
 
     def _is_being_undone(self, change: Digest) -> bool:
         """Check whether the actuator may have begun to revert ``change`` in a plan that has not finished."""
-        for incident in self._machine.open_incidents:
-            live, pending = incident.attempt.live, pending_step(self._machine, incident)
+        for incident in self._state_machine.open_incidents:
+            live, pending = incident.attempt.live, pending_step(self._state_machine, incident)
             if live is None or incident.status is not IncidentStatus.CERTIFIED:
                 continue
             begun = live.plan.actions[: pending.step + pending.is_cleared if pending else None]
@@ -228,14 +232,14 @@ class ChangeJudge:
 
     def _judge_current(
         self, readings: ChangeReadings, kinds: tuple[ChangeKind, ...], now_ms: int
-    ) -> tuple[Judgement, Standing]:
+    ) -> tuple[Judgement, BlameStatus]:
         window, given = self._window, self._given(readings.change)
         watch = self._watch(readings, given)
         is_measured = window.changes.readings(readings.change) is not None
         is_blind = is_measured and not window.changes.is_current(readings.service, now_ms)
         if is_blind or window.is_stale(now_ms) or window.watched_ms(now_ms) < MIN_BASELINE_MS // 2:
             return UNDECIDED
-        is_urgent = bool(self._machine.open_incidents)
+        is_urgent = bool(self._state_machine.open_incidents)
         return watch.update(readings, kinds, given, now_ms, is_urgent=is_urgent)
 
     def _judge_superseded(
@@ -244,7 +248,7 @@ class ChangeJudge:
         kinds: tuple[ChangeKind, ...],
         newer: Suspicion | None,
         now_ms: int,
-    ) -> tuple[Judgement, Standing]:
+    ) -> tuple[Judgement, BlameStatus]:
         """Keep a deployment's verdict. It stays blamed while a later change has not ended its failure."""
         given = self._given(readings.change)
         self._watches.pop(readings.change, None)
@@ -252,9 +256,9 @@ class ChangeJudge:
         if is_leaking and self._is_live_release(readings.change, readings.service):
             around = survey(self._window, readings, kinds, now_ms)
             if leak := judge_leak(readings, around.running_out):
-                return leak_standing(leak, around)
+                return leak_status(leak, around)
         if given is None:
-            return Judgement(ChangeVerdict.INCONCLUSIVE, Reason.SUPERSEDED), Standing.CLEARED
+            return Judgement(ChangeVerdict.INCONCLUSIVE, Reason.SUPERSEDED), BlameStatus.CLEARED
         record, state = self._record(readings.change), self._window.changes.state(readings.service)
         is_in_effect = isinstance(record, ChangeObserved) and state and state.current != record.old
         if given.verdict is not ChangeVerdict.UNHEALTHY or newer is None or not is_in_effect:
@@ -262,7 +266,7 @@ class ChangeJudge:
         if any(_is_own(self._record(it)) for it in newer.changes):
             return UNDECIDED
         if newer.judgement.reason is Reason.FAILED_BEFORE:
-            return Judgement(), Standing.BLAMED
+            return Judgement(), BlameStatus.BLAMED
         return UNDECIDED
 
     def _is_live_release(self, change: Digest, service: str) -> bool:
@@ -289,7 +293,7 @@ class ChangeJudge:
         self._handled_in = {
             at: it for at, it in self._handled_in.items() if at in requests.values()
         }
-        for it in self._machine.open_incidents if requests else ():
+        for it in self._state_machine.open_incidents if requests else ():
             live = it.attempt.live if it.status.is_automatic else None
             for action in live.plan.actions if live else ():
                 if isinstance(action, RevertChange) and action.change in requests:
@@ -297,22 +301,25 @@ class ChangeJudge:
 
     def _is_requested(self, change: AgreedChange) -> bool:
         """Check for a request to undo a change, whatever its verdict, which no incident has dealt with."""
-        asked_at, service = change.revert_requested_at, change.record.service
-        if not asked_at:
+        revert_requested_at, service = change.revert_requested_at, change.record.service
+        if not revert_requested_at:
             return False
         signal = SignalId(service, SignalKind.RELEASE)
         return not any(
-            it.key == self._handled_in.get(asked_at)
-            or (it.opened_at >= asked_at and any(each.signal == signal for each in it.anomalies))
-            for it in self._machine.incidents.values()
+            it.key == self._handled_in.get(revert_requested_at)
+            or (
+                it.opened_at >= revert_requested_at
+                and any(each.signal == signal for each in it.anomalies)
+            )
+            for it in self._state_machine.incidents.values()
             if it.closed_at or it.status in OPERATOR_OWNED_STATUSES
         )
 
     def _has_incident(self, service: ServiceName, *, is_requested: bool) -> bool:
         """Check whether an open incident covers ``service``. A request needs one that can still act."""
         return any(
-            service in scope_of(it, self._machine.manifest).shows_at
-            for it in self._machine.open_incidents
+            service in scope_of(it, self._state_machine.manifest).shows_at
+            for it in self._state_machine.open_incidents
             if it.status is not IncidentStatus.CLAIMED
             and not (
                 it.status in OPERATOR_OWNED_STATUSES and (is_requested or is_about_findings(it))
@@ -326,7 +333,7 @@ class ChangeJudge:
             record = change.record
             if change_id in self._agreed or not isinstance(record, ChangeObserved):
                 continue
-            if needs_report(self._machine, self._agent, record):
+            if needs_report(self._state_machine, self._agent, record):
                 yield (change_id, ""), record
 
     def _verdicts(self, now_ms: int) -> Iterator[tuple[tuple[Digest, str], Operation]]:

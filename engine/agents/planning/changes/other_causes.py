@@ -6,7 +6,11 @@ from typing import NamedTuple
 from engine.agents.diagnosis.timing import LEAD_MS
 from engine.agents.planning.changes.container_starts import is_container_starting
 from engine.agents.planning.changes.projects import services_of_other_projects, share_project
-from engine.agents.planning.changes.siblings import fails_alike, serves_well, unchanged_siblings
+from engine.agents.planning.changes.siblings import (
+    fails_alike,
+    is_serving_healthily,
+    unchanged_siblings,
+)
 from engine.agents.symptoms.call_graph import with_dependencies
 from engine.agents.symptoms.change_suspects import (
     DNS_CHECK,
@@ -117,7 +121,7 @@ def survey(
         or last_exit(window, service) == OUT_OF_MEMORY
         or any(
             it.service == service and it.kind == SignalKind.MEMORY
-            for it in window.outlook.standing(now_ms / 1_000)
+            for it in window.outlook.active_forecasts(now_ms / 1_000)
         )
     )
     shortages = dict(_shortages(window, service, own, logged, now_ms))
@@ -193,7 +197,7 @@ def _working_dependencies(
 ) -> set[ServiceName]:
     """Return the services that work for a healthy sibling, so that they excuse no failure of ``service``."""
     manifest = window.manifest
-    healthy = [it for it in controls if serves_well(window, it, now_ms)]
+    healthy = [it for it in controls if is_serving_healthily(window, it, now_ms)]
     used = {it.callee for it in manifest.call if it.caller in healthy and it.known_by != "guess"}
     return {it.name for it in manifest.service if it.name in used} - {service}
 
@@ -213,7 +217,7 @@ def _concerns(finding: TrackedFinding, services: set[ServiceName], window: Slidi
     if named and not (finding.check.fault in _SLOWING and not finding.service):
         return not named.isdisjoint(services)
     node = finding.recorded.object.node
-    return any(it.place == node for it in window.manifest.service if it.name in services)
+    return any(it.node == node for it in window.manifest.service if it.name in services)
 
 
 def _is_effect(finding: TrackedFinding, readings: ChangeReadings, *, is_settings: bool) -> bool:
@@ -278,7 +282,7 @@ def _is_starting(window: SlidingWindow, service: ServiceName, now_ms: int) -> bo
         return True
     steps = (it for it in window.checks.requests.since(view.life.since_ms) if it.target == service)
     has_answered = any(it.requests > it.failed - it.internal_errors for it in steps)
-    return spec.kind == "http" and not window.is_asked(service) and not has_answered
+    return spec.kind == "http" and not window.has_health_checks(service) and not has_answered
 
 
 def _fails(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:

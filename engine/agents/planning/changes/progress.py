@@ -40,16 +40,16 @@ class ProgressWatch:
         # An unchanged consumer would still take the jobs.
         return not is_busy and any(
             it.state is Availability.DOWN and changed.issuperset(it.consumers)
-            for it in self._paused(readings, now_ms)
+            for it in self._stalled(readings, now_ms)
         )
 
     def is_awaited(self, readings: ChangeReadings, now_ms: int) -> bool:
         """Check whether work has not resumed. A worker whose queues are empty is only idle."""
         rows = self._window.checks.work_of(readings.service, now_ms)
         is_idle = {it.backlog for it in rows if it.kind is WorkKind.QUEUE} == {0}
-        return not is_idle and any(it.backlog != 0 for it in self._paused(readings, now_ms))
+        return not is_idle and any(it.backlog != 0 for it in self._stalled(readings, now_ms))
 
-    def _paused(self, readings: ChangeReadings, now_ms: int) -> list[WorkHealth]:
+    def _stalled(self, readings: ChangeReadings, now_ms: int) -> list[WorkHealth]:
         return [
             it
             for it in self._window.checks.work_of(readings.service, now_ms)

@@ -55,4 +55,4 @@ def failing_other_projects(
 
 def _project_of(window: SlidingWindow, service: str) -> tuple[str, str] | None:
     state, spec = window.changes.state(service), window.manifest.spec(service)
-    return (spec.place, state.group) if spec and state and state.group else None
+    return (spec.node, state.group) if spec and state and state.group else None

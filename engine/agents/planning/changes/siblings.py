@@ -9,7 +9,7 @@ from engine.agents.symptoms.instance_health import (
 )
 from engine.core.types import ServiceName
 from engine.observe.changes.model import ChangeReadings
-from engine.observe.changes.verdicts.blame import Standing
+from engine.observe.changes.verdicts.blame import BlameStatus
 from engine.observe.fleet.instances import siblings_of
 from engine.observe.telemetry.sliding_window import SlidingWindow
 
@@ -26,7 +26,7 @@ def unchanged_siblings(
         it.service
         for it in suspicions.values()
         if it.started_ms >= since_ms
-        or it.standing is not Standing.CLEARED
+        or it.blame_status is not BlameStatus.CLEARED
         or (own is not None and own.version and it.version == own.version)
     }
     return [
@@ -36,11 +36,11 @@ def unchanged_siblings(
         and window.knows_status(it, now_ms)
         # A restart shows before the report of the change that it loads.
         and (status := window.status(it)) is not None
-        and (status.generation is None or status.generation.started_ms < since_ms)
+        and (status.process_instance is None or status.process_instance.started_ms < since_ms)
     ]
 
 
-def serves_well(window: SlidingWindow, sibling: ServiceName, now_ms: int) -> bool:
+def is_serving_healthily(window: SlidingWindow, sibling: ServiceName, now_ms: int) -> bool:
     """Check whether ``sibling`` is healthy and has served enough requests to show it, without a failure."""
     failed, requests = request_counts(window, sibling, now_ms - RECENT_MS)
     return not failed and requests >= MIN_CONTROL_REQUESTS and is_healthy(window, sibling, now_ms)

@@ -12,7 +12,7 @@ from engine.agents.planning.changes.evidence import EvidenceCollector
 from engine.agents.planning.changes.other_causes import Surroundings, survey
 from engine.core.types import ChangeJudged, ChangeKind, ChangeVerdict
 from engine.observe.changes.model import ChangeReadings
-from engine.observe.changes.verdicts.blame import Judgement, Standing, settled_verdict
+from engine.observe.changes.verdicts.blame import BlameStatus, Judgement, settled_verdict
 from engine.observe.changes.verdicts.deployments import TRAFFIC_WATCH_MS
 from engine.observe.changes.verdicts.ids import Reason
 from engine.observe.changes.verdicts.leaks import LEAK_REASONS
@@ -27,7 +27,7 @@ YOUNG_MS = 120_000
 """How long after the time allowed for its start a deployment can be found not to start or to crash."""
 IDLE_INTERVAL_MS = 15_000
 """How often an older deployment is judged while there is no incident."""
-UNDECIDED = (Judgement(), Standing.CLEARED)
+UNDECIDED = (Judgement(), BlameStatus.CLEARED)
 
 
 class DeploymentWatch:
@@ -58,11 +58,11 @@ class DeploymentWatch:
         now_ms: int,
         *,
         is_urgent: bool,
-    ) -> tuple[Judgement, Standing]:
+    ) -> tuple[Judgement, BlameStatus]:
         """Return the current verdict, and whether the deployment explains a failure now."""
         if traffic := self._window.checks.delayed.get(readings.service):
             return self._delayed.update(readings, traffic, given, now_ms)
-        is_idle = not (is_urgent or self._is_young) and self._last[1] is Standing.CLEARED
+        is_idle = not (is_urgent or self._is_young) and self._last[1] is BlameStatus.CLEARED
         if is_idle and 0 <= now_ms - self._judged_ms < IDLE_INTERVAL_MS:
             return self._last
         around = survey(self._window, readings, kinds, now_ms)
@@ -76,7 +76,7 @@ class DeploymentWatch:
         if self._is_unproven(found, readings, own, given, now_ms):
             found = Judgement(ChangeVerdict.INCONCLUSIVE, Reason.NO_READINGS)
         if found.reason in LEAK_REASONS.values():
-            self._last = leak_standing(found, around)
+            self._last = leak_status(found, around)
         elif found.verdict is ChangeVerdict.UNHEALTHY:
             self._last = self._if_unhealthy(found, given, now_ms - readings.settled_ms, now_ms)
         elif given is not None and given.reason in LEAK_REASONS.values() and readings.restarts:
@@ -104,7 +104,7 @@ class DeploymentWatch:
 
     def _if_unhealthy(
         self, found: Judgement, given: ChangeJudged | None, age_ms: int, now_ms: int
-    ) -> tuple[Judgement, Standing]:
+    ) -> tuple[Judgement, BlameStatus]:
         earlier = settled_verdict(given)
         # The first requests for a route may come long after a deployment.
         if found.reason is Reason.ERRORS:
@@ -116,13 +116,13 @@ class DeploymentWatch:
         if not is_in_time and earlier is not ChangeVerdict.UNHEALTHY:
             return UNDECIDED
         if now_ms - self._other_cause_ms < OTHER_CAUSE_MS:
-            return Judgement(is_suspect=True), Standing.SUSPECT
+            return Judgement(is_suspect=True), BlameStatus.SUSPECT
         self._unhealthy_ms = self._unhealthy_ms or now_ms
-        return found, Standing.BLAMED
+        return found, BlameStatus.BLAMED
 
     def _if_not_unhealthy(
         self, found: Judgement, given: ChangeJudged | None, around: Surroundings, now_ms: int
-    ) -> tuple[Judgement, Standing]:
+    ) -> tuple[Judgement, BlameStatus]:
         earlier = settled_verdict(given)
         if settled_verdict(found) is ChangeVerdict.INCONCLUSIVE:
             is_retracted = (
@@ -137,10 +137,10 @@ class DeploymentWatch:
         is_open = earlier is ChangeVerdict.UNHEALTHY or (
             self._is_young and earlier is not ChangeVerdict.HEALTHY
         )
-        return found, Standing.SUSPECT if found.is_suspect and is_open else Standing.CLEARED
+        return found, BlameStatus.SUSPECT if found.is_suspect and is_open else BlameStatus.CLEARED
 
 
-def leak_standing(leak: Judgement, around: Surroundings) -> tuple[Judgement, Standing]:
+def leak_status(leak: Judgement, around: Surroundings) -> tuple[Judgement, BlameStatus]:
     """Blame a leak only while its resource runs out, because until then it explains no failure."""
     has_run_out = any(LEAK_REASONS[it] is leak.reason for it in around.exhausted)
-    return leak, Standing.BLAMED if has_run_out else Standing.CLEARED
+    return leak, BlameStatus.BLAMED if has_run_out else BlameStatus.CLEARED

@@ -78,9 +78,9 @@ _UNHEALTHY_PERMILLE = (0, 300, 700, 960, 990)
 
 
 _GUARDS = {
-    SignalKind.ERRORS: StallGuard(least_steps=2, worst_left_out=0),
+    SignalKind.ERRORS: StallGuard(min_steps=2, worst_left_out=0),
     # A brief stall delays all requests in flight at once, and may span two scrapes.
-    SignalKind.LATENCY: StallGuard(least_steps=3, worst_left_out=2),
+    SignalKind.LATENCY: StallGuard(min_steps=3, worst_left_out=2),
 }
 
 
@@ -144,16 +144,18 @@ def incident_subject(
     Return None if none of the given anomalies is likely enough. SLOs and services that already have
     an incident (``taken``) are skipped.
     """
-    loud = [anomaly for anomaly in found if anomaly.likelihood_permille >= ALARM_PERMILLE]
-    if not loud:
+    alarms = [anomaly for anomaly in found if anomaly.likelihood_permille >= ALARM_PERMILLE]
+    if not alarms:
         return None
     # Once any anomaly passes the threshold, even slight user impact makes the SLO the subject.
-    promise = manifest.objective.subject
-    if promise not in taken and any(is_external_caller(a.signal.caller, manifest) for a in found):
-        return promise
+    slo_subject = manifest.slo.subject
+    if slo_subject not in taken and any(
+        is_external_caller(a.signal.caller, manifest) for a in found
+    ):
+        return slo_subject
     # Prefer liveness to errors, because it locates the fault better.
-    loud.sort(key=lambda a: (a.signal.kind is not SignalKind.LIVENESS, -a.likelihood_permille))
-    return next((a.signal.service for a in loud if a.signal.service not in taken), None)
+    alarms.sort(key=lambda a: (a.signal.kind is not SignalKind.LIVENESS, -a.likelihood_permille))
+    return next((a.signal.service for a in alarms if a.signal.service not in taken), None)
 
 
 def assess(
@@ -278,7 +280,7 @@ def _bad_count(series: LinkSeries, counts: Counts, kind: SignalKind) -> int:
 
 
 def _baseline_share(series: LinkSeries, kind: SignalKind) -> float:
-    return series.habit.error_share if kind is SignalKind.ERRORS else series.late_share
+    return series.baseline.error_share if kind is SignalKind.ERRORS else series.late_share
 
 
 def _share_deviation(
@@ -288,7 +290,7 @@ def _share_deviation(
     guard = _GUARDS[kind]
     since_ms = max(now_ms - SPANS_MS[-1], over_ms + series.lag_ms)
     # Skip the costly per-step analysis in the common case of too few bad calls.
-    if _bad_count(series, series.counts(since_ms, now_ms), kind) < guard.least_steps:
+    if _bad_count(series, series.counts(since_ms, now_ms), kind) < guard.min_steps:
         return RatioAnomaly()
     tallies = [
         IntervalCount(
@@ -296,7 +298,9 @@ def _share_deviation(
         )
         for step in series.steps(since_ms, now_ms)
     ]
-    return score_ratio(tallies, _baseline_share(series, kind), series.habit.requests, guard, now_ms)
+    return score_ratio(
+        tallies, _baseline_share(series, kind), series.baseline.requests, guard, now_ms
+    )
 
 
 def _silence_permille(window: SlidingWindow, link: Link, series: LinkSeries, now_ms: int) -> int:
@@ -308,12 +312,12 @@ def _silence_permille(window: SlidingWindow, link: Link, series: LinkSeries, now
     if not series.carries_requests:
         return 0
     counts = series.counts(now_ms - SILENCE_SPAN_MS, now_ms)
-    usual = series.habit.per_second * counts.span_ms / 1_000
-    if counts.span_ms < 3_500 or counts.attempts or series.habit.learnt_ms < 20_000:
+    usual = series.baseline.per_second * counts.span_ms / 1_000
+    if counts.span_ms < 3_500 or counts.attempts or series.baseline.learnt_ms < 20_000:
         return 0
     into = [other for (_, callee), other in window.links.items() if callee == link[0]]
     arriving = sum(other.counts(now_ms - SILENCE_SPAN_MS, now_ms).attempts for other in into)
-    expected = sum(other.habit.per_second for other in into) * counts.span_ms / 1_000
+    expected = sum(other.baseline.per_second for other in into) * counts.span_ms / 1_000
     if not into or arriving < 0.4 * expected or arriving < MIN_REQUESTS:
         return 0
     return silence_permille(usual)
@@ -334,16 +338,16 @@ def _liveness_anomalies(
         )
         for spec in manifest.service
     }
-    all_ill = sum(run > 0 for run in runs.values())
+    unhealthy_count = sum(run > 0 for run in runs.values())
     for spec in manifest.service:
         gone, _ = down_reports(window, spec.name, now_ms)
         if has_quit_unmissed(window, spec.name, now_ms):
             gone = 0
         permille = _DEAD_PERMILLE[min(gone, len(_DEAD_PERMILLE) - 1)]
-        others_ill = all_ill - (runs[spec.name] > 0)
+        others_unhealthy = unhealthy_count - (runs[spec.name] > 0)
         # If most other services also fail their checks, this agent is the slow one. That does not
         # apply to probing in rotation, which already waits and retries.
-        if not window.cadence.health_ms or others_ill * 2 <= len(runs) - 1:
+        if not window.cadence.health_ms or others_unhealthy * 2 <= len(runs) - 1:
             permille = max(permille, permilles[min(runs[spec.name], len(permilles) - 1)])
         if window.halted_for_ms(spec.name, now_ms) >= HALTED_MS:
             permille = max(permille, EXPLICIT_EVIDENCE_PERMILLE)
@@ -389,18 +393,22 @@ def _orchestrator_anomalies(
     """Return anomalies for services with no serving pod and for releases that do not start."""
     found = []
     for spec in manifest.service:
-        said = persistent_finding(window, spec.name, now_ms)
-        if said is not None and not _may_follow_manual_change(said, calm.get(spec.name, 0), now_ms):
-            kind = SignalKind.RELEASE if said.is_new_release else SignalKind.LIVENESS
+        finding = persistent_finding(window, spec.name, now_ms)
+        if finding is not None and not _may_follow_manual_change(
+            finding, calm.get(spec.name, 0), now_ms
+        ):
+            kind = SignalKind.RELEASE if finding.is_new_release else SignalKind.LIVENESS
             found.append(
                 Anomaly(SignalId(spec.name, kind), 0, 1_000, 1, EXPLICIT_EVIDENCE_PERMILLE)
             )
     return found
 
 
-def _may_follow_manual_change(said: OrchestratorFinding, calm_ms: int, now_ms: int) -> bool:
+def _may_follow_manual_change(finding: OrchestratorFinding, calm_ms: int, now_ms: int) -> bool:
     """Check whether a problem that Docker reports may be left over from a manual restart or deployment."""
-    is_lasting_symptom = said.meaning.is_symptom and said.meaning.incident_after_ms is not None
+    is_lasting_symptom = (
+        finding.meaning.is_symptom and finding.meaning.incident_after_ms is not None
+    )
     return is_lasting_symptom and now_ms - calm_ms < HEALTH_CHECK_MS
 
 
@@ -423,7 +431,7 @@ def _failed_check_streak(window: SlidingWindow, service: ServiceName, now_ms: in
     """Count the consecutive failed health checks up to now."""
     run = 0
     for answer in reversed(window.answers(service, now_ms - 8_000, now_ms)):
-        if answer is HealthCheckResult.WELL:
+        if answer is HealthCheckResult.HEALTHY:
             break
         run += 1
     return run

@@ -37,11 +37,11 @@ class FindingReporter:
     """Compares one agent's findings with its reports in the ledger, and submits the differences."""
 
     def __init__(
-        self, agent: AgentId, council: IncidentStateMachine, window: SlidingWindow
+        self, agent: AgentId, state_machine: IncidentStateMachine, window: SlidingWindow
     ) -> None:
         """Start with no history. The caller keeps the state machine and the telemetry window up to date."""
         self._agent = agent
-        self._council = council
+        self._state_machine = state_machine
         self._window = window
         self._missing_ms: dict[Digest, int] = {}
         """Since when each reported finding has been missing from the window, by the monotonic clock."""
@@ -54,7 +54,7 @@ class FindingReporter:
         Critical findings that a restart or deployment explains are left out, unless the caller
         requires them (``needed``).
         """
-        reported = findings_reported_by(self._council, self._agent)
+        reported = findings_reported_by(self._state_machine, self._agent)
         self._sent_ms = {
             key: at_ms
             for key, at_ms in self._sent_ms.items()

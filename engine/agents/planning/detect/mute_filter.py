@@ -37,7 +37,7 @@ class MuteFilter:
 
     def __init__(
         self,
-        machine: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         window: SlidingWindow,
         now_ms: int,
         probe_host: str = "",
@@ -49,11 +49,14 @@ class MuteFilter:
         ``started_ms`` has the time at which each mute began, which the ledger does not record.
         """
         self._started_ms = started_ms or {}
-        self._machine = machine
+        self._state_machine = state_machine
         self._window = window
         self._now_ms = now_ms
         self._probe_host = probe_host
-        self.origins = {**(pending or {}), **{key: it.origin for key, it in machine.mutes.items()}}
+        self.origins = {
+            **(pending or {}),
+            **{key: it.origin for key, it in state_machine.mutes.items()},
+        }
         """The origin of each mute, by target."""
         has_sites = any(it.startswith(MuteKind.SITE) for it in self.origins)
         self._sites = list(window.checks.sites.values()) if has_sites else []
@@ -65,7 +68,7 @@ class MuteFilter:
         sites = [it for it in self._sites if service in it.callees]
         if not sites or any(it.proxy == service for it in self._sites):
             return ""
-        callers = {it.caller for it in self._machine.manifest.call if it.callee == service}
+        callers = {it.caller for it in self._state_machine.manifest.call if it.callee == service}
         is_shared = bool(callers - {it.proxy for it in sites})
         return "" if is_shared else _all(self._of_site(it.name) for it in sites)
 
@@ -98,12 +101,16 @@ class MuteFilter:
         The previous result (``before``) holds unless something else fails, so that an incident does
         not page between its recovery and its end.
         """
-        machine, manifest, window = self._machine, self._machine.manifest, self._window
-        if not self.origins or machine.declaration_of(incident.key) is not None:
+        state_machine, manifest, window = (
+            self._state_machine,
+            self._state_machine.manifest,
+            self._window,
+        )
+        if not self.origins or state_machine.declaration_of(incident.key) is not None:
             return ""
         near = scope_of(incident, manifest).shows_at | {ServiceName(incident.subject)}
         down = {it for it in near if window.dead_for(it, self._now_ms)[0]}
-        if not all(map(self.of_service, down | joined_services(incident, machine))):
+        if not all(map(self.of_service, down | joined_services(incident, state_machine))):
             return ""
         # A muted cause also covers what its callers pass on, but not a site that it does not serve.
         passed_on = {
@@ -119,24 +126,32 @@ class MuteFilter:
             is_lasting = failure.at_ms - window.check_failures.since_ms(failure) >= PROBE_FAILS_MS
             if failure.check == PROBE and is_lasting and not (is_covered or self.of_signal(probe)):
                 return ""
-        loud = [it.signal for it in incident.anomalies if it.likelihood_permille >= ALARM_PERMILLE]
+        alarm_signals = [
+            it.signal for it in incident.anomalies if it.likelihood_permille >= ALARM_PERMILLE
+        ]
         found = [
             self.of_signal(it) or passed_on.get(it.service, "")
-            for it in loud
+            for it in alarm_signals
             if it.kind is not SignalKind.EVENTS
         ]
         proxies, cited = (
             {it.proxy for it in window.checks.sites.values()},
-            cited_findings(machine, incident),
+            cited_findings(state_machine, incident),
         )
         # The incident also absorbs the findings of its dependencies that have no incident.
         needed = with_dependencies(near, manifest)
-        taken = {it for each in machine.open_incidents for it in cited_findings(machine, each)}
+        taken = {
+            it
+            for each in state_machine.open_incidents
+            for it in cited_findings(state_machine, each)
+        }
         for it in window.checks.uncleared(self._now_ms):
             if it.is_site_outage and it.digest in taken and it.digest not in cited:
                 continue  # That site's own incident pages.
-            reach = near if it.digest in taken or not it.is_cause else near | needed
-            is_near = it.check.opens_incident and signal_of(it, manifest).service in reach
+            related_services = near if it.digest in taken or not it.is_cause else near | needed
+            is_near = (
+                it.check.opens_incident and signal_of(it, manifest).service in related_services
+            )
             if it.is_critical and (is_near or it.digest in cited):
                 is_own = it.service in proxies if it.site else it.is_cause
                 mute = self.of_finding(it) or ("" if is_own else passed_on.get(it.service, ""))
@@ -149,16 +164,18 @@ class MuteFilter:
 
     def unrelated_services(self) -> frozenset[ServiceName]:
         """Return the muted services on which nothing that fails in an open incident depends."""
-        manifest = self._machine.manifest
+        manifest = self._state_machine.manifest
         muted = {
             it.name for it in manifest.service if MuteKind.SERVICE.target(it.name) in self.origins
         }
         if not muted:
             return frozenset()
         needed: set[ServiceName] = set()
-        for it in self._machine.open_incidents:
+        for it in self._state_machine.open_incidents:
             needed |= (
-                initial_services(it, manifest) | causes_of(it) | joined_services(it, self._machine)
+                initial_services(it, manifest)
+                | causes_of(it)
+                | joined_services(it, self._state_machine)
             )
         waiting = list(needed)
         while waiting:
@@ -174,31 +191,35 @@ class MuteFilter:
 
         Such a symptom may never get an incident of its own.
         """
-        machine = self._machine
-        scope = scope_of(incident, machine.manifest, joined_services(incident, machine))
+        state_machine = self._state_machine
+        scope = scope_of(incident, state_machine.manifest, joined_services(incident, state_machine))
         subject = ServiceName(incident.subject)
         shared = sharing_suspected_release(self._window, scope.causes or {subject})
-        near = scope.shows_at.union({subject}, shared, *map(machine.manifest.callers_of, shared))
+        near = scope.shows_at.union(
+            {subject}, shared, *map(state_machine.manifest.callers_of, shared)
+        )
         # Each incident answers for its first symptoms, but one signal stands for any number of alerts.
         first = {
             it.signal
-            for each in machine.open_incidents
+            for each in state_machine.open_incidents
             for it in each.anomalies
             if it.likelihood_permille >= ALARM_PERMILLE
             and (each.key != incident.key or it.signal.kind is not SignalKind.ALERT)
         }
         return any(
             it.service in near and it not in first and not self._is_covered(it, passed_on)
-            for it in self._loud_signals
+            for it in self._triggering_signals
         )
 
     @cached_property
-    def _loud_signals(self) -> list[SignalId]:
+    def _triggering_signals(self) -> list[SignalId]:
         """The signals that could open an incident now, apart from those of findings."""
-        found = detection.anomalies(self._window, self._machine.manifest, self._now_ms)
-        loud = (it.signal for it in found if it.likelihood_permille >= ALARM_PERMILLE)
+        found = detection.anomalies(self._window, self._state_machine.manifest, self._now_ms)
+        alarm_signals = (it.signal for it in found if it.likelihood_permille >= ALARM_PERMILLE)
         return [
-            it for it in loud if it.kind is not SignalKind.EVENTS and not is_visitors(it.caller)
+            it
+            for it in alarm_signals
+            if it.kind is not SignalKind.EVENTS and not is_visitors(it.caller)
         ]
 
     def _is_covered(self, signal: SignalId, passed_on: Mapping[ServiceName, str]) -> bool:
@@ -217,7 +238,7 @@ class MuteFilter:
 
     def _dependencies(self, service: ServiceName) -> Iterator[ServiceName]:
         """Yield what ``service`` needs. A proxy with several backends works without a long-dead one."""
-        manifest = self._machine.manifest
+        manifest = self._state_machine.manifest
         calls = [it for it in manifest.call if it.caller == service]
         backends = [
             it for it in calls if (spec := manifest.spec(it.callee)) and spec.kind == "http"
@@ -231,7 +252,7 @@ class MuteFilter:
 
     def _of_recorded(self, cited: set[bytes]) -> Iterator[str]:
         """Yield the mutes of findings by the ledger alone, as an engine that has just started must."""
-        for digest, it in active_findings(self._machine).items():
+        for digest, it in active_findings(self._state_machine).items():
             if digest in cited:
                 yield self._of_site(it.object.name) or self.of_service(it.service)
 
@@ -254,11 +275,13 @@ class MuteFilter:
         return target if target in self.origins else ""
 
 
-def cited_findings(machine: IncidentStateMachine, incident: IncidentLifecycleState) -> set[bytes]:
+def cited_findings(
+    state_machine: IncidentStateMachine, incident: IncidentLifecycleState
+) -> set[bytes]:
     """Return the digests of what f+1 agents cite as the symptoms of ``incident``."""
-    case = machine.cases.get(incident.key)
+    case = state_machine.cases.get(incident.key)
     sources = case.sources.items() if case is not None else ()
-    return {it.digest for it, agents in sources if machine.says_enough(agents)}
+    return {it.digest for it, agents in sources if state_machine.includes_honest_agent(agents)}
 
 
 def _all(targets: Iterable[str]) -> str:

@@ -35,7 +35,7 @@ from engine.observe.topology.health import Availability
 
 RECOVERY_MS = 60_000
 """A target has recovered once this agent has seen it healthy for this long without a break."""
-LOOK_EVERY_MS = 2_000
+CHECK_EVERY_MS = 2_000
 FIRST_RUN_MS = 60_000
 """The time that the checks get for their first run. After it, the list of known problems is closed."""
 CLOCK_MARGIN_MS = 3_600_000
@@ -45,15 +45,15 @@ class MuteReporter:
     """Keeps the ledger's mutes up to date from one agent's telemetry, and applies them to it."""
 
     def __init__(
-        self, agent: AgentId, machine: IncidentStateMachine, window: SlidingWindow
+        self, agent: AgentId, state_machine: IncidentStateMachine, window: SlidingWindow
     ) -> None:
         self._agent = agent
-        self._machine = machine
+        self._state_machine = state_machine
         self._window = window
         self.known_problems: Sequence[KnownProblemsConfig] = ()
         self.probe_host = ""
         """The host name that the probe in the settings requests."""
-        self.filter = MuteFilter(machine, window, 0)
+        self.filter = MuteFilter(state_machine, window, 0)
         self.findings = list[TrackedFinding]()
         """The critical findings that are muted."""
         self.symptoms: dict[IncidentKey, list[SignalId]] = {}
@@ -63,34 +63,38 @@ class MuteReporter:
         self._pending: list[MuteSuggested] = []
         self._healthy_since: dict[tuple[str, int], Now] = {}
         self._recovered: set[tuple[str, int]] = set()
-        self._looked_ms = -LOOK_EVERY_MS
+        self._checked_ms = -CHECK_EVERY_MS
 
     def update(self, now: Now) -> None:
         """Work out what is muted now. Call this at each step, before anomalies are detected."""
-        machine, window = self._machine, self._window
+        state_machine, window = self._state_machine, self._window
         self._false_alarms = [
             it
             for it in dict.fromkeys((*self._false_alarms, *self._new_false_alarms(now.unix_ms)))
-            if not is_settled(machine, it) and (it.target, it.occasion) not in self._recovered
+            if not is_settled(state_machine, it) and (it.target, it.occasion) not in self._recovered
         ][-MAX_MUTES:]
         self._pending = [*self._false_alarms, *self._known_problems(now.unix_ms)]
         pending = {it.target: it.origin for it in self._pending if it.target}
-        self.filter = MuteFilter(machine, window, now.unix_ms, self.probe_host, pending)
-        if now.monotonic_ms - self._looked_ms >= LOOK_EVERY_MS:
-            self._looked_ms = now.monotonic_ms
+        self.filter = MuteFilter(state_machine, window, now.unix_ms, self.probe_host, pending)
+        if now.monotonic_ms - self._checked_ms >= CHECK_EVERY_MS:
+            self._checked_ms = now.monotonic_ms
             window.unrelated, window.checks.muted = frozenset(), frozenset()
-            self._look_for_recoveries(now)
+            self._check_recoveries(now)
         current = window.checks.current(now.unix_ms) if self.filter.origins else ()
         self.findings = [it for it in current if it.is_critical and self.filter.of_finding(it)]
-        cited = {digest for it in machine.open_incidents for digest in cited_findings(machine, it)}
+        cited = {
+            digest
+            for it in state_machine.open_incidents
+            for digest in cited_findings(state_machine, it)
+        }
         window.checks.muted = frozenset(it.digest for it in self.findings if it.digest not in cited)
         window.unrelated = self.filter.unrelated_services()
 
     def due(self, now_ms: int) -> Iterator[Operation]:
         """Yield the reports that the ledger lacks. The caller removes duplicates."""
-        own = self._machine.mute_suggestions.get(self._agent, ())
+        own = self._state_machine.mute_suggestions.get(self._agent, ())
         yield from (it for it in self._pending if it not in own)
-        for target, it in self._machine.mutes.items():
+        for target, it in self._state_machine.mutes.items():
             # The state machine has no clock, so the agents enforce the longest duration.
             has_expired = not 0 < it.until_ms - now_ms <= MAX_MUTE_MS + CLOCK_MARGIN_MS
             is_over = has_expired if it.until_ms else (target, it.entry) in self._recovered
@@ -98,14 +102,14 @@ class MuteReporter:
                 yield MuteOutlived(target, it.entry)
 
     def _known_problems(self, now_ms: int) -> Iterator[MuteSuggested]:
-        machine, window = self._machine, self._window
+        state_machine, window = self._state_machine, self._window
         for config in self.known_problems:
             at_ms = 1_000 * config.at
-            if at_ms <= machine.connected_ms:
+            if at_ms <= state_machine.connected_ms:
                 continue
             targets = list(known_targets(config, window, now_ms))[:MAX_MUTES]
             reports = (MuteSuggested(it, MuteOrigin.KNOWN_PROBLEM, at_ms) for it in targets)
-            unsettled = [it for it in reports if not is_settled(machine, it)]
+            unsettled = [it for it in reports if not is_settled(state_machine, it)]
             yield from unsettled
             if not unsettled and min(window.watched_ms(now_ms), now_ms - at_ms) >= FIRST_RUN_MS:
                 yield MuteSuggested("", MuteOrigin.KNOWN_PROBLEM, at_ms)
@@ -115,15 +119,17 @@ class MuteReporter:
 
         No symptom opened a declared incident, and those of an incident that is still open stay loud.
         """
-        machine = self._machine
+        state_machine = self._state_machine
         for key in self.symptoms:
-            incident = machine.incidents.get(key)
+            incident = state_machine.incidents.get(key)
             if incident is None or incident.ended is None or not incident.anomalies:
                 continue
             if incident.ended.how is not ManualResolution.FALSE_ALARM:
                 continue
             shared = {
-                it for other in machine.open_incidents for it in self._targets_of(other, now_ms)
+                it
+                for other in state_machine.open_incidents
+                for it in self._targets_of(other, now_ms)
             }
             for target in self._targets_of(incident, now_ms):
                 if target not in shared:
@@ -135,9 +141,11 @@ class MuteReporter:
         for signal in (*self.symptoms.get(incident.key, ()), *first):
             yield from symptom_targets(self._window, signal, now_ms)
 
-    def _look_for_recoveries(self, now: Now) -> None:
+    def _check_recoveries(self, now: Now) -> None:
         window, now_ms = self._window, now.unix_ms
-        awaited = [(key, it.entry) for key, it in self._machine.mutes.items() if not it.until_ms]
+        awaited = [
+            (key, it.entry) for key, it in self._state_machine.mutes.items() if not it.until_ms
+        ]
         awaited += [(it.target, it.occasion) for it in self._false_alarms]
         before, self._healthy_since, self._recovered = self._healthy_since, {}, set()
         if (
@@ -166,7 +174,7 @@ class MuteReporter:
         anomalies: Sequence[Anomaly] = ()
         if any(it is not MuteOrigin.KNOWN_PROBLEM for it in origins.values()):
             anomalies = detection.anomalies(window, window.manifest, now_ms)
-        covering = [self.filter.of_incident(it) for it in self._machine.open_incidents]
+        covering = [self.filter.of_incident(it) for it in self._state_machine.open_incidents]
         for finding in window.checks.uncleared(now_ms):
             yield finding_target(finding)
             if finding.is_critical:
@@ -191,11 +199,11 @@ class MuteReporter:
             return True
         if kind == MuteKind.SYMPTOM:
             is_silent = check == "alert" and not window.ended_alerts(service)
-            return not is_silent or window.has_heard_out(now_ms)
+            return not is_silent or window.has_received_all_alerts(now_ms)
         if kind != MuteKind.SERVICE:
             return window.checks.has_run(check, service, now_ms)
-        answers = window.answers(service, now_ms - LOOK_EVERY_MS, now_ms)
-        responds = all(it is HealthCheckResult.WELL for it in answers)
+        answers = window.answers(service, now_ms - CHECK_EVERY_MS, now_ms)
+        responds = all(it is HealthCheckResult.HEALTHY for it in answers)
         origin = self.filter.origins.get(target)
         if window.status(service) is None:
             return responds and (bool(answers) or origin is MuteOrigin.OPERATOR)

@@ -70,17 +70,17 @@ class IncidentOpener:
         self,
         agent: AgentId,
         role: AgentRole,
-        council: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         window: SlidingWindow,
         diagnoser: Diagnoser | None = None,
     ) -> None:
         """Start with no history. The caller keeps the state machine and the telemetry window up to date."""
         self._agent = agent
         self._role = role
-        self._council = council
+        self._state_machine = state_machine
         self._window = window
-        self.attributor = SymptomAttributor(council, window, diagnoser)
-        self.mutes = MuteReporter(agent, council, window)
+        self.attributor = SymptomAttributor(state_machine, window, diagnoser)
+        self.mutes = MuteReporter(agent, state_machine, window)
         self._starts = StartFilter(window)
         self._uneasy_since: int | None = None
         self._awaited: set[ServiceName] = set()
@@ -92,7 +92,7 @@ class IncidentOpener:
         self._closed_at = -SETTLE_MS
         self._over_ms = 0
         """Unix time at which the last incident closed, or 0 if none has."""
-        self._closed_seen = council.closed
+        self._closed_seen = state_machine.closed
 
     def watch(self, now: Now) -> Iterator[Operation]:
         """Yield forecast warnings and, if needed, an operation that opens an incident.
@@ -100,13 +100,13 @@ class IncidentOpener:
         An incident is opened for an anomaly that no open incident explains, or for a resource that
         will soon run out.
         """
-        if self._council.closed != self._closed_seen:
-            self._closed_seen, self._closed_at = self._council.closed, now.monotonic_ms
+        if self._state_machine.closed != self._closed_seen:
+            self._closed_seen, self._closed_at = self._state_machine.closed, now.monotonic_ms
             self._over_ms = now.unix_ms
         self._over_ms = min(self._over_ms, now.unix_ms)  # The clock may have been set back.
         self.mutes.update(now)
         yield from self._warn(now)
-        waiting = self._council.open_incidents
+        waiting = self._state_machine.open_incidents
         seen = self._anomalies(now)
         # The services are remembered, because anomalies briefly vanish when a claim expires.
         self._awaited |= {it.signal.service for it in seen}
@@ -114,7 +114,7 @@ class IncidentOpener:
             self._awaited, self._awaited_since = set(), None
         elif self._awaited_since is None:
             self._awaited_since = now.monotonic_ms
-        self.attributor.look(seen, now)
+        self.attributor.poll(seen, now)
         self.mutes.symptoms = {
             each.key: [it.signal for it in seen if self.attributor.explains(each, it)]
             for each in waiting
@@ -148,10 +148,10 @@ class IncidentOpener:
             and is_seen_by_own_probe(self._window, it, now.unix_ms)
             for it in anomalies
         )
-        patience = 0 if is_first else DEPUTY_OPENS_AFTER_MS
-        patience += FURTHER_OPENS_AFTER_MS if waiting else 0
+        delay_ms = 0 if is_first else DEPUTY_OPENS_AFTER_MS
+        delay_ms += FURTHER_OPENS_AFTER_MS if waiting else 0
         if awaits_site_probe(self._window, {it.signal.service for it in anomalies}, now.unix_ms):
-            patience += AWAITS_SITE_MS
+            delay_ms += AWAITS_SITE_MS
         if self._may_be_restart(anomalies, now):
             return
         settled = now.monotonic_ms - self._closed_at >= SETTLE_MS
@@ -159,9 +159,11 @@ class IncidentOpener:
         # A claim that joins an incident uses no number, so the next may follow as soon as it
         # applies.
         quiet |= is_crowded and self._claimed in taken
-        if settled and quiet and now.monotonic_ms - self._uneasy_since >= patience:
+        if settled and quiet and now.monotonic_ms - self._uneasy_since >= delay_ms:
             self._opened_at, self._claimed = now.monotonic_ms, subject
-            yield IncidentOpened(self._council.next_key(subject), tuple(anomalies[:MAX_ITEMS]))
+            yield IncidentOpened(
+                self._state_machine.next_key(subject), tuple(anomalies[:MAX_ITEMS])
+            )
 
     def _subject_for(
         self, anomalies: Sequence[Anomaly], taken: Collection[str], now: Now
@@ -169,7 +171,7 @@ class IncidentOpener:
         """Return what the next incident should be about, or None if none is needed."""
         return (
             self._subject_for_site(anomalies, taken, now)
-            or detection.incident_subject(anomalies, self._council.manifest, taken)
+            or detection.incident_subject(anomalies, self._state_machine.manifest, taken)
             or self._subject_for_undo(anomalies, taken)
             or self._foretold(now, self.attributor.scopes)
         )
@@ -178,12 +180,12 @@ class IncidentOpener:
         """Check whether ``subject`` is a service in a maintenance window, or a site of one."""
         sites = (it.signal for it in anomalies if is_site_subject(it.signal.caller))
         backends = (it.service for it in sites if it.caller == subject)
-        return any(it in self._council.planned for it in (subject, *backends))
+        return any(it in self._state_machine.planned for it in (subject, *backends))
 
     def _apart_from_maintenance(self, anomalies: Sequence[Anomaly], now: Now) -> list[Anomaly]:
         """Return the anomalies that cannot be an effect of a service in a maintenance window."""
-        planned = set(self._council.planned)
-        callers = {name for it in planned for name in self._council.manifest.callers_of(it)}
+        planned = set(self._state_machine.planned)
+        callers = {name for it in planned for name in self._state_machine.manifest.callers_of(it)}
         down = services_of_failing_sites(self._window, now.unix_ms)
         excused = planned | (callers - down)
         return [it for it in anomalies if it.signal.service not in excused]
@@ -192,7 +194,7 @@ class IncidentOpener:
         self, anomalies: Sequence[Anomaly], taken: Collection[str], now: Now
     ) -> str | None:
         """Return the service of a failing site, so that unrelated sites do not count as one that flaps."""
-        if allows_site_subjects(self._council):
+        if allows_site_subjects(self._state_machine):
             sites = (it.signal.caller for it in anomalies if is_site_subject(it.signal.caller))
             if site := next((it for it in sites if it not in taken), None):
                 return site
@@ -204,13 +206,13 @@ class IncidentOpener:
 
         The ledger allows one open incident for each subject, so the SLO or a caller stands in.
         """
-        manifest, requested = self._council.manifest, requested_undo_signals(self._window)
+        manifest, requested = self._state_machine.manifest, requested_undo_signals(self._window)
         candidates = (
             subject
             for it in anomalies
             if it.signal in requested
             for subject in (
-                manifest.objective.subject,
+                manifest.slo.subject,
                 *sorted(manifest.callers_of(it.signal.service)),
             )
         )
@@ -230,14 +232,14 @@ class IncidentOpener:
         if anomaly.signal.kind is not SignalKind.EVENTS:
             return False
         services = self._services_of(anomaly.signal.service)
-        return bool(services) and all(it in self._council.planned for it in services)
+        return bool(services) and all(it in self._state_machine.planned for it in services)
 
     def _services_of(self, subject: str) -> list[ServiceName]:
         """Return the given service, or, if a machine is given, the services that run on that machine."""
-        manifest = self._council.manifest
+        manifest = self._state_machine.manifest
         if manifest.spec(subject) is not None:
             return [ServiceName(subject)]
-        return [it.name for it in manifest.service if machine_subject(it.place) == subject]
+        return [it.name for it in manifest.service if machine_subject(it.node) == subject]
 
     def _valid_subject(self, subject: str, taken: Collection[str]) -> str | None:
         """Return a subject for a new incident that the ledger accepts.
@@ -245,7 +247,7 @@ class IncidentOpener:
         That is ``subject`` itself or, for a machine that the ledger cannot name, one of the
         machine's services.
         """
-        others = (self._council.manifest.objective.subject, *machine_subjects(self._council))
+        others = (self._state_machine.manifest.slo.subject, *machine_subjects(self._state_machine))
         if subject in others or is_site_subject(subject):
             return subject
         return next((it for it in self._services_of(subject) if it not in taken), None)
@@ -254,8 +256,8 @@ class IncidentOpener:
         """Return the services and SLOs that the given open incidents already cover."""
         taken = {incident.subject for incident in waiting}
         for incident in waiting:
-            taken.update(joined_subjects(incident, self._council))
-            case = self._council.cases.get(incident.key)
+            taken.update(joined_subjects(incident, self._state_machine))
+            case = self._state_machine.cases.get(incident.key)
             if case is not None and len(waiting) >= MAX_OPEN_INCIDENTS:
                 taken |= {subject for subject, who in case.joined.items() if self._agent in who}
         return taken
@@ -266,12 +268,12 @@ class IncidentOpener:
         Anomalies that an earlier or already diagnosed incident explains are left out. A claim is not
         confirmed while this agent would itself wait for the orchestrator.
         """
-        waiting = self._council.open_incidents
-        place = [it.key for it in waiting].index(incident.key)
+        waiting = self._state_machine.open_incidents
+        position = [it.key for it in waiting].index(incident.key)
         elsewhere = [
             it
             for number, it in enumerate(waiting)
-            if it.key != incident.key and (number < place or causes_of(it))
+            if it.key != incident.key and (number < position or causes_of(it))
         ]
         found = [
             it
@@ -279,7 +281,7 @@ class IncidentOpener:
             if self.attributor.explains(incident, it)
             and not any(self.attributor.explains(other, it) for other in elsewhere)
         ]
-        is_declared = self._council.declaration_of(incident.key) is not None
+        is_declared = self._state_machine.declaration_of(incident.key) is not None
         if is_declared:
             found = self._signs_of_declared(incident, found, now)
         if (is_declared or incident.status is IncidentStatus.CLAIMED) and self._may_be_restart(
@@ -295,7 +297,7 @@ class IncidentOpener:
 
         They include those that cannot open an incident of their own, because this one has the subject.
         """
-        manifest, waiting = self._council.manifest, self._council.open_incidents
+        manifest, waiting = self._state_machine.manifest, self._state_machine.open_incidents
         unexplained = [
             it
             for it in self._anomalies(now)
@@ -306,21 +308,21 @@ class IncidentOpener:
         return found if detection.incident_subject(found, manifest) is not None else []
 
     def _anomalies(self, now: Now) -> Sequence[Anomaly]:
-        manifest = self._council.manifest
+        manifest = self._state_machine.manifest
         found = detection.anomalies(self._window, manifest, now.unix_ms, self._over_ms)
         return [it for it in found if not self.mutes.filter.of_signal(it.signal)]
 
     def _warn(self, now: Now) -> Iterator[Operation]:
         """Yield a warning for each resource forecast that the ledger does not yet have from this agent."""
-        told = set[IncidentKey]()
+        warned = set[IncidentKey]()
         for forecast in forecasts.forecasts(self._window, now.unix_ms):
             service = forecast.signal.service
-            if any(incident.subject == service for incident in self._council.open_incidents):
+            if any(incident.subject == service for incident in self._state_machine.open_incidents):
                 continue
-            key = self._council.next_key(service)
-            if key in told or self._agent in self._council.warnings.get(key, {}):
+            key = self._state_machine.next_key(service)
+            if key in warned or self._agent in self._state_machine.warnings.get(key, {}):
                 continue
-            told.add(key)
+            warned.add(key)
             yield ForecastWarning(
                 key,
                 forecast.signal,
@@ -341,9 +343,9 @@ class IncidentOpener:
                 continue
             if self.mutes.filter.of_signal(forecast.signal):
                 continue
-            voices = self._council.warnings.get(self._council.next_key(service), {})
+            warnings = self._state_machine.warnings.get(self._state_machine.next_key(service), {})
             near = forecast.crosses_at_ms - now.unix_ms <= forecasts.HORIZON_MS
-            if near and len(voices) > self._council.genesis.f and self._agent in voices:
+            if near and len(warnings) > self._state_machine.genesis.f and self._agent in warnings:
                 return service
         return None
 

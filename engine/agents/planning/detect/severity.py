@@ -113,18 +113,26 @@ def failure_witnesses(incident: IncidentLifecycleState) -> list[AuthorId]:
 
 
 def measure_impact(
-    felt: IncidentScope | None, window: SlidingWindow, now_ms: int, *, service_fails: bool
+    user_impact_scope: IncidentScope | None,
+    window: SlidingWindow,
+    now_ms: int,
+    *,
+    service_fails: bool,
 ) -> MeasuredImpact:
     """Return the current impact of an incident.
 
-    ``felt`` is the incident's scope if it affects users. Otherwise failed requests are not its doing.
+    ``user_impact_scope`` is the incident's scope if it affects users. Otherwise failed requests are not its doing.
     ``service_fails`` must rest on the reports of f + 1 agents, so that no single agent decides it.
     """
-    services = felt.shows_at | felt.suspects if felt is not None else frozenset()
+    services = (
+        user_impact_scope.shows_at | user_impact_scope.suspects
+        if user_impact_scope is not None
+        else frozenset()
+    )
     probes = {
         link[1]: recent_streak(series, 0, now_ms)
         for link, series in window.links.items()
-        if window.is_own_page(link) and window.hears_link(link, now_ms)
+        if window.is_own_page(link) and window.is_link_current(link, now_ms)
     }
     streaks = [streak for service, streak in probes.items() if service in services]
     probe_fails = any(it.errors for it in streaks)

@@ -48,12 +48,12 @@ def _signal_sources(window: SlidingWindow, signal: SignalId) -> Iterator[Symptom
         for alert in window.alerts(service):
             yield SymptomSource(SourceKind.ALERT, service, alert_digest(alert.fingerprint))
     elif signal.kind is SignalKind.LIVENESS:
-        if window.is_asked(service) and not window.is_answered_well(service, 0):
+        if window.has_health_checks(service) and not window.has_passed_health_check(service, 0):
             yield SymptomSource(SourceKind.HEALTH, service)
         elif window.status(service) is not None:
             yield SymptomSource(SourceKind.ORCHESTRATOR, service)
     elif signal.caller == USERS:
-        yield SymptomSource(SourceKind.PROMISE, service)
+        yield SymptomSource(SourceKind.PROBE, service)
 
 
 def alert_digest(fingerprint: str) -> bytes:
@@ -74,21 +74,21 @@ def is_source_healthy(
             firing = {alert_digest(it.fingerprint) for it in window.alerts(service)}
             ended = {alert_digest(it) for it in window.ended_alerts(service)}
             # An alert that was not received for a full repeat interval is over.
-            is_over = source.digest in ended or window.has_heard_out(now_ms)
+            is_over = source.digest in ended or window.has_received_all_alerts(now_ms)
             return source.digest not in firing and is_over
         case SourceKind.HEALTH:
-            if not window.is_asked(service):
+            if not window.has_health_checks(service):
                 return window.is_unasked(health_source_name(service), now_ms)
-            return window.is_answered_well(service, since_ms)
+            return window.has_passed_health_check(service, since_ms)
         case SourceKind.ORCHESTRATOR:
             status, view = window.status(service), window.life(service)
             is_there = status is not None and status.alive and not status.halted
             is_done = view is not None and view.life.state is ProcessLifecycleState.ENDED
             is_missed = not (is_done or has_quit_unmissed(window, service, now_ms))
-            return (is_there or not is_missed) and window.is_told_after(service, since_ms)
-        case SourceKind.PROMISE:
+            return (is_there or not is_missed) and window.has_status_after(service, since_ms)
+        case SourceKind.PROBE:
             link = (USERS, service)
-            if link not in window.links or not window.hears_link(link, now_ms):
+            if link not in window.links or not window.is_link_current(link, now_ms):
                 return window.is_unasked(probe_source_name(service), now_ms)
             return probe_passed_since(window, service, since_ms)
         case _:
@@ -97,7 +97,7 @@ def is_source_healthy(
 
 def unrecovered_sources(
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow,
     since_ms: int,
     now_ms: int,
@@ -106,22 +106,22 @@ def unrecovered_sources(
 
     Only those that at least f+1 agents reported count, so that at least one reporter is honest.
     """
-    case = council.cases.get(incident.key)
+    case = state_machine.cases.get(incident.key)
     known = case.sources.items() if case is not None else ()
-    unrelated = split_off_services(incident, council)
+    unrelated = split_off_services(incident, state_machine)
     return tuple(
         source
-        for source, voices in known
-        if council.says_enough(voices)
-        and council.manifest.spec(source.service) is not None
-        and (source.kind is SourceKind.PROMISE or source.service not in unrelated)
+        for source, voters in known
+        if state_machine.includes_honest_agent(voters)
+        and state_machine.manifest.spec(source.service) is not None
+        and (source.kind is SourceKind.PROBE or source.service not in unrelated)
         and not is_source_healthy(window, source, since_ms, now_ms)
     )
 
 
 def cited_by(
-    agent: AgentId, incident: IncidentLifecycleState, council: IncidentStateMachine
+    agent: AgentId, incident: IncidentLifecycleState, state_machine: IncidentStateMachine
 ) -> tuple[SymptomSource, ...]:
     """Return the alerts, checks and probes that ``agent`` reported as failing and has not cleared."""
-    case = council.cases.get(incident.key)
+    case = state_machine.cases.get(incident.key)
     return tuple(it for it, who in case.sources.items() if agent in who) if case is not None else ()

@@ -60,7 +60,7 @@ class _IncidentSymptoms(msgspec.Struct):
     """Number of actions taken for the incident plus subjects that have joined it."""
     since: Now
     """When that number last changed."""
-    places: set[SymptomLocation]
+    locations: set[SymptomLocation] = msgspec.field(name="places")
     victims: set[SignalId] = set()
     """The signals of the services that have logged the fault of the incident's data store."""
 
@@ -70,32 +70,32 @@ class SymptomAttributor:
 
     def __init__(
         self,
-        council: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         window: SlidingWindow,
         diagnoser: Diagnoser | None = None,
     ) -> None:
         """Start without history. The first anomalies seen are attributed to the open incidents."""
-        self._council = council
+        self._state_machine = state_machine
         self._window = window
         self._known: dict[IncidentKey, _IncidentSymptoms] = {}
         self._explained: dict[IncidentKey, frozenset[SignalId]] = {}
-        self.findings = IncidentFindings(council, window, diagnoser)
+        self.findings = IncidentFindings(state_machine, window, diagnoser)
         """The findings of direct checks that belong to each open incident."""
-        self.felt: dict[IncidentKey, IncidentScope] = {}
+        self.user_impact_scopes: dict[IncidentKey, IncidentScope] = {}
         """The scopes of the open incidents that affect users."""
         self.scopes: list[IncidentScope] = []
         """The scope of each open incident at the last update."""
 
-    def look(self, anomalies: Sequence[Anomaly], now: Now) -> None:
+    def poll(self, anomalies: Sequence[Anomaly], now: Now) -> None:
         """Work out which open incident explains each of the current anomalies, and store the result."""
-        waiting, manifest = self._council.open_incidents, self._council.manifest
+        waiting, manifest = self._state_machine.open_incidents, self._state_machine.manifest
         live = {incident.key for incident in waiting}
         self._known = {key: it for key, it in self._known.items() if key in live}
         began = onsets_ms(self._window, now.unix_ms) if waiting else {}
-        self._explained, self.scopes, self.felt = {}, [], {}
+        self._explained, self.scopes, self.user_impact_scopes = {}, [], {}
         self.findings.update(now.unix_ms, now.monotonic_ms)
         for incident in waiting:
-            joined = joined_services(incident, self._council)
+            joined = joined_services(incident, self._state_machine)
             scope = scope_of(incident, manifest, joined)
             cause = self.findings.cause_of(incident)
             if cause is not None and cause.service:
@@ -108,30 +108,30 @@ class SymptomAttributor:
             scope = scope._replace(shows_at=scope.shows_at | shared)
             self.scopes.append(scope)
             # A cause check's finding belongs to an incident by its own rules.
-            within = [
+            in_scope = [
                 it
                 for it in anomalies
                 if scope.explains(it) and it.signal.kind is not SignalKind.EVENTS
             ]
             known = self._known_of(incident, now)
-            known.places.update(self._in_time(within, known, began, now))
-            known.places.update(
+            known.locations.update(self._in_time(in_scope, known, began, now))
+            known.locations.update(
                 (it.signal.caller, it.signal.service)
-                for it in within
+                for it in in_scope
                 if it.signal.service in shared
             )
             if is_about_findings(incident):
                 # A finding may last for days, and does not explain what fails later in its service.
                 scope = scope._replace(causes=frozenset())
-            explained = _explained_signals(within, scope, known.places, manifest)
+            explained = _explained_signals(in_scope, scope, known.locations, manifest)
             explained |= self.findings.signals_of(incident)
             explained |= self._logs_of_same_disk(incident, anomalies, now.unix_ms)
             explained |= self._stalls_of(shared, now.unix_ms)
             known.victims = self._victims_of_store(incident, anomalies, known.victims, now.unix_ms)
             explained |= known.victims
-            callers = {it[0] for it in known.places if is_external_caller(it[0], manifest)}
+            callers = {it[0] for it in known.locations if is_external_caller(it[0], manifest)}
             if callers or is_user_facing(incident, manifest):
-                self.felt[incident.key] = scope
+                self.user_impact_scopes[incident.key] = scope
                 explained |= _same_user_impact(anomalies, scope, callers)
             explained |= self._logs_of_own_sites(incident, anomalies)
             explained -= self.findings.other_sites(incident, now.unix_ms)
@@ -145,7 +145,7 @@ class SymptomAttributor:
             self._explained[incident.key] = explained
 
     def explains(self, incident: IncidentLifecycleState, anomaly: Anomaly) -> bool:
-        """Check whether ``anomaly`` was attributed to ``incident`` in the latest update (``look()``)."""
+        """Check whether ``anomaly`` was attributed to ``incident`` in the latest update (``poll()``)."""
         return anomaly.signal in self._explained.get(incident.key, ())
 
     def _logs_of_own_sites(
@@ -175,7 +175,7 @@ class SymptomAttributor:
         alike = (it.recorded.object for it in window.checks.current(now_ms) if it.check == check)
         if not check.cause or any(it != mount and it.node == mount.node for it in alike):
             return set()
-        local = {it.name for it in self._council.manifest.service if it.place == mount.node}
+        local = {it.name for it in self._state_machine.manifest.service if it.node == mount.node}
         stalls = self._stalls_of(local, now_ms)
         return {
             it.signal
@@ -192,7 +192,7 @@ class SymptomAttributor:
         for it in self._window.checks.critical(now_ms) if services else ():
             is_stall = it.check in WORKER_CHECKS or it.check.fault is FaultKind.BACKLOG
             group = stalls if is_stall and it.service in services else others
-            group.add(signal_of(it, self._council.manifest))
+            group.add(signal_of(it, self._state_machine.manifest))
         return stalls - others
 
     def _victims_of_store(
@@ -209,7 +209,7 @@ class SymptomAttributor:
         cause, window, manifest = (
             self.findings.cause_of(incident),
             self._window,
-            self._council.manifest,
+            self._state_machine.manifest,
         )
         spec = manifest.spec(cause.service) if cause is not None else None
         if cause is None or spec is None or not (spec.stateful and cause.finding.check.cause):
@@ -236,7 +236,7 @@ class SymptomAttributor:
         self, incident: IncidentLifecycleState, scope: IncidentScope
     ) -> frozenset[ServiceName]:
         """Return the services that got the suspected release of ``incident``, with their callers."""
-        manifest = self._council.manifest
+        manifest = self._state_machine.manifest
         shared = sharing_suspected_release(
             self._window, scope.causes or scope.suspects | {incident.subject}
         )
@@ -244,8 +244,8 @@ class SymptomAttributor:
 
     def _known_of(self, incident: IncidentLifecycleState, now: Now) -> _IncidentSymptoms:
         done = sum(len(it.outcomes) + len(it.undo_outcomes) for it in incident.attempts)
-        stirred = done + len(joined_subjects(incident, self._council))
-        if self._council.declaration_of(incident.key) is not None:
+        stirred = done + len(joined_subjects(incident, self._state_machine))
+        if self._state_machine.declaration_of(incident.key) is not None:
             stirred += bool(incident.witnesses)  # Its failure may begin long after it opened.
         known = self._known.setdefault(incident.key, _IncidentSymptoms(stirred, now, set()))
         if stirred != known.stirred:
@@ -266,9 +266,9 @@ class SymptomAttributor:
         soon_ms = SYMPTOM_DELAY_MS if self._window.cadence.health_ms else PROBED_SYMPTOM_DELAY_MS
         for it in anomalies:
             signal = it.signal
-            within_ms = soon_ms + self._window.lag_ms((signal.service,))
-            is_new = now.monotonic_ms - known.since.monotonic_ms <= within_ms
-            if is_new or began.get(signal, now.unix_ms) <= known.since.unix_ms + within_ms:
+            window_ms = soon_ms + self._window.lag_ms((signal.service,))
+            is_new = now.monotonic_ms - known.since.monotonic_ms <= window_ms
+            if is_new or began.get(signal, now.unix_ms) <= known.since.unix_ms + window_ms:
                 yield signal.caller, signal.service
 
 
@@ -294,7 +294,7 @@ def _same_user_impact(
 def _explained_signals(
     anomalies: Sequence[Anomaly],
     scope: IncidentScope,
-    places: Collection[SymptomLocation],
+    locations: Collection[SymptomLocation],
     manifest: Manifest,
 ) -> frozenset[SignalId]:
     """Return the anomalous signals that an incident explains.
@@ -305,7 +305,7 @@ def _explained_signals(
     found = {
         it.signal
         for it in anomalies
-        if (it.signal.caller, it.signal.service) in places
+        if (it.signal.caller, it.signal.service) in locations
         or (
             it.signal.service in scope.causes and not is_external_caller(it.signal.caller, manifest)
         )
@@ -323,5 +323,7 @@ def _is_consequence(signal: SignalId, found: Collection[SignalId], manifest: Man
         return True  # The service's own outgoing calls fail or are slow.
     if not signal.caller or is_external_caller(signal.caller, manifest):
         return False
-    ill = {it.service for it in found}
-    return signal.service in ill or (signal.kind is SignalKind.TRAFFIC and signal.caller in ill)
+    unhealthy = {it.service for it in found}
+    return signal.service in unhealthy or (
+        signal.kind is SignalKind.TRAFFIC and signal.caller in unhealthy
+    )

@@ -33,17 +33,17 @@ class Diagnoser:
 
     def __init__(
         self,
-        machine: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         window: SlidingWindow,
         stopwatch: Stopwatch,
         agent: AgentId | None = None,
     ) -> None:
         """Diagnose for ``agent``. Without an agent, the services are never ranked."""
-        self._machine = machine
+        self._state_machine = state_machine
         self._window = window
         self._stopwatch = stopwatch
         self._agent = agent
-        self._role = role_of(agent, machine.genesis) if agent is not None else None
+        self._role = role_of(agent, state_machine.genesis) if agent is not None else None
         self._results: dict[IncidentKey, tuple[Decision, OwnRanking | None]] = {}
         self._ranked_ms: dict[IncidentKey, int] = {}
 
@@ -56,9 +56,9 @@ class Diagnoser:
         """Decide again for each open incident, given its symptoms and its critical findings."""
         self._ranked_ms = {key: it for key, it in self._ranked_ms.items() if key in outages}
         self._results = {}
-        for incident in self._machine.open_incidents:
+        for incident in self._state_machine.open_incidents:
             evidence = collect_evidence(
-                *(incident, self._machine, self._window, outages[incident.key], now.unix_ms),
+                *(incident, self._state_machine, self._window, outages[incident.key], now.unix_ms),
                 open_for_ms=self._stopwatch.open_for_ms(incident, now),
                 own_findings=findings.get(incident.key, ()),
             )
@@ -81,24 +81,26 @@ class Diagnoser:
         """Check whether the incident awaits a diagnosis from this agent."""
         is_open = incident.status in (IncidentStatus.OPEN, IncidentStatus.DIAGNOSED)
         return (
-            is_open and self._has_turn(incident) and self._agent not in incident.attempt.diagnoses
+            is_open
+            and self._should_diagnose(incident)
+            and self._agent not in incident.attempt.diagnoses
         )
 
     def is_revising(self, incident: IncidentLifecycleState) -> bool:
         """Check whether this agent continues the diagnosis of an incident that is with the operators."""
-        return self._has_turn(incident) and may_revise(self._machine, incident)
+        return self._should_diagnose(incident) and may_revise(self._state_machine, incident)
 
-    def _has_turn(self, incident: IncidentLifecycleState) -> bool:
+    def _should_diagnose(self, incident: IncidentLifecycleState) -> bool:
         timed_out = incident.attempt.elapsed.get(IncidentStep.DIAGNOSE, ())
         return self._role is AgentRole.DIAGNOSIS or (
-            self._agent is not None and self._machine.says_enough(timed_out)
+            self._agent is not None and self._state_machine.includes_honest_agent(timed_out)
         )
 
     def _needs_ranking(self, incident: IncidentLifecycleState, now: Now) -> bool:
         if self.is_revising(incident):
             ranked_ms = self._ranked_ms.get(incident.key)
             return ranked_ms is None or now.monotonic_ms - ranked_ms >= REVISION_INTERVAL_MS
-        request = self._machine.current_request(incident)
+        request = self._state_machine.current_request(incident)
         votes_by_ranking = self._role is AgentRole.DIAGNOSIS or (
             self._agent is not None and request is not None and not request.is_from_operator
         )
@@ -113,13 +115,13 @@ class Diagnoser:
     ) -> OwnRanking:
         since = self._stopwatch.watched_since(incident, now)
         ranking = collect_ranking(
-            *(incident, self._machine, self._window, evidence),
+            *(incident, self._state_machine, self._window, evidence),
             replaced=restarted_services(incident),
             watched_since_ms=since.unix_ms,
             uses_history=incident.status not in AWAITING_DECISION,
         )
         due_in_ms = probe_due_in_ms(
-            *(self._window, reported_unhealthy(incident), self._machine.genesis.n),
+            *(self._window, reported_unhealthy(incident), self._state_machine.genesis.n),
             *(self._stopwatch.opened_ms(incident, now), evidence.open_for_ms, now.unix_ms),
         )
         return replace(

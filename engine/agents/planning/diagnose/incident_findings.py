@@ -65,25 +65,25 @@ class IncidentFindings:
 
     def __init__(
         self,
-        council: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         window: SlidingWindow,
         diagnoser: Diagnoser | None = None,
     ) -> None:
         """Start with no history. The caller keeps the state machine and the telemetry window up to date."""
-        self._council = council
+        self._state_machine = state_machine
         self._window = window
         self._outages: dict[IncidentKey, Outage] = {}
         self._own: dict[IncidentKey, dict[Digest, TrackedFinding]] = {}
         """The critical findings that each incident has had, until they are cleared."""
         self._released: dict[IncidentKey, set[SignalId]] = {}
         """The signals from access logs and probes that each incident's cause cannot explain."""
-        self.diagnoser = diagnoser or Diagnoser(council, window, Stopwatch())
+        self.diagnoser = diagnoser or Diagnoser(state_machine, window, Stopwatch())
         self.expired: dict[IncidentKey, list[TrackedFinding]] = {}
         """The findings that the last update dropped because their check has long been unable to run."""
 
     def update(self, now_ms: int, monotonic_ms: int | None = None) -> None:
         """Diagnose the open incidents and assign the current findings to them. Call this before any query."""
-        waiting = self._council.open_incidents
+        waiting = self._state_machine.open_incidents
         self._outages = {it.key: self._outage(it, now_ms) for it in waiting}
         now = Now(now_ms, now_ms if monotonic_ms is None else monotonic_ms)
         self.diagnoser.update(
@@ -113,7 +113,7 @@ class IncidentFindings:
 
     def _release_other_traffic(self, incident: IncidentLifecycleState) -> None:
         """Give up the failed visits of backends that do not need the dead process that took a site down."""
-        own, manifest = self._own[incident.key], self._council.manifest
+        own, manifest = self._own[incident.key], self._state_machine.manifest
         cause, released = self._confirmed(incident), self._released[incident.key]
         visits = [it for it in own.values() if it.is_traffic and not it.is_site_outage]
         if cause is not None and not cause.finding and {*causes_of(incident)} == {cause.service}:
@@ -134,7 +134,7 @@ class IncidentFindings:
         """Give up the symptoms that walks have traced to another cause, even if they belonged before."""
         own, outage = self._own[incident.key], self._outages[incident.key]
         others = [own.pop(it.digest) for it in [*own.values()] if is_of_other_site(it, outage)]
-        manifest = self._council.manifest
+        manifest = self._state_machine.manifest
         if not any(it.failed_sites or it.site for it in own.values() if it.is_traffic):
             # The incident's own sites are back, so what still fails in a shared log is the other site.
             critical = self._window.checks.critical(now_ms)
@@ -166,7 +166,7 @@ class IncidentFindings:
 
     def signals_of(self, incident: IncidentLifecycleState) -> set[SignalId]:
         """Return the IDs of the signals that represent the findings of ``incident``."""
-        return {signal_of(it, self._council.manifest) for it in self.findings_of(incident)}
+        return {signal_of(it, self._state_machine.manifest) for it in self.findings_of(incident)}
 
     def sources_of(self, incident: IncidentLifecycleState) -> list[SymptomSource]:
         """Return the findings of ``incident`` in the form in which the ledger records them."""
@@ -175,7 +175,7 @@ class IncidentFindings:
 
     def unrecorded_sites(self, incident: IncidentLifecycleState) -> list[SymptomSource]:
         """Return the failing sites, jobs and forecasts of ``incident`` that no other incident has recorded."""
-        others = (it for it in self._council.open_incidents if it.key != incident.key)
+        others = (it for it in self._state_machine.open_incidents if it.key != incident.key)
         taken = {digest for it in others for digest in self._recorded(it)}
         return [
             SymptomSource(SourceKind.CHECK, it.service, it.digest)
@@ -196,8 +196,8 @@ class IncidentFindings:
             it.needs_incident for it in suspected(self._window, blamed)
         ):
             return True
-        active = active_findings(self._council)
-        moved = moved_findings(incident, self._council)
+        active = active_findings(self._state_machine)
+        moved = moved_findings(incident, self._state_machine)
         return any(
             it in active and active[it].severity == FindingSeverity.CRITICAL
             for it in self._recorded(incident)
@@ -214,48 +214,57 @@ class IncidentFindings:
         return CauseIdentified(incident.key, cause.service, cause.fault)
 
     def _confirmed(self, incident: IncidentLifecycleState) -> CauseIdentified | None:
-        cause = self._council.causes.get(incident.key)
+        cause = self._state_machine.causes.get(incident.key)
         return cause.confirmed.report if cause is not None and cause.confirmed is not None else None
 
     def _recorded(self, incident: IncidentLifecycleState) -> Iterator[Digest]:
         """Yield the findings that the ledger has as the symptoms or the cause of ``incident``."""
-        case = self._council.cases.get(incident.key)
+        case = self._state_machine.cases.get(incident.key)
         for source, agents in case.sources.items() if case is not None else ():
-            if source.kind is SourceKind.CHECK and self._council.says_enough(agents):
+            if source.kind is SourceKind.CHECK and self._state_machine.includes_honest_agent(
+                agents
+            ):
                 yield Digest(source.digest)
         if (confirmed := self._confirmed(incident)) is not None:
             yield confirmed.finding
 
     def _outage(self, incident: IncidentLifecycleState, now_ms: int) -> Outage:
-        known, manifest = self._outages.get(incident.key), self._council.manifest
-        loud = [it.signal for it in incident.anomalies if it.likelihood_permille >= ALARM_PERMILLE]
-        services = {it.service for it in loud or (it.signal for it in incident.anomalies)}
+        known, manifest = self._outages.get(incident.key), self._state_machine.manifest
+        alarm_signals = [
+            it.signal for it in incident.anomalies if it.likelihood_permille >= ALARM_PERMILLE
+        ]
+        services = {it.service for it in alarm_signals or (it.signal for it in incident.anomalies)}
         if is_user_facing(incident, manifest):
             seen = (it.signal for found in incident.witnesses.values() for it in found)
             services |= {it.service for it in seen if is_external_caller(it.caller, manifest)}
         # Of several sites that fail together, the first leads. Its cause may explain the others.
         down = {it.service for it in self._window.checks.critical(now_ms) if it.is_site_outage}
-        first = next((it.service for it in loud if is_visitors(it.caller)), None)
+        first = next((it.service for it in alarm_signals if is_visitors(it.caller)), None)
         if first in down:
             services -= down - {first}
         if first is not None and (others := services_of_other_sites(self._window, first)):
             # A proxy's probe and log show the failure of any site, and would make all backends suspects.
             proxies = {it.proxy for it in self._window.checks.sites.values()}
-            ill = {it.service for it in loud if not it.caller and it.kind is not SignalKind.LOGS}
-            services -= others | (proxies - ill - {first})
+            unhealthy = {
+                it.service
+                for it in alarm_signals
+                if not it.caller and it.kind is not SignalKind.LOGS
+            }
+            services -= others | (proxies - unhealthy - {first})
         opened_by = known.opened_by if known is not None else frozenset()
         if is_about_findings(incident) and not opened_by:
             recorded = set(self._recorded(incident))
             opened_by = frozenset(
                 it
                 for it in self._window.checks.critical(now_ms)
-                if signal_of(it, manifest) in loud and (it.digest in recorded or not recorded)
+                if signal_of(it, manifest) in alarm_signals
+                and (it.digest in recorded or not recorded)
             )
         if any(
             (it.check.id in JOB_CHECK_IDS or it.check.is_forecast) and not it.service
             for it in opened_by
         ):
-            opened_by = self._with_later_problems(opened_by, loud, now_ms)
+            opened_by = self._with_later_problems(opened_by, alarm_signals, now_ms)
         onset_ms = known.onset_ms if known is not None else self._onset_ms(incident, now_ms)
         outage = Outage(frozenset(services), min(onset_ms, now_ms), opened_by)
         leading = self._leading_symptoms(incident, now_ms)
@@ -279,14 +288,14 @@ class IncidentFindings:
             it
             for it in checks.critical(now_ms)
             if it.digest not in known and it.check.opens_incident and it.check.id != OVERLOADED_HOST
-            if signal_of(it, self._council.manifest) in signals
+            if signal_of(it, self._state_machine.manifest) in signals
         )
 
     def _leading_symptoms(
         self, incident: IncidentLifecycleState, now_ms: int
     ) -> list[TrackedFinding]:
         """Return the current findings behind the first failure of visits. A site's probe comes first."""
-        manifest, released = self._council.manifest, self._released.get(incident.key, set())
+        manifest, released = self._state_machine.manifest, self._released.get(incident.key, set())
         current = [it for it in self._window.checks.critical(now_ms) if it.is_traffic]
         signals = [it.signal for it in incident.anomalies if is_visitors(it.signal.caller)]
         signals = signals or [signal_of(it, manifest) for it in self.findings_of(incident)]
@@ -301,21 +310,23 @@ class IncidentFindings:
         recorded = set(self._recorded(incident))
         # These exist only if the agent started after the incident had opened.
         onsets = [
-            it.since_ms for key, it in active_findings(self._council).items() if key in recorded
+            it.since_ms
+            for key, it in active_findings(self._state_machine).items()
+            if key in recorded
         ]
-        if not onsets and is_user_facing(incident, self._council.manifest):
+        if not onsets and is_user_facing(incident, self._state_machine.manifest):
             since_ms = user_impact_since_ms(self._window, now_ms) or now_ms
             onsets = [max(since_ms, now_ms - MAX_DETECTION_MS)]
         return min(onsets, default=now_ms)
 
     def _concerns_site(self, incident: IncidentLifecycleState, finding: TrackedFinding) -> bool:
         """Check whether a site's outage has the cause of ``incident``. If not, it needs its own incident."""
-        outage, manifest = self._outages[incident.key], self._council.manifest
+        outage, manifest = self._outages[incident.key], self._state_machine.manifest
         signal, cause = signal_of(finding, manifest), self.cause_of(incident)
         opening = [it.signal for it in incident.anomalies if is_visitors(it.signal.caller)]
         if signal in opening[:1]:
             return True
-        if any(finding.digest in self._recorded(it) for it in self._council.open_incidents):
+        if any(finding.digest in self._recorded(it) for it in self._state_machine.open_incidents):
             return False  # It has an incident already.
         if finding.onset_ms > outage.onset_ms + LAG_MS and not is_user_facing(incident, manifest):
             return False  # Users were served at first, so their outage is news.
@@ -325,7 +336,7 @@ class IncidentFindings:
         is_other_outage = any(
             it.service == signal.service and it.caller != signal.caller for it in opening[:1]
         )
-        if is_other_outage and allows_site_subjects(self._council):
+        if is_other_outage and allows_site_subjects(self._state_machine):
             is_down = any(self._window.dead_for(it, finding.seen_ms)[0] for it in blamed)
             if cause is None and not is_down:
                 return False  # Only direct evidence ties the two outages of one backend together.
@@ -361,13 +372,13 @@ class IncidentFindings:
             return set()  # Its cause may yet explain them.
         down = (it for it in self._window.checks.critical(now_ms) if it.is_site_outage)
         own = (it for it in self.findings_of(incident) if it.is_site_outage)
-        manifest = self._council.manifest
+        manifest = self._state_machine.manifest
         others = {signal_of(it, manifest) for it in down} | self._released.get(incident.key, set())
         return others - {signal_of(it, manifest) for it in own}
 
     def _follows(self, finding: TrackedFinding, outage: TrackedFinding) -> bool:
         """Check whether a dead host or a broken path accounts for ``finding``, however late that shows."""
-        manifest = self._council.manifest
+        manifest = self._state_machine.manifest
         is_symptom = not finding.is_cause and finding.service in cut_off_by(outage, manifest)
         return finding.digest not in self._window.checks.muted and (
             is_symptom or may_follow(finding, outage, manifest)
@@ -375,7 +386,7 @@ class IncidentFindings:
 
     def _belongs(self, finding: TrackedFinding, incident: IncidentLifecycleState) -> bool:
         """Check whether a critical finding is a symptom, the cause or an effect of ``incident``."""
-        outage, manifest = self._outages[incident.key], self._council.manifest
+        outage, manifest = self._outages[incident.key], self._state_machine.manifest
         signal, cause = signal_of(finding, manifest), self.cause_of(incident)
         if finding.digest in (*self._recorded(incident), *(it.digest for it in outage.opened_by)):
             return True

@@ -17,10 +17,10 @@ class DiagnosisReporter:
     """The part of an agent's planner that submits diagnoses."""
 
     def __init__(
-        self, machine: IncidentStateMachine, diagnoser: Diagnoser, once: Callable[..., bool]
+        self, state_machine: IncidentStateMachine, diagnoser: Diagnoser, once: Callable[..., bool]
     ) -> None:
         """Share the planner's state. ``once`` returns True only the first time that it gets a key."""
-        self._machine = machine
+        self._state_machine = state_machine
         self._diagnoser = diagnoser
         self._once = once
         self._new_causes: dict[IncidentKey, tuple[CauseKey | None, int]] = {}
@@ -55,14 +55,14 @@ class DiagnosisReporter:
         )
         if ranking is None or not self._diagnoser.is_revising(incident):
             return
-        if not (is_new_cause(decision, self._standing_suspects(incident)) and is_failing()):
+        if not (is_new_cause(decision, self._current_suspects(incident)) and is_failing()):
             self._new_causes.pop(incident.key, None)
             return
         key, known = leading_key(decision), self._new_causes.get(incident.key)
         since_ms = known[1] if known is not None and known[0] == key else now.monotonic_ms
         self._new_causes[incident.key] = key, since_ms
         is_settled = now.monotonic_ms - since_ms >= settle_ms(decision)
-        is_in_maintenance = decision.causes[0].service in self._machine.planned
+        is_in_maintenance = decision.causes[0].service in self._state_machine.planned
         if is_in_maintenance or not (is_settled and self._is_unreported(incident, decision)):
             return
         # The ledger may ignore a revision, which is then submitted again after settling again.
@@ -77,9 +77,9 @@ class DiagnosisReporter:
         if self._once("waits", incident.key, plans, wait.reason):
             yield wait_record(incident.key, wait, now.unix_ms)
 
-    def _standing_suspects(self, incident: IncidentLifecycleState) -> list[Hypothesis]:
+    def _current_suspects(self, incident: IncidentLifecycleState) -> list[Hypothesis]:
         """Return the top suspects since the last revision. A cause from before it is new if it returns."""
-        first = max(self._machine.follow_up_of(incident.key).revised, default=0)
+        first = max(self._state_machine.follow_up_of(incident.key).revised, default=0)
         attempts = (it for it in incident.attempts if it.number >= first)
         diagnoses = (it for attempt in attempts for it in attempt.diagnoses.values())
         return [it.hypotheses[0] for it in diagnoses if it.hypotheses]

@@ -25,7 +25,10 @@ class CertificateRemedy(Remedy):
 
     def propose(self, hypothesis: Hypothesis, view: IncidentView) -> list[GuardedAction]:
         """Return the fix of each critical certificate of the incident."""
-        signals, manifest = {it.signal for it in view.incident.anomalies}, view.machine.manifest
+        signals, manifest = (
+            {it.signal for it in view.incident.anomalies},
+            view.state_machine.manifest,
+        )
         return [
             action
             for it in _due(view.window, view.now_ms)
@@ -88,8 +91,8 @@ def _due(window: SlidingWindow, now_ms: int) -> list[TrackedFinding]:
 
 def _fix(finding: TrackedFinding, window: SlidingWindow) -> GuardedAction | None:
     fix, status = finding.certificate_fix, window.status(finding.service)
-    if fix is None or status is None or status.generation is None or not status.alive:
+    if fix is None or status is None or status.process_instance is None or not status.alive:
         return None
     if fix.source is CertificateSource.CERTBOT:
         return RenewCertificate(finding.service, fix.served)
-    return ReloadService(finding.service, status.generation, fix.replacement)
+    return ReloadService(finding.service, status.process_instance, fix.replacement)

@@ -59,7 +59,7 @@ from engine.observe.changes.undo_risks import (
     merged_risks,
 )
 from engine.observe.changes.verdicts.blame import (
-    Standing,
+    BlameStatus,
     Suspicion,
     change_evidence,
     settled_verdict,
@@ -112,11 +112,14 @@ class RevertRemedy(Remedy):
             if (joint := _mode((action, it), view)) is mode
             or (joint is Policy.ASK and it.service in linked)
         ]
-        steps, machine = [action], view.machine
+        steps, state_machine = [action], view.state_machine
         # The failing instances come first, so that a healthy one is interrupted last.
         for it in sorted(others, key=lambda it: _seems_healthy(it.service, view)):
-            nodes = [node_of(each, machine.manifest) for each in steps]
-            if nodes.count(node_of(it, machine.manifest)) < machine.law.catalogue.most_actions:
+            nodes = [node_of(each, state_machine.manifest) for each in steps]
+            if (
+                nodes.count(node_of(it, state_machine.manifest))
+                < state_machine.effective_policy.catalogue.max_actions
+            ):
                 steps.append(it)
         return tuple(steps[:MAX_ITEMS])
 
@@ -144,7 +147,7 @@ class RevertRemedy(Remedy):
         if blamed is not None and _is_justified(blamed, view):
             own = _revert(blamed, view)
             # Agents may differ on which instance of a service they blame first.
-            instances = (blamed.service, *siblings_of(view.machine.manifest, blamed.service))
+            instances = (blamed.service, *siblings_of(view.state_machine.manifest, blamed.service))
             if (
                 own is not None
                 and hypothesis.service in instances
@@ -169,7 +172,7 @@ class RevertRemedy(Remedy):
             and settled_verdict(own.judgement) is ChangeVerdict.HEALTHY
         )
         is_shared = own is not None and any(
-            it.standing is Standing.BLAMED
+            it.blame_status is BlameStatus.BLAMED
             for it in (*deployed_together(window, own), *_edited_together(window, own))
         )
         begun = unloaded_undo(window, action.service)
@@ -189,9 +192,9 @@ class RevertRemedy(Remedy):
         found = _suspect(view)
         if found is None or not view.diagnosis().awaits_verdict:
             return False
-        agreed = find_change(view.machine, found.changes[0])
+        agreed = find_change(view.state_machine, found.changes[0])
         is_agreed = agreed is not None and agreed.verdict is ChangeVerdict.UNHEALTHY
-        return found.standing is Standing.SUSPECT or not (
+        return found.blame_status is BlameStatus.SUSPECT or not (
             is_agreed or found.is_requested or found.is_left_behind
         )
 
@@ -204,7 +207,7 @@ def justifies_rollback(plan: RemediationPlan, view: IncidentView) -> bool:
     blamed = _suspect(view) if [type(it) for it in plan.actions] == [RollBack] else None
     if blamed is None or blamed != judged_release(view.window, plan.actions[0].service):
         return False
-    agreed = find_change(view.machine, blamed.changes[0])
+    agreed = find_change(view.state_machine, blamed.changes[0])
     return (
         agreed is not None
         and isinstance(agreed.record, ChangeObserved)
@@ -220,7 +223,10 @@ def rollback_risks(service: ServiceName, view: IncidentView) -> tuple[str, ...]:
         return ()  # The demo shop's releases differ only in their injected faults.
     risks = set(_release_risks(service, view))
     if (release := judged_release(window, service)) is not None:
-        recorded = (*view.machine.service_changes.get(service, ()), *window.changes.of(service))
+        recorded = (
+            *view.state_machine.service_changes.get(service, ()),
+            *window.changes.of(service),
+        )
         undone = [
             change.record
             for change in recorded
@@ -262,10 +268,17 @@ def _suspect(view: IncidentView) -> Suspicion | None:
 
 
 def _mode(actions: tuple[Repair, ...], view: IncidentView) -> Policy:
-    machine, hypothesis = view.machine, Hypothesis(actions[0].service, FaultKind.BAD_DEPLOY, 0)
-    return machine.mode(
+    state_machine, hypothesis = (
+        view.state_machine,
+        Hypothesis(actions[0].service, FaultKind.BAD_DEPLOY, 0),
+    )
+    return state_machine.mode(
         action_catalogue.plan(
-            actions, hypothesis, machine.manifest, view.now_ms, machine.law.catalogue
+            actions,
+            hypothesis,
+            state_machine.manifest,
+            view.now_ms,
+            state_machine.effective_policy.catalogue,
         )
     )
 
@@ -274,9 +287,9 @@ def _is_justified(deployment: Suspicion, view: IncidentView) -> bool:
     """Check whether this agent blames a deployment, and the ledger or an operator agrees."""
     if deployment.is_left_behind:
         return True
-    if deployment.standing is not Standing.BLAMED or deployment.is_requested:
+    if deployment.blame_status is not BlameStatus.BLAMED or deployment.is_requested:
         return deployment.is_requested
-    agreed = find_change(view.machine, deployment.changes[0])
+    agreed = find_change(view.state_machine, deployment.changes[0])
     is_agreed = agreed is not None and agreed.verdict is ChangeVerdict.UNHEALTHY
     return is_agreed and not (
         _rests_on_one_client(deployment, view)
@@ -297,14 +310,14 @@ def _came_with_flag(deployment: Suspicion, view: IncidentView) -> bool:
     return any(
         it.record.kind is ChangeKind.FLAG
         and abs(it.record.at_ms - deployment.started_ms) <= SIMULTANEOUS_MS
-        for it in view.machine.service_changes.get(deployment.service, ())
+        for it in view.state_machine.service_changes.get(deployment.service, ())
     )
 
 
 def _rests_on_one_client(deployment: Suspicion, view: IncidentView) -> bool:
     """Check whether only one client's requests fail, on a route that still serves others."""
     failing = view.window.checks.failing_for_one_client(view.now_ms)
-    near = (deployment.service, *view.machine.manifest.callers_of(deployment.service))
+    near = (deployment.service, *view.state_machine.manifest.callers_of(deployment.service))
     if deployment.judgement.reason is not Reason.ERRORS or failing.isdisjoint(near):
         return False
     return not any(
@@ -318,8 +331,8 @@ def _companions(blamed: Suspicion, view: IncidentView) -> list[RevertChange]:
     Another instance of the service is also included if its own deployment is blamed, and so is a
     service that the same edit of the project's variables has broken.
     """
-    window, machine = view.window, view.machine
-    changes, manifest = window.changes.by_id, machine.manifest
+    window, state_machine = view.window, view.state_machine
+    changes, manifest = window.changes.by_id, state_machine.manifest
     siblings = siblings_of(manifest, blamed.service)
     alike = [
         it
@@ -333,7 +346,8 @@ def _companions(blamed: Suspicion, view: IncidentView) -> list[RevertChange]:
     for it in sorted((*failing, *alike, *edited), key=lambda it: it.service):
         spec = manifest.spec(it.service)
         is_held = (
-            it.service in machine.planned or MuteKind.SERVICE.target(it.service) in machine.mutes
+            it.service in state_machine.planned
+            or MuteKind.SERVICE.target(it.service) in state_machine.mutes
         )
         if spec is None or spec.job or is_held or it.service in found:
             continue
@@ -345,7 +359,7 @@ def _companions(blamed: Suspicion, view: IncidentView) -> list[RevertChange]:
 
 def _linked_workers(blamed: Suspicion, view: IncidentView) -> set[ServiceName]:
     """Return the services that share the release link of a blamed service that nothing calls."""
-    if view.machine.manifest.is_server(blamed.service):
+    if view.state_machine.manifest.is_server(blamed.service):
         return set()
     together = deployed_together(view.window, blamed)
     return {it.service for it in together if is_same_switch(view.window, it, blamed)}
@@ -365,7 +379,7 @@ def _edited_together(window: SlidingWindow, deployment: Suspicion) -> list[Suspi
 
 def _needs_undo(edited: Suspicion, view: IncidentView) -> bool:
     """Check whether a service has failed since a shared edit."""
-    window, manifest, service = view.window, view.machine.manifest, edited.service
+    window, manifest, service = view.window, view.state_machine.manifest, edited.service
     readings, observed = window.changes.readings(edited.changes[0]), window.life(service)
     if readings is None or readings.was_down or is_stopped(window, service):
         return False
@@ -437,7 +451,7 @@ def _history_before(
     """Return the ledger's restorable changes of a service, without those of its unloaded ``undo``."""
     history = [
         (it.id, it.record)
-        for it in view.machine.service_changes.get(service, ())
+        for it in view.state_machine.service_changes.get(service, ())
         if isinstance(it.record, ChangeObserved) and it.record.old != it.record.new
     ]
     while undo and history and (history[-1][1].old, history[-1][1].new) == (undo.old, undo.new):
@@ -447,7 +461,7 @@ def _history_before(
 
 def _release_risks(service: ServiceName, view: IncidentView) -> tuple[str, ...]:
     """Return the risk of giving a service an earlier release, however it is deployed."""
-    spec = view.machine.manifest.spec(service)
+    spec = view.state_machine.manifest.spec(service)
     if spec is not None and spec.stateful:
         return (DATA_STORE_VERSION,)
     return (POSSIBLE_MIGRATION,) if _has_uncompared_schema(service, view) else ()
@@ -455,7 +469,7 @@ def _release_risks(service: ServiceName, view: IncidentView) -> tuple[str, ...]:
 
 def _has_uncompared_schema(service: ServiceName, view: IncidentView) -> bool:
     """Check whether a service uses a database that it could have migrated unseen, as many do at a start."""
-    window, manifest = view.window, view.machine.manifest
+    window, manifest = view.window, view.state_machine.manifest
     callees = (manifest.spec(call.callee) for call in manifest.call if call.caller == service)
     states = [
         window.changes.state(spec.name)
@@ -488,8 +502,8 @@ def _effect_risks(deployment: Suspicion, view: IncidentView) -> list[str]:
         and change.undo_step.is_in_place
         and status is not None
         and status.alive
-        and status.generation is not None
-        and status.generation.started_ms < change.record.at_ms
+        and status.process_instance is not None
+        and status.process_instance.started_ms < change.record.at_ms
     ):
         risks.append(IN_PLACE)
     return risks
@@ -515,15 +529,17 @@ def _may_be_coincidence(deployment: Suspicion, view: IncidentView) -> bool:
 
 def _may_undo(change: Digest, deployment: Suspicion, view: IncidentView) -> bool:
     """Check whether a change belongs to ``deployment``, or came later and did not end its failure."""
-    agreed = find_change(view.machine, change)
+    agreed = find_change(view.state_machine, change)
     if agreed is None or agreed.reverted_by is not None:
         return False
-    is_in_vain = agreed.verdict is ChangeVerdict.UNHEALTHY or agreed.reason == Reason.FAILED_BEFORE
-    return change in deployment.changes or is_in_vain
+    is_unsuccessful = (
+        agreed.verdict is ChangeVerdict.UNHEALTHY or agreed.reason == Reason.FAILED_BEFORE
+    )
+    return change in deployment.changes or is_unsuccessful
 
 
 def _has_verdict(change: Digest, verdict: ChangeVerdict, view: IncidentView) -> bool:
-    agreed = find_change(view.machine, change)
+    agreed = find_change(view.state_machine, change)
     return agreed is not None and agreed.verdict is verdict and agreed.reverted_by is None
 
 
@@ -531,21 +547,21 @@ def _has_migration(
     service: ServiceName, undone: Sequence[ChangeObserved], view: IncidentView
 ) -> bool:
     """Check whether a schema that ``service`` uses changed with or since the ``undone`` changes."""
-    machine, since_ms = view.machine, undone[0].at_ms
+    state_machine, since_ms = view.state_machine, undone[0].at_ms
     if any(it.kind is ChangeKind.RELEASE for it in undone):
         earlier = [
             it.record.at_ms
-            for it in machine.service_changes[service]
+            for it in state_machine.service_changes[service]
             if it.record.kind is ChangeKind.RELEASE and it.record.at_ms < since_ms
         ]
         # A migration between two releases belongs to the nearer one.
         since_ms = max(since_ms - MIGRATION_LEAD_MS, (since_ms + max(earlier, default=0)) // 2)
-    used = set(with_dependencies((service,), machine.manifest))
-    used |= {it.callee for it in machine.manifest.call if it.caller == service}
+    used = set(with_dependencies((service,), state_machine.manifest))
+    used |= {it.callee for it in state_machine.manifest.call if it.caller == service}
     records = [
         it.record
         for name in used
-        for it in (*machine.service_changes.get(name, ()), *view.window.changes.of(name))
+        for it in (*state_machine.service_changes.get(name, ()), *view.window.changes.of(name))
     ]
     return any(
         it.at_ms >= since_ms

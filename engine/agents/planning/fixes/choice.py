@@ -60,7 +60,7 @@ class FixChoice(NamedTuple):
 def choose_fix(view: IncidentView, stopwatch: Stopwatch, now: Now) -> FixChoice:
     """Return the plan for the leading cause, or why there is none."""
     choice = _best_choice(view, stopwatch, now)
-    if choice.plan and plan_obstacle(choice.plan, view.machine, view.window, view.now_ms):
+    if choice.plan and plan_obstacle(choice.plan, view.state_machine, view.window, view.now_ms):
         return FixChoice(needs_operator=True, withheld=choice.plan)
     if choice.plan and (
         awaits_readings(choice.plan, view.window, view.now_ms)
@@ -75,7 +75,9 @@ def choose_fix(view: IncidentView, stopwatch: Stopwatch, now: Now) -> FixChoice:
 def _best_choice(view: IncidentView, stopwatch: Stopwatch, now: Now) -> FixChoice:
     choice = _first_choice(view, stopwatch, now)
     # The state machine ignores a second proposal of a fix that the actuator has refused.
-    if choice.wait or (choice.plan and not is_repeated(view.machine, view.incident, choice.plan)):
+    if choice.wait or (
+        choice.plan and not is_repeated(view.state_machine, view.incident, choice.plan)
+    ):
         return choice
     open_for_ms = stopwatch.open_for_ms(view.incident, now)
     if (plan := planning.plan(view, LAST_REMEDIES)) is None:
@@ -107,7 +109,7 @@ def _first_choice(view: IncidentView, stopwatch: Stopwatch, now: Now) -> FixChoi
         return FixChoice(needs_operator=bool(incident.attempt.diagnoses))
     if _suspect_needs_operator(view):
         settled_ms = view.cause.finding.onset_ms + SETTLE_MS if view.cause is not None else 0
-        if now.unix_ms < settled_ms and not is_user_facing(incident, view.machine.manifest):
+        if now.unix_ms < settled_ms and not is_user_facing(incident, view.state_machine.manifest):
             # The finding is about to be confirmed, which would page a second time.
             return FixChoice(wait=Wait(WaitReason.READINGS, settled_ms))
         if open_for_ms < LOG_POLL_WAIT_MS and _has_only_late_alarm(view):
@@ -121,7 +123,11 @@ def _first_choice(view: IncidentView, stopwatch: Stopwatch, now: Now) -> FixChoi
         plan = None
     if plan is not None and is_restart_premature(plan, view.window, opened_ms, now.unix_ms):
         return FixChoice(wait=Wait(WaitReason.METRICS, opened_ms + METRICS_WAIT_MS))
-    if plan is None and incident.attempt.diagnoses and rejected_actions(incident, view.machine):
+    if (
+        plan is None
+        and incident.attempt.diagnoses
+        and rejected_actions(incident, view.state_machine)
+    ):
         return FixChoice(needs_operator=True)
     return FixChoice(plan, _wait_for_start(view, stopwatch, now))
 
@@ -149,14 +155,14 @@ def _awaits_cloud_rollout(view: IncidentView) -> bool:
 
 
 def _process_plan(hypotheses: Sequence[Hypothesis], view: IncidentView) -> RemediationPlan | None:
-    incident, machine = view.incident, view.machine
-    excluded = exhausted_actions(incident, view.window) | rejected_actions(incident, machine)
+    incident, state_machine = view.incident, view.state_machine
+    excluded = exhausted_actions(incident, view.window) | rejected_actions(incident, state_machine)
     return first_plan(
         PROCESS_REMEDIES,
         actionable(hypotheses, view),
         view,
-        machine.manifest,
-        machine.law.catalogue,
+        state_machine.manifest,
+        state_machine.effective_policy.catalogue,
         excluded,
     )
 
@@ -183,12 +189,16 @@ def _leading(view: IncidentView) -> Hypothesis | None:
 
 
 def _suspect_needs_operator(view: IncidentView) -> bool:
-    suspected, machine = _leading(view), view.machine
+    suspected, state_machine = _leading(view), view.state_machine
     if suspected is None:
         # A finding such as a missed heartbeat says all that is known.
         return view.incident.last_diagnosis is not None and is_about_findings(view.incident)
     return needs_escalation(
-        suspected, view.window, machine.manifest, view.now_ms, machine.law.catalogue
+        suspected,
+        view.window,
+        state_machine.manifest,
+        view.now_ms,
+        state_machine.effective_policy.catalogue,
     )
 
 

@@ -49,7 +49,7 @@ class CommandRemedy(Remedy):
         self, action: Repair, hypothesis: Hypothesis, view: IncidentView
     ) -> AssessmentVerdict:
         """Accept a command only as the fleet defines it, and only if this agent sees its trigger."""
-        bound = _bound(action, view.machine.manifest)
+        bound = _bound(action, view.state_machine.manifest)
         if bound is None or not isinstance(action, RunCommand) or _has_run(action.name, view):
             return AssessmentVerdict.REJECT
         if action.is_manual:
@@ -100,7 +100,7 @@ def _bound(action: Repair, manifest: Manifest) -> tuple[ServiceSpec, CommandTrig
 
 
 def _due(view: IncidentView) -> Iterator[RunCommand]:
-    for spec in view.machine.manifest.service:
+    for spec in view.state_machine.manifest.service:
         for trigger in spec.commands:
             action = _action_for(spec, trigger, view)
             if action is not None and not _has_run(trigger.name, view):
@@ -113,7 +113,7 @@ def _action_for(
     """Return the action for ``trigger`` if its finding or alert is present and belongs to the incident."""
     alerts = _alerts(spec, trigger, view.window)
     is_present = (alerts and _concerns(spec.name, view)) or _findings(spec, trigger, view)
-    if not is_present or spec.name in view.machine.planned:
+    if not is_present or spec.name in view.state_machine.planned:
         return None
     is_relayed = bool(alerts) and all(it.relayed for it in alerts)
     return RunCommand(
@@ -141,21 +141,24 @@ def _findings(
         if it.triggers(spec, trigger)
         and (
             it.digest == cause
-            or (it.is_critical and _concerns(signal_of(it, view.machine.manifest).service, view))
+            or (
+                it.is_critical
+                and _concerns(signal_of(it, view.state_machine.manifest).service, view)
+            )
         )
     ]
 
 
 def _concerns(service: ServiceName, view: IncidentView) -> bool:
     """Check whether a symptom of ``service`` belongs to this incident and not to another open one."""
-    manifest, incident = view.machine.manifest, view.incident
+    manifest, incident = view.state_machine.manifest, view.incident
 
     def began_in(it: IncidentLifecycleState) -> bool:
         return service in initial_services(it, manifest) | causes_of(it)
 
     return began_in(incident) or (
         service in scope_of(incident, manifest).shows_at
-        and not any(map(began_in, view.machine.open_incidents))
+        and not any(map(began_in, view.state_machine.open_incidents))
     )
 
 
@@ -164,7 +167,7 @@ def _has_run(name: str, view: IncidentView) -> bool:
     plans = [
         it.certificate.plan for it in view.incident.attempts[:-1] if it.outcomes and it.certificate
     ]
-    for other in view.machine.open_incidents:
+    for other in view.state_machine.open_incidents:
         if other.key == view.incident.key:
             break
         plans += [other.attempt.live.plan] if other.attempt.live is not None else []
@@ -173,7 +176,7 @@ def _has_run(name: str, view: IncidentView) -> bool:
 
 
 def _hypothesis(action: Repair, view: IncidentView) -> Hypothesis:
-    bound = _bound(action, view.machine.manifest)
+    bound = _bound(action, view.state_machine.manifest)
     found = _findings(*bound, view) if bound is not None else []
     fault = found[0].check.fault if found else FaultKind.ERRORS
     return Hypothesis(action.service, fault, SUSPECTED_PERMILLE, ())

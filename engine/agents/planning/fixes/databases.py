@@ -77,7 +77,7 @@ class DatabaseRemedy(Remedy):
         reading = reading_for(action, view.window, view.now_ms)
         if not isinstance(action, StopQuery) or reading is None or reading.is_lock:
             return (action,)
-        queries = reading.queries[: view.machine.law.catalogue.most_actions]
+        queries = reading.queries[: view.state_machine.effective_policy.catalogue.max_actions]
         return tuple(StopQuery(action.service, it, reading.ends_sessions) for it in queries)
 
     def assess(

@@ -29,14 +29,14 @@ class DiskRemedy(Remedy):
         return [
             it
             for finding in _at_fault(view)
-            for it in _deletions(finding, view.machine.manifest)[:1]
+            for it in _deletions(finding, view.state_machine.manifest)[:1]
         ]
 
     def steps(self, action: Repair, view: IncidentView) -> tuple[Repair, ...]:
         """Return one deletion for each category that is needed to free enough space."""
-        plans = (_deletions(it, view.machine.manifest) for it in _at_fault(view))
+        plans = (_deletions(it, view.state_machine.manifest) for it in _at_fault(view))
         found = next((it for it in plans if action in it), (action,))
-        return found[: view.machine.law.catalogue.most_actions]
+        return found[: view.state_machine.effective_policy.catalogue.max_actions]
 
     def explain(self, action: Repair, suspected: Hypothesis, view: IncidentView) -> Hypothesis:
         """Return the hypothesis that the service's filesystem is used up."""
@@ -48,7 +48,7 @@ class DiskRemedy(Remedy):
     ) -> AssessmentVerdict:
         """Accept only a deletion that this agent's own report lists for a filesystem of the incident."""
         found = _at_fault(view)
-        if any(action in _deletions(it, view.machine.manifest) for it in found):
+        if any(action in _deletions(it, view.state_machine.manifest) for it in found):
             return AssessmentVerdict.ACCEPT
         # The report with the finding may be yet to arrive.
         is_known = found or view.cause is not None
@@ -96,14 +96,14 @@ def _at_fault(view: IncidentView) -> list[TrackedFinding]:
         it
         for it in _short_of_space(view.window, view.now_ms)
         if it.digest == cause
-        or (it.is_critical and signal_of(it, view.machine.manifest) in signals)
+        or (it.is_critical and signal_of(it, view.state_machine.manifest) in signals)
     ]
 
 
 def _deletions(finding: TrackedFinding, manifest: Manifest) -> tuple[FreeDiskSpace, ...]:
     """Return the actions for a finding. Their service selects the machine that executes them."""
     mount = finding.recorded.object
-    local = [ServiceName(it.name) for it in manifest.service if it.place == mount.node]
+    local = [ServiceName(it.name) for it in manifest.service if it.node == mount.node]
     service = location_of(finding, manifest) or min(local, default="")
     return tuple(
         FreeDiskSpace(ServiceName(service), mount, it.category, Digest(it.listing), it.size_bytes)

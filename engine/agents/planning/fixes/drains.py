@@ -34,7 +34,7 @@ class DrainRemedy(Remedy):
 
     def screen(self, plan: RemediationPlan, view: IncidentView) -> Screening:
         """Skip a drain that the policy forbids, so that the escalation gives its own advice."""
-        is_forbidden = view.machine.law.mode(plan) is Policy.OBSERVE
+        is_forbidden = view.state_machine.effective_policy.mode(plan) is Policy.OBSERVE
         return Screening.SKIP if is_forbidden else super().screen(plan, view)
 
     def assess(
@@ -54,11 +54,11 @@ class DrainRemedy(Remedy):
 
 
 def _drains(service: ServiceName, view: IncidentView) -> list[GenericAction]:
-    window, manifest, now_ms = view.window, view.machine.manifest, view.now_ms
+    window, manifest, now_ms = view.window, view.state_machine.manifest, view.now_ms
     status = window.status(service)
     if (
         status is None
-        or status.generation is None
+        or status.process_instance is None
         or not fails_requests(window, service, now_ms - RECENT_MS)
     ):
         return []
@@ -71,7 +71,8 @@ def _drains(service: ServiceName, view: IncidentView) -> list[GenericAction]:
         return []
     was_down = not is_up(window, service, now_ms)
     return [
-        drain_action(service, status.generation, it, proxy.place, was_down=was_down) for it in own
+        drain_action(service, status.process_instance, it, proxy.node, was_down=was_down)
+        for it in own
     ]
 
 
@@ -93,5 +94,5 @@ def is_repaired(action: GenericAction, window: SlidingWindow, now_ms: int) -> bo
 
 def _is_replaced(action: GenericAction, window: SlidingWindow) -> bool:
     status = window.status(action.service)
-    instance = status.generation if status is not None else None
+    instance = status.process_instance if status is not None else None
     return instance is not None and instance_digest(instance) != action.precondition

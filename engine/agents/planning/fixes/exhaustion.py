@@ -96,7 +96,7 @@ class ExhaustionRemedy(Remedy):
             or service in restarted_services(view.incident)
         ):
             return AssessmentVerdict.REJECT
-        if self.is_outdated(action, window, now_ms) or has_outside_cause(service, window, now_ms):
+        if self.is_outdated(action, window, now_ms) or has_external_cause(service, window, now_ms):
             return AssessmentVerdict.REJECT
         # Without a reading of its sockets, a wait for a dependency cannot be ruled out.
         is_known = window.checks.sockets(service, now_ms).listens
@@ -111,19 +111,23 @@ class ExhaustionRemedy(Remedy):
         return (
             not isinstance(action, GenericAction)
             or not status.alive
-            or status.generation is None
-            or instance_digest(status.generation) != action.precondition
-            or has_outside_cause(action.service, window, now_ms)
+            or status.process_instance is None
+            or instance_digest(status.process_instance) != action.precondition
+            or has_external_cause(action.service, window, now_ms)
         )
 
 
 def _restart_of(service: ServiceName, view: IncidentView) -> GenericAction | None:
     window = view.window
     spec, status = window.manifest.spec(service), window.status(service)
-    if spec is None or status is None or status.generation is None:
+    if spec is None or status is None or status.process_instance is None:
         return None
     resource = exhausted_resource(service, window, view.now_ms)
-    return exhausted_restart(service, resource, spec.place, status.generation) if resource else None
+    return (
+        exhausted_restart(service, resource, spec.node, status.process_instance)
+        if resource
+        else None
+    )
 
 
 def exhausted_resource(service: ServiceName, window: SlidingWindow, now_ms: int) -> str:
@@ -145,7 +149,7 @@ def is_kept_busy(service: ServiceName, window: SlidingWindow, now_ms: int) -> bo
     )
 
 
-def has_outside_cause(service: ServiceName, window: SlidingWindow, now_ms: int) -> bool:
+def has_external_cause(service: ServiceName, window: SlidingWindow, now_ms: int) -> bool:
     """Check for a flood, a fault of the machine, or a dependency that is slow, locked or unreachable."""
     checks, manifest = window.checks, window.manifest
     needed = with_dependencies((service,), manifest) - {service}
@@ -164,7 +168,7 @@ def has_outside_cause(service: ServiceName, window: SlidingWindow, now_ms: int) 
                 or (
                     not (it.service or it.recorded.preexisting)
                     and spec is not None
-                    and it.recorded.object.node == spec.place
+                    and it.recorded.object.node == spec.node
                 )
             )
             for it in checks.current(now_ms)

@@ -48,17 +48,17 @@ def is_last_healthy(action: Repair, window: SlidingWindow, now_ms: int) -> bool:
 
 
 def plan_obstacle(
-    plan: RemediationPlan, machine: IncidentStateMachine, window: SlidingWindow, now_ms: int
+    plan: RemediationPlan, state_machine: IncidentStateMachine, window: SlidingWindow, now_ms: int
 ) -> str:
     """Return why ``plan`` cannot or must not begin, or ""."""
-    return _describe(obstacle_ids(plan, machine, window, now_ms), machine)
+    return _describe(obstacle_ids(plan, state_machine, window, now_ms), state_machine)
 
 
 def obstacle_ids(
-    plan: RemediationPlan, machine: IncidentStateMachine, window: SlidingWindow, now_ms: int
+    plan: RemediationPlan, state_machine: IncidentStateMachine, window: SlidingWindow, now_ms: int
 ) -> tuple[str, ...]:
     """Return the obstacle of a plan as the ledger stores it, or nothing if it has none."""
-    fleet, catalogue = machine.manifest, machine.law.catalogue
+    fleet, catalogue = state_machine.manifest, state_machine.effective_policy.catalogue
     if failing := failing_start(plan, window, now_ms):
         return (_CANNOT_START, *failing)
     # Only the later steps of a rolling plan are checked in their turn.
@@ -67,17 +67,19 @@ def obstacle_ids(
     return () if last is None else (_LAST_HEALTHY, last.service)
 
 
-def agreed_obstacle(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> str:
+def agreed_obstacle(incident: IncidentLifecycleState, state_machine: IncidentStateMachine) -> str:
     """Return why the agents have withheld their plan in the current attempt, or ""."""
-    value = agreed_attribute(machine, incident.key, OBSTACLE)
-    return _describe(value[1:], machine) if value[:1] == (str(incident.attempt.number),) else ""
+    value = agreed_attribute(state_machine, incident.key, OBSTACLE)
+    return (
+        _describe(value[1:], state_machine) if value[:1] == (str(incident.attempt.number),) else ""
+    )
 
 
-def _describe(ids: tuple[str, ...], machine: IncidentStateMachine) -> str:
+def _describe(ids: tuple[str, ...], state_machine: IncidentStateMachine) -> str:
     if len(ids) == 2 and ids[0] == _LAST_HEALTHY:
-        label = label_of(machine.manifest, ids[1])
+        label = label_of(state_machine.manifest, ids[1])
         return f"the fix would interrupt {label}, which is the last healthy instance"
     if len(ids) == 3 and ids[0] == _CANNOT_START and ids[2] in _START_FAILURES:
-        label = label_of(machine.manifest, ids[1])
+        label = label_of(state_machine.manifest, ids[1])
         return f"{label} would not start again after a restart, because {_START_FAILURES[ids[2]]}"
     return SPANS_SEVERAL_NODES if ids == (_SEVERAL_NODES,) else ""

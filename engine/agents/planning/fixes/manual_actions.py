@@ -55,7 +55,7 @@ class OfferedPlans(NamedTuple):
 
 def offered_plans(
     service: str,
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow,
     now_ms: int,
     *,
@@ -65,22 +65,22 @@ def offered_plans(
 
     Without ``by_operator``, the plans are for an API client, whose commands need their finding.
     """
-    catalogue, name = machine.law.catalogue, ServiceName(service)
+    catalogue, name = state_machine.effective_policy.catalogue, ServiceName(service)
     if reason := missing_readings(name, window, now_ms) or _held(name, window):
         return OfferedPlans(reason=reason)
     # Stay below the maximum lifetime, because the signers' clocks may be behind this one.
-    not_after_ms = now_ms + machine.rules.spans.of(Policy.ASK) * 9 // 10
+    not_after_ms = now_ms + state_machine.rules.spans.of(Policy.ASK) * 9 // 10
     plans, reasons = [], []
     for action in possible_actions(name, window, now_ms):
         plan = action_catalogue.plan(
             (marked_manual(action, is_manual=by_operator),),
             no_hypothesis(name),
-            machine.manifest,
+            state_machine.manifest,
             not_after_ms,
             catalogue,
         )
         try:
-            require_permitted_plan(machine, plan)
+            require_permitted_plan(state_machine, plan)
         except OperationIgnored as ignored:
             reasons.append(str(ignored))
         else:
@@ -113,10 +113,14 @@ def possible_actions(service: ServiceName, window: SlidingWindow, now_ms: int) -
     status, spec = window.status(service), window.manifest.spec(service)
     if (stopped_ms := manual_stop_ms(window, service, now_ms)) is not None:
         yield StartService(service, stopped_ms)
-    if status is not None and status.generation is not None and not is_stopped(window, service):
+    if (
+        status is not None
+        and status.process_instance is not None
+        and not is_stopped(window, service)
+    ):
         # Running a job twice may do harm, and a service that starts on demand has no process.
         if spec is not None and not spec.job and status.exit != ON_DEMAND:
-            yield RestartService(service, status.generation)
+            yield RestartService(service, status.process_instance)
         if allows_rollback(window, service):
             yield from rollback_actions(status, window.manifest)
     for trigger in spec.commands if spec is not None else ():
@@ -126,10 +130,12 @@ def possible_actions(service: ServiceName, window: SlidingWindow, now_ms: int) -
     if status is None:
         return
     yield from (EndSession(service, it.session, it.started_ms) for it in status.blockers)
-    for dial in status.dials:
-        lapses_s = SHED_S if dial.knob is RuntimeParameterKind.ADMITTED else 0
-        for value in dial.may_be:
-            yield SetParameter(service, dial.knob, dial.now, value, dial.about, lapses_s)
+    for parameter in status.parameters:
+        lapses_s = SHED_S if parameter.parameter is RuntimeParameterKind.ADMITTED else 0
+        for value in parameter.may_be:
+            yield SetParameter(
+                service, parameter.parameter, parameter.now, value, parameter.about, lapses_s
+            )
 
 
 def safety_objection(plan: RemediationPlan, window: SlidingWindow, now_ms: int) -> str:

@@ -15,7 +15,7 @@ from engine.observe.changes.machine.permissions import (
 )
 from engine.observe.changes.model import Change
 from engine.observe.changes.undo_risks import PATH_PERMISSIONS
-from engine.observe.changes.verdicts.blame import Standing
+from engine.observe.changes.verdicts.blame import BlameStatus
 from engine.observe.checks.sites.catalogue import DENIED_PATH
 from engine.observe.fleet.finding_refs import object_name
 from engine.observe.telemetry.sliding_window import SlidingWindow
@@ -53,7 +53,7 @@ def permission_restores(view: IncidentView) -> list[RevertChange]:
 
     Timing is never enough: a test must name the path, or a failing service must have lost access.
     """
-    window, manifest = view.window, view.machine.manifest
+    window, manifest = view.window, view.state_machine.manifest
     if not (restorable := list(_restorable(window, view.now_ms))):
         return []
     decision = view.diagnosis()
@@ -93,7 +93,9 @@ def is_restore_outdated(action: RevertChange, window: SlidingWindow, now_ms: int
         return True
     if any(_is_nested_lockout(found, other) for other in restorable):
         return True
-    is_blamed = any(it.standing is Standing.BLAMED for it in suspected(window, found.services))
+    is_blamed = any(
+        it.blame_status is BlameStatus.BLAMED for it in suspected(window, found.services)
+    )
     return is_blamed and not _tested_for(found, window, now_ms)
 
 

@@ -110,7 +110,7 @@ def _running_doubt(
             why = "it is running and listening, and only an unanswered message suggests a hang"
             return RestartDoubt(BLAMED_BY_ELIMINATION, why, step)
         why = "it is running and listening, and no connection waits for it"
-        if window.answers(service, now_ms - SETTLE_MS, now_ms)[-1:] == [HealthCheckResult.WELL]:
+        if window.answers(service, now_ms - SETTLE_MS, now_ms)[-1:] == [HealthCheckResult.HEALTHY]:
             step = f"check what the clients of {service} log, and its slowest requests"
         return RestartDoubt(BLAMED_BY_ELIMINATION, why, step, is_futile=True)
     if doubt := _site_doubt(service, window, now_ms):
@@ -143,7 +143,7 @@ def _was_refused_for_worker(plan: RemediationPlan, view: IncidentView) -> bool:
 
 def with_approval_reasons(plan: RemediationPlan, view: IncidentView) -> RemediationPlan | None:
     """Return ``plan`` with this agent's reasons for an approval, or None if it must not be proposed."""
-    machine, window = view.machine, view.window
+    state_machine, window = view.state_machine, view.window
     restarted = (
         it.service for it in plan.actions if isinstance(it, RestartService | RestartReplica)
     )
@@ -158,7 +158,9 @@ def with_approval_reasons(plan: RemediationPlan, view: IncidentView) -> Remediat
         for it in plan.actions
     )
     # Drills inject the same fault into the demo shop again and again.
-    if not (only_revives or window.is_rehearsal) and relapsed_incidents(machine, view.incident):
+    if not (only_revives or window.is_rehearsal) and relapsed_incidents(
+        state_machine, view.incident
+    ):
         reasons.add(FAULT_RETURNED)
     if _was_refused_for_worker(plan, view):
         reasons.add(HOLDS_JOB)
@@ -171,7 +173,7 @@ def with_approval_reasons(plan: RemediationPlan, view: IncidentView) -> Remediat
 
 def ignores_doubt(plan: RemediationPlan, view: IncidentView) -> bool:
     """Check whether ``plan`` is futile, or lacks the demand for an approval that this agent would add."""
-    if view.machine.current_request(view.incident) is not None:
+    if view.state_machine.current_request(view.incident) is not None:
         return False  # A person decides on a requested plan.
     own = with_approval_reasons(plan, view)
     return own is None or bool(own.approval_reasons and not plan.approval_reasons)
@@ -305,7 +307,7 @@ def _is_blamed_only_by_callers(suspected: Hypothesis, window: SlidingWindow, now
         not window.cadence.calls_ms
         and bool(direct)
         and all(window.manifest.spec(it.caller) is not None for it in direct)
-        and window.answers(service, now_ms - SETTLE_MS, now_ms)[-1:] == [HealthCheckResult.WELL]
+        and window.answers(service, now_ms - SETTLE_MS, now_ms)[-1:] == [HealthCheckResult.HEALTHY]
         and all(it.service != service for it in window.checks.failed_requests(now_ms))
         and not _shows_own_fault(service, window, now_ms)
     )

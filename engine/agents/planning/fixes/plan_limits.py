@@ -83,5 +83,5 @@ def has_fresh_metrics(window: SlidingWindow, suspected: Hypothesis, since_ms: in
 
     Also return True if the service exposes no metrics.
     """
-    said = window.said(suspected.service)
-    return said is None or said.at_ms >= since_ms
+    observation = window.latest_metrics(suspected.service)
+    return observation is None or observation.at_ms >= since_ms

@@ -41,9 +41,17 @@ def plan(view: IncidentView, remedies: Sequence[Remedy] = REMEDIES) -> Remediati
     if not view.incident.attempt.diagnoses:
         return None
     suspected = _suspected(view) or next(filter(None, (it.suspect(view) for it in remedies)), None)
-    machine, rejected = view.machine, rejected_actions(view.incident, view.machine)
+    state_machine, rejected = (
+        view.state_machine,
+        rejected_actions(view.incident, view.state_machine),
+    )
     return first_plan(
-        remedies, filter(None, [suspected]), view, machine.manifest, machine.law.catalogue, rejected
+        remedies,
+        filter(None, [suspected]),
+        view,
+        state_machine.manifest,
+        state_machine.effective_policy.catalogue,
+        rejected,
     )
 
 

@@ -76,7 +76,7 @@ class ProcessRemedy(Remedy):
         status = view.window.status(hypothesis.service)
         return (
             []
-            if status is None or status.generation is None
+            if status is None or status.process_instance is None
             else self.fixes(hypothesis, status, view)
         )
 
@@ -103,7 +103,7 @@ class ProcessRemedy(Remedy):
         status = view.window.status(action.service)
         if (
             status is None
-            or status.generation is None
+            or status.process_instance is None
             or not view.window.knows_status(action.service, view.now_ms)
         ):
             return AssessmentVerdict.ABSTAIN
@@ -131,7 +131,8 @@ class ParameterRemedy(ProcessRemedy):
             case FaultKind.CRASH | FaultKind.HANG:
                 failing = removable_replicas(status)[:1]
                 return [
-                    SetParameter(service, it.knob, it.now, it.may_be[0], it.about) for it in failing
+                    SetParameter(service, it.parameter, it.now, it.may_be[0], it.about)
+                    for it in failing
                 ]
             case FaultKind.ERRORS | FaultKind.SLOW if _is_cut_off(hypothesis, view):
                 return reroute_actions(window, service, now_ms)
@@ -148,7 +149,7 @@ class ParameterRemedy(ProcessRemedy):
             case FaultKind.USED_UP:
                 if holders := [it for it in status.blockers if not it.waiting]:
                     return [EndSession(service, holders[0].session, holders[0].started_ms)]
-                is_full = any(it.is_full for it in status.dials)
+                is_full = any(it.is_full for it in status.parameters)
                 return adjustments_for(status, RuntimeParameterKind.CACHE_MB) if is_full else []
             case FaultKind.OVERLOADED:
                 more = adjustments_for(status, RuntimeParameterKind.REPLICAS, lapses_s=SCALED_S)
@@ -209,11 +210,11 @@ class RestartRemedy(ProcessRemedy):
 
     def fixes(self, hypothesis: Hypothesis, status: ServiceStatus, view: Readings) -> list[Repair]:
         """Return the restart, unless the fault lies in a link, a session or a cache."""
-        if status.generation is None or not _is_in_process(hypothesis, status, view):
+        if status.process_instance is None or not _is_in_process(hypothesis, status, view):
             return []
         if lacks_reason_to_restart(view.window, hypothesis.service, view.now_ms):
             return []
-        return [RestartService(hypothesis.service, status.generation)]
+        return [RestartService(hypothesis.service, status.process_instance)]
 
 
 PROCESS_REMEDIES: tuple[ProcessRemedy, ...] = (ParameterRemedy(), RollbackRemedy(), RestartRemedy())
@@ -256,7 +257,7 @@ def _is_in_process(hypothesis: Hypothesis, status: ServiceStatus, view: Readings
                 hypothesis.service, view.window.manifest
             )
             has_holder = any(not it.waiting for it in status.blockers) or any(
-                it.is_full for it in status.dials
+                it.is_full for it in status.parameters
             )
             return not (is_spared or has_holder)
         case _:
@@ -303,22 +304,29 @@ def _is_store(service: ServiceName, manifest: Manifest) -> bool:
 
 
 def adjustments_for(
-    status: ServiceStatus, knob: RuntimeParameterKind, lapses_s: int = 0
+    status: ServiceStatus, parameter_kind: RuntimeParameterKind, lapses_s: int = 0
 ) -> list[Repair]:
     """Return actions that set each runtime parameter of the given kind to its best allowed value."""
     return [
-        SetParameter(status.name, knob, dial.now, dial.may_be[0], dial.about, lapses_s)
-        for dial in status.dials
-        if dial.knob is knob and dial.may_be
+        SetParameter(
+            status.name,
+            parameter_kind,
+            parameter.now,
+            parameter.may_be[0],
+            parameter.about,
+            lapses_s,
+        )
+        for parameter in status.parameters
+        if parameter.parameter is parameter_kind and parameter.may_be
     ]
 
 
 def rollback_actions(status: ServiceStatus, manifest: Manifest) -> list[Repair]:
     """Return a rollback to the previous release, if there is one."""
     spec, earlier = manifest.spec(status.name), earlier_releases(status)
-    if status.generation is None or spec is None or spec.kind != "http" or not earlier:
+    if status.process_instance is None or spec is None or spec.kind != "http" or not earlier:
         return []
-    return [RollBack(status.name, status.generation, earlier[-1])]
+    return [RollBack(status.name, status.process_instance, earlier[-1])]
 
 
 def earlier_releases(status: ServiceStatus) -> list[str]:
@@ -334,12 +342,12 @@ def earlier_releases(status: ServiceStatus) -> list[str]:
 def is_current(action: Repair, status: ServiceStatus) -> bool:
     match action:
         case RestartService() | RollBack():
-            return action.generation == status.generation
+            return action.process_instance == status.process_instance
         case FlushCache():
-            return action.generation == status.generation
-        case SetParameter(knob=knob, old=old, new=new, about=about):
-            dial = status.dial(knob, about)
-            return dial is not None and dial.now == old and new in dial.may_be
+            return action.process_instance == status.process_instance
+        case SetParameter(parameter=parameter_kind, old=old, new=new, about=about):
+            parameter = status.find_parameter(parameter_kind, about)
+            return parameter is not None and parameter.now == old and new in parameter.may_be
         case EndSession(session=session, started_ms=started_ms):
             return (session, started_ms) in [(it.session, it.started_ms) for it in status.blockers]
         case _:

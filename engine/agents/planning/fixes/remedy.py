@@ -36,7 +36,7 @@ class IncidentView(NamedTuple):
     """What one agent knows about an incident when it proposes or assesses a fix."""
 
     incident: IncidentLifecycleState
-    machine: IncidentStateMachine
+    state_machine: IncidentStateMachine
     window: SlidingWindow
     """The agent's own telemetry."""
     cause: DirectCause | None
@@ -49,12 +49,12 @@ class IncidentView(NamedTuple):
         """Return ``decision``, or else diagnose now: with a new ranking of the services if ``is_ranked``."""
         if self.decision is not None:
             return self.decision
-        incident, machine, window = self.incident, self.machine, self.window
-        outage = Outage(initial_services(incident, machine.manifest), self.now_ms)
-        evidence = collect_evidence(incident, machine, window, outage, self.now_ms)
+        incident, state_machine, window = self.incident, self.state_machine, self.window
+        outage = Outage(initial_services(incident, state_machine.manifest), self.now_ms)
+        evidence = collect_evidence(incident, state_machine, window, outage, self.now_ms)
         if is_ranked:
             ranking = collect_ranking(
-                incident, machine, window, evidence, replaced=restarted_services(incident)
+                incident, state_machine, window, evidence, replaced=restarted_services(incident)
             )
             evidence = replace(evidence, ranking=ranking)
         return decide(evidence)

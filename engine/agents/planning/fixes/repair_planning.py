@@ -99,9 +99,9 @@ def assess(
         return PlanJudgement(AssessmentVerdict.ABSTAIN, 0, reason="it has no current telemetry")
     if not has_own_symptoms(plan.hypothesis, window):
         return reject_plan(plan, 50, reason="the target shows no symptom of its own")
-    told = reject_if_operator_needed(window, plan, now_ms)
-    if told is not None:
-        return told
+    rejection = reject_if_operator_needed(window, plan, now_ms)
+    if rejection is not None:
+        return rejection
     for action in plan.actions:
         remedy = process_remedy_for(action) or PROCESS_REMEDIES[0]
         verdict = remedy.assess(action, plan.hypothesis, _Readings(window, now_ms))
@@ -150,13 +150,15 @@ def _contradicts_internal_state(plan: RemediationPlan, window: SlidingWindow, no
     service = plan.hypothesis.service
     inside, status = internal_state(window, service, now_ms), window.status(service)
     turned = [it for it in plan.actions if isinstance(it, SetParameter)]
-    if any(it.knob is RuntimeParameterKind.ROUTE for it in turned):
-        ill = degraded_callers(window, service, now_ms)
+    if any(it.parameter is RuntimeParameterKind.ROUTE for it in turned):
+        degraded = degraded_callers(window, service, now_ms)
         served = window.served(service, now_ms - COUNTED_MS)
         fails = served is not None and REQUESTS_PER_OWN_FAILURE * served[1] > served[0]
         if inside.waiting or inside.is_full or fails:
             return True  # The service is reachable and has a fault of its own.
-        return any(it.knob is RuntimeParameterKind.ROUTE and it.about not in ill for it in turned)
+        return any(
+            it.parameter is RuntimeParameterKind.ROUTE and it.about not in degraded for it in turned
+        )
     match plan.hypothesis.kind:
         case FaultKind.CRASH:
             # A release that crashes at startup would crash again after a restart.
@@ -170,10 +172,10 @@ def _contradicts_internal_state(plan: RemediationPlan, window: SlidingWindow, no
             return not inside.waiting
         case FaultKind.USED_UP:
             by_start = any(isinstance(it, RestartService) for it in plan.actions)
-            is_cache = status is not None and any(it.is_full for it in status.dials)
+            is_cache = status is not None and any(it.is_full for it in status.parameters)
             return by_start if is_cache else not (inside.is_full or inside.named)
         case FaultKind.OVERLOADED:
-            return not inside.asked_times
+            return not inside.load_factor
         case FaultKind.BAD_DEPLOY:
             return failing_datastore(window, service, now_ms) is not None
         case FaultKind.BAD_SETTINGS:
@@ -186,11 +188,13 @@ def _contradicts_internal_state(plan: RemediationPlan, window: SlidingWindow, no
             goes_back = status is not None and (
                 earlier_releases(status) or adjustments_for(status, RuntimeParameterKind.SETTINGS)
             )
-            told = inside.waiting or inside.is_full or inside.is_cut_off
-            told = told or failing_datastore(window, service, now_ms) is not None
+            has_known_cause = inside.waiting or inside.is_full or inside.is_cut_off
+            has_known_cause = (
+                has_known_cause or failing_datastore(window, service, now_ms) is not None
+            )
             lacks_time = is_slow_but_working(window, service, now_ms)
             only_starts = all(isinstance(it, RestartService) for it in plan.actions)
-            return only_starts and bool(told or lacks_time or (is_new and goes_back))
+            return only_starts and bool(has_known_cause or lacks_time or (is_new and goes_back))
         case _:
             return False
 
@@ -209,10 +213,14 @@ def _contradicts_liveness(hypothesis: Hypothesis, window: SlidingWindow, now_ms:
     """Check whether the status and health checks contradict the hypothesis."""
     gone = window.dead_for(hypothesis.service, now_ms)[0] >= 1
     answers = window.answers(hypothesis.service, now_ms - 3_500, now_ms)
-    well = len(answers) >= 2 and all(answer is HealthCheckResult.WELL for answer in answers)
+    is_healthy = len(answers) >= 2 and all(
+        answer is HealthCheckResult.HEALTHY for answer in answers
+    )
     if not window.cadence.health_ms:
         # A user's fleet is probed rarely, so a single success is enough.
-        well = bool(answers) and window.is_answered_well(hypothesis.service, now_ms - 3_500)
+        is_healthy = bool(answers) and window.has_passed_health_check(
+            hypothesis.service, now_ms - 3_500
+        )
     if hypothesis.kind is FaultKind.HANG and window.is_halted(hypothesis.service, now_ms):
         return gone  # The kernel still accepts connections for a suspended process.
     status = window.status(hypothesis.service)
@@ -224,9 +232,9 @@ def _contradicts_liveness(hypothesis: Hypothesis, window: SlidingWindow, now_ms:
     match hypothesis.kind:
         case FaultKind.CRASH:
             # A process that is up but refuses connections is half started, which counts as a crash.
-            return not gone and (well or not answers)
+            return not gone and (is_healthy or not answers)
         case FaultKind.HANG:
-            return gone or well or is_slow_but_working(window, hypothesis.service, now_ms)
+            return gone or is_healthy or is_slow_but_working(window, hypothesis.service, now_ms)
         case FaultKind.ERRORS | FaultKind.SLOW | FaultKind.LEAK:
             return gone
         case _:

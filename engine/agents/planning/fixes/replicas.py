@@ -29,12 +29,12 @@ class ReplicaRemedy(Remedy):
     def propose(self, hypothesis: Hypothesis, view: IncidentView) -> list[GuardedAction]:
         """Return a restart of the failing replica, or its drain if a restart has not helped."""
         service, status = hypothesis.service, view.window.status(hypothesis.service)
-        if status is None or status.generation is None:
+        if status is None or status.process_instance is None:
             return []
         actions: list[GuardedAction] = [
-            DrainReplica(service, it.ref, status.generation)
+            DrainReplica(service, it.ref, status.process_instance)
             if _was_restarted(service, it.name, view.incident)
-            else RestartReplica(service, it.ref, status.generation)
+            else RestartReplica(service, it.ref, status.process_instance)
             for it in _failing(service, view.window, view.now_ms)
         ]
         return [
@@ -59,7 +59,7 @@ class ReplicaRemedy(Remedy):
         drains = isinstance(action, DrainReplica)
         is_wrong = (
             hypothesis.service != service
-            or action.generation != status.generation
+            or action.process_instance != status.process_instance
             or replica_objection(action.replica, status.replicas, failing, drains=drains)
         )
         return AssessmentVerdict.REJECT if is_wrong else AssessmentVerdict.ACCEPT
@@ -70,7 +70,7 @@ class ReplicaRemedy(Remedy):
         if status is None or not window.knows_status(action.service, now_ms):
             return False
         return isinstance(action, RestartReplica | DrainReplica) and (
-            action.generation != status.generation
+            action.process_instance != status.process_instance
             or all(it.ref != action.replica for it in _failing(action.service, window, now_ms))
         )
 
@@ -80,10 +80,10 @@ def replica_actions(
 ) -> list[GuardedAction]:
     """Return the restart and the drain of the only failing replica of ``service``, if they are safe."""
     status, failing = window.status(service), _failing(service, window, now_ms)
-    if status is None or status.generation is None:
+    if status is None or status.process_instance is None:
         return []
     return [
-        kind(service, it.ref, status.generation)
+        kind(service, it.ref, status.process_instance)
         for it in failing
         for kind in (RestartReplica, DrainReplica)
         if not replica_objection(it.ref, status.replicas, failing, drains=kind is DrainReplica)

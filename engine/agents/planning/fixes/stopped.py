@@ -31,7 +31,7 @@ class StartRemedy(Remedy):
             return AssessmentVerdict.REJECT  # Only an undo knows how many instances it had.
         if not window.knows_status(service, view.now_ms):
             return AssessmentVerdict.ABSTAIN
-        if self.is_outdated(action, window, view.now_ms) or service in view.machine.planned:
+        if self.is_outdated(action, window, view.now_ms) or service in view.state_machine.planned:
             return AssessmentVerdict.REJECT
         # Agents see the failures at different times.
         is_needed = is_forgotten(window, service, view.now_ms)

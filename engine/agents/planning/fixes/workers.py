@@ -62,8 +62,17 @@ class WorkerRemedy(Remedy):
 
 def plan(view: IncidentView) -> RemediationPlan | None:
     """Return a plan that restarts the incident's stuck worker, or None."""
-    stuck, machine = (_hypothesis(it.service, view) for it in _restarts(view)), view.machine
-    return first_plan([WorkerRemedy()], stuck, view, machine.manifest, machine.law.catalogue)
+    stuck, state_machine = (
+        (_hypothesis(it.service, view) for it in _restarts(view)),
+        view.state_machine,
+    )
+    return first_plan(
+        [WorkerRemedy()],
+        stuck,
+        view,
+        state_machine.manifest,
+        state_machine.effective_policy.catalogue,
+    )
 
 
 def _restarts(view: IncidentView) -> Iterator[RestartService]:
@@ -71,9 +80,9 @@ def _restarts(view: IncidentView) -> Iterator[RestartService]:
     for finding in window.checks.critical(view.now_ms):
         worker = _worker_of(finding)
         status = window.status(worker) if worker else None
-        if status is None or status.generation is None:
+        if status is None or status.process_instance is None:
             continue
-        action = RestartService(worker, status.generation)
+        action = RestartService(worker, status.process_instance)
         is_untried = (worker, action_catalogue.tag_of(action)) not in exhausted_actions(
             view.incident, window
         )
@@ -121,7 +130,7 @@ def is_outdated(action: Repair, window: SlidingWindow, now_ms: int) -> bool:
     status = window.status(action.service)
     if status is None or not window.knows_status(action.service, now_ms):
         return False
-    if not isinstance(action, RestartService) or action.generation != status.generation:
+    if not isinstance(action, RestartService) or action.process_instance != status.process_instance:
         return True
     return window.checks.is_reporting(now_ms) and not any(
         _worker_of(it) == action.service for it in window.checks.uncleared(now_ms)
@@ -135,7 +144,7 @@ def _worker_of(finding: TrackedFinding) -> ServiceName:
 def _belongs(finding: TrackedFinding, view: IncidentView) -> bool:
     if view.cause is not None:
         return view.cause.finding.digest == finding.digest
-    return finding.service in initial_services(view.incident, view.machine.manifest)
+    return finding.service in initial_services(view.incident, view.state_machine.manifest)
 
 
 def _makes_progress(worker: ServiceName, window: SlidingWindow, now_ms: int) -> bool:

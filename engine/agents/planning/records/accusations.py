@@ -17,7 +17,7 @@ class Accusations:
         """Start with no proofs. New proofs are checked against the given ledger state (``replay``)."""
         self._replay = replay
         self._found: dict[AgentId, EquivocationProven] = {}
-        self._under_way: set[AgentId] = set()
+        self._in_flight: set[AgentId] = set()
 
     def bring(self, charge: EquivocationProven) -> None:
         """Add a proof of misbehaviour that this agent found, unless the signing key was replaced."""
@@ -34,19 +34,19 @@ class Accusations:
         They were found by this agent or in the ledger of an earlier epoch.
         """
         known = {**self._replay.proofs, **self._found}
-        settled = self._replay.council.proven | self._under_way
+        settled = self._replay.state_machine.proven | self._in_flight
         return [charge for culprit, charge in known.items() if culprit not in settled]
 
-    def say(self, charge: EquivocationProven) -> None:
+    def mark_submitted(self, charge: EquivocationProven) -> None:
         """Record that a proof of misbehaviour has been submitted, so that it is not submitted twice."""
-        self._under_way.add(charge.culprit)
+        self._in_flight.add(charge.culprit)
 
     def ordered(self, charge: EquivocationProven) -> None:
         """Record that a proof of misbehaviour is in the ledger, where it takes effect for all agents."""
-        self._under_way.remove(charge.culprit)
+        self._in_flight.remove(charge.culprit)
         if self._found.get(charge.culprit) == charge:
             del self._found[charge.culprit]
 
     def _counts(self, charge: EquivocationProven) -> bool:
-        council = self._replay.council
-        return council.convict(charge, council.constitutions)
+        state_machine = self._replay.state_machine
+        return state_machine.evidence_checker(charge, state_machine.epoch_configs)

@@ -32,34 +32,34 @@ KNOWN_AFTER_MS = 10_000
 
 
 def due(
-    council: IncidentStateMachine, window: SlidingWindow, agent: AgentId, now_ms: int
+    state_machine: IncidentStateMachine, window: SlidingWindow, agent: AgentId, now_ms: int
 ) -> Iterator[Operation]:
     """Yield the reports of new services, service changes and expirations to submit now.
 
     The caller removes duplicates.
     """
-    for timed in active_timed_commands(council):
-        if has_expired(council, timed, now_ms) and agent not in timed.over:
+    for timed in active_timed_commands(state_machine):
+        if has_expired(state_machine, timed, now_ms) and agent not in timed.over:
             yield CommandExpired(timed.operator, timed.order.command)
-    yield from _unreported_changes(council, window, now_ms)
-    for name, until_ms in amendments_of(council.genesis).expiring.items():
+    yield from _unreported_changes(state_machine, window, now_ms)
+    for name, until_ms in amendments_of(state_machine.genesis).expiring.items():
         if now_ms >= until_ms:
             yield InvitationExpired(name)
     for newcomer in window.newcomers:
         if now_ms - newcomer.since_ms < KNOWN_AFTER_MS:
             continue
         status = newcomer.status
-        if council.manifest.spec(status.name) is None:
-            release = status.generation.release if status.generation is not None else ""
+        if state_machine.manifest.spec(status.name) is None:
+            release = status.process_instance.release if status.process_instance is not None else ""
             yield ServiceDiscovered(status.name, release=release)
 
 
 def _unreported_changes(
-    council: IncidentStateMachine, window: SlidingWindow, now_ms: int
+    state_machine: IncidentStateMachine, window: SlidingWindow, now_ms: int
 ) -> Iterator[ServiceChangeObserved]:
     """Yield recent manual changes, deployments and exits that are not in the ledger yet."""
-    for spec in council.manifest.service:
-        known = council.lives.get(spec.name, ())
+    for spec in state_machine.manifest.service:
+        known = state_machine.lives.get(spec.name, ())
         for done in _changes_to(window, spec.name, now_ms):
             if now_ms - done.at_ms < MAX_CHANGE_AGE_MS and done not in known:
                 yield done
@@ -90,11 +90,11 @@ def _changes_to(
         yield ServiceChangeObserved(
             service, ServiceChangeKind.RELEASED, by, now.live_since_ms, before.release, now.release
         )
-    if status is None or status.coming is None or status.generation is None:
+    if status is None or status.coming is None or status.process_instance is None:
         return
     # A release that is merely slow to start is reported once it is live.
     if any(it.is_new_release for it in current_findings(window, service, now_ms)):
-        old, new = status.generation.release, status.coming
+        old, new = status.process_instance.release, status.coming
         yield ServiceChangeObserved(
             service,
             ServiceChangeKind.RELEASED,

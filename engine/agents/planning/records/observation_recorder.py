@@ -34,7 +34,7 @@ MAX_PROBES = 4_096
 """Results that are kept: eleven hours at one probe in ten seconds."""
 LOOKBACK_MS = 300_000
 """Probes from this long before an incident opened are included: the failure began earlier."""
-MAX_PAUSE_MS = 45_000
+MAX_DATA_GAP_MS = 45_000
 """A longer pause ends a ``ProbeRun``, so that none spans a period without data."""
 MAX_CLAIMS = 64
 
@@ -48,10 +48,10 @@ class _ProbeResult(NamedTuple):
 class ObservationRecorder:
     """Collects one agent's ledger-entry timestamps and probe results for submission to the ledger."""
 
-    def __init__(self, agent: AgentId, council: IncidentStateMachine) -> None:
+    def __init__(self, agent: AgentId, state_machine: IncidentStateMachine) -> None:
         """Start with nothing recorded. The caller keeps the state machine up to date."""
         self._agent = agent
-        self._council = council
+        self._state_machine = state_machine
         self._times: deque[EntryTime] = deque(maxlen=HORIZON)
         self._send_at_ms = 0
         self._offset_ms: int | None = None
@@ -78,23 +78,23 @@ class ObservationRecorder:
                 continue
             self._newest_probe_ms[it.service] = it.at_ms
             age_ms = now.unix_ms - it.at_ms
-            if -MIN_STEP_MS < age_ms < MAX_PAUSE_MS:
+            if -MIN_STEP_MS < age_ms < MAX_DATA_GAP_MS:
                 age_ms = max(0, age_ms) + (it.took_ms if it.failing_ms else 0)
                 self._probes.append(_ProbeResult(now.monotonic_ms - age_ms, not it.failing_ms))
 
     def record_entry(
-        self, number: int, happenings: Sequence[StateEvent], now: Now, *, is_live: bool = True
+        self, number: int, events: Sequence[StateEvent], now: Now, *, is_live: bool = True
     ) -> None:
         """Record the time of the ledger entry that was just applied, unless it is only bookkeeping.
 
         ``is_live`` is false while the agent catches up on old entries, whose times it does not know.
         """
-        waited_ms = self._claim_waited_ms(happenings, now)
+        waited_ms = self._claim_waited_ms(events, now)
         if not is_live:
-            open_keys = {it.key for it in self._council.open_incidents}
+            open_keys = {it.key for it in self._state_machine.open_incidents}
             self._opened_ms = {key: at for key, at in self._opened_ms.items() if key in open_keys}
             return
-        if all(isinstance(it.operation, BOOKKEEPING) for it in happenings):
+        if all(isinstance(it.operation, BOOKKEEPING) for it in events):
             return
         offset_ms = now.unix_ms - now.monotonic_ms
         step_ms = 0 if self._offset_ms is None else offset_ms - self._offset_ms
@@ -104,16 +104,16 @@ class ObservationRecorder:
         self._times.append(
             EntryTime(number, now.unix_ms - waited_ms, step_ms * (abs(step_ms) >= MIN_STEP_MS))
         )
-        for it in happenings:
+        for it in events:
             if it.kind == "opened" and it.incident is not None:
                 self._opened_ms.setdefault(it.incident, now.monotonic_ms - waited_ms)
             elif it.kind == "closed" and it.incident is not None:
                 self._close(it.incident, it.note, now)
 
-    def _claim_waited_ms(self, happenings: Sequence[StateEvent], now: Now) -> int:
+    def _claim_waited_ms(self, events: Sequence[StateEvent], now: Now) -> int:
         """Return how long ago this agent reported the incident that the given events open, or 0."""
         waited_ms = 0
-        for it in happenings:
+        for it in events:
             if isinstance(it.operation, IncidentOpened):
                 key = it.operation.incident
                 if it.kind == "opened" and key in self._claimed_ms:
@@ -159,7 +159,7 @@ def _runs(
         if (
             previous is not None
             and previous.succeeded == it.succeeded
-            and it.at_ms - previous.at_ms <= MAX_PAUSE_MS
+            and it.at_ms - previous.at_ms <= MAX_DATA_GAP_MS
             and (opened_ms is None or not previous.at_ms < opened_ms <= it.at_ms)
         ):
             runs[-1] = replace(runs[-1], count=runs[-1].count + 1, last_age_ms=age_ms)

@@ -39,7 +39,7 @@ class _IncidentImpact(msgspec.Struct):
     """The incident's causes and their callers. A few of their requests may fail unnoticed by detection."""
     other_sites: frozenset[str] = frozenset()
     """The backends that only share a proxy with the incident's causes."""
-    is_felt: bool = False
+    has_user_impact: bool = msgspec.field(name="is_felt", default=False)
     """Whether anything other than failed requests in an access log shows that users were affected."""
     tallies: dict[str, _Tally] = {}
 
@@ -47,9 +47,9 @@ class _IncidentImpact(msgspec.Struct):
 class ImpactMeter:
     """One agent's count of requests and failures for each open incident."""
 
-    def __init__(self, council: IncidentStateMachine, window: SlidingWindow) -> None:
-        """Start with no history. The caller keeps ``council`` and ``window`` up to date."""
-        self._council = council
+    def __init__(self, state_machine: IncidentStateMachine, window: SlidingWindow) -> None:
+        """Start with no history. The caller keeps ``state_machine`` and ``window`` up to date."""
+        self._state_machine = state_machine
         self._window = window
         self._impacts: dict[IncidentKey, _IncidentImpact] = {}
         self._counted_ms = 0
@@ -57,31 +57,35 @@ class ImpactMeter:
     def due(
         self,
         onsets_ms: Mapping[IncidentKey, int],
-        felt: Mapping[IncidentKey, IncidentScope],
+        user_impact_scopes: Mapping[IncidentKey, IncidentScope],
         now_ms: int,
     ) -> Iterator[ImpactMeasured]:
         """Count the new requests, and yield the totals of the incidents that have closed.
 
-        ``onsets_ms`` has all open incidents, and ``felt`` the scopes of those that affect users.
+        ``onsets_ms`` has all open incidents, and ``user_impact_scopes`` the scopes of those that affect users.
         """
         for key, onset_ms in onsets_ms.items():
             impact = self._impacts.setdefault(key, _IncidentImpact(onset_ms))
-            if key in felt:
-                impact.services |= felt[key].shows_at | felt[key].suspects
-            causes = causes_of(self._council.incidents[key])
+            if key in user_impact_scopes:
+                impact.services |= (
+                    user_impact_scopes[key].shows_at | user_impact_scopes[key].suspects
+                )
+            causes = causes_of(self._state_machine.incidents[key])
             apart = [services_of_other_sites(self._window, it) for it in causes]
             impact.other_sites = frozenset.intersection(*apart) if apart else frozenset()
             impact.dependents = impact.dependents.union(
                 causes, *map(self._window.manifest.callers_of, causes)
             )
-            impact.is_felt |= key in felt or any(map(self._window.checks.requests.is_entry, causes))
+            impact.has_user_impact |= key in user_impact_scopes or any(
+                map(self._window.checks.requests.is_entry, causes)
+            )
         closed = [key for key in self._impacts if key not in onsets_ms]
         if self._impacts:
             self._count(now_ms if closed else now_ms - DELAY_MS)
         for key in closed:
-            impact, incident = self._impacts.pop(key), self._council.incidents.get(key)
+            impact, incident = self._impacts.pop(key), self._state_machine.incidents.get(key)
             tallies = impact.tallies
-            if impact.is_felt and not any(it.failed for it in tallies.values()):
+            if impact.has_user_impact and not any(it.failed for it in tallies.values()):
                 continue  # A proxy that is down logs nothing, so its log must not deny the impact.
             if incident is not None and incident.status is not IncidentStatus.UNFOUNDED:
                 for service, it in list(tallies.items())[:MAX_ENTRY_SERVICES]:
@@ -113,7 +117,7 @@ class ImpactMeter:
                 continue
             tally = impact.tallies.setdefault(step.service, _Tally())
             tally.requests += step.requests
-            impact.is_felt |= bool(step.slow) and step.target in impact.dependents
+            impact.has_user_impact |= bool(step.slow) and step.target in impact.dependents
             if impact is owner:
                 tally.failed += step.failed
                 tally.first_ms, tally.last_ms = tally.first_ms or step.at_ms, step.at_ms

@@ -66,13 +66,13 @@ class IncidentEndings:
     """Tracks, for one agent, whether each open incident has ended."""
 
     def __init__(
-        self, council: IncidentStateMachine, window: SlidingWindow, findings: IncidentFindings
+        self, state_machine: IncidentStateMachine, window: SlidingWindow, findings: IncidentFindings
     ) -> None:
         """Start with no history. The caller keeps all three arguments up to date."""
-        self._council = council
+        self._state_machine = state_machine
         self._window = window
         self._findings = findings
-        self.evidence = RecoveryEvidence(council, window, findings)
+        self.evidence = RecoveryEvidence(state_machine, window, findings)
         self._cleared: dict[IncidentKey, _ClearedCause] = {}
         self._recoveries: dict[IncidentKey, _Recovery] = {}
         self._clean_ms: dict[IncidentKey, int] = {}
@@ -112,7 +112,7 @@ class IncidentEndings:
         self, incident: IncidentLifecycleState, since_ms: int, now_ms: int
     ) -> bool:
         may_end = not self.evidence.awaits_success(incident, now_ms)
-        finding = incident_cause(self._council, incident).finding
+        finding = incident_cause(self._state_machine, incident).finding
         if finding is None or not self._has_cleared(finding, now_ms):
             self._cleared.pop(incident.key, None)
             # What was logged before a guarded action removed the cause does not show that it is back.
@@ -139,7 +139,7 @@ class IncidentEndings:
 
     def is_recovering(self, incident: IncidentLifecycleState, since_ms: int, now_ms: int) -> bool:
         """Check whether nothing fails in an incident that the agents detected, even if a success is missing."""
-        is_detected = self._council.declaration_of(incident.key) is None
+        is_detected = self._state_machine.declaration_of(incident.key) is None
         is_failing = self.evidence.last_failure_ms(incident) > since_ms
         return (
             is_detected
@@ -169,7 +169,7 @@ class IncidentEndings:
                 it.is_traffic and not it.is_site_outage
                 for it in self._findings.findings_of(incident)
             )
-            and is_over(incident, self._council, self._window, since_ms, now_ms)
+            and is_over(incident, self._state_machine, self._window, since_ms, now_ms)
         )
 
     def waited_for_requests_ms(
@@ -179,7 +179,7 @@ class IncidentEndings:
         # Requests that hung before the fix, or met its restart, still fail after it.
         if (
             self.evidence.last_failure_ms(incident)
-            > acted_ms + self._council.rules.patience.recover_ms
+            > acted_ms + self._state_machine.rules.timeouts.recover_ms
         ):
             return 0
         if self.awaits_only_requests(incident, acted_ms, now_ms):
@@ -217,7 +217,7 @@ class IncidentEndings:
         if not known.is_superseded:
             if not are_healthy(self._window, causes, since_ms, now_ms, Leftovers(known.at_ms)):
                 return False
-            scope = scope_of(incident, self._council.manifest)
+            scope = scope_of(incident, self._state_machine.manifest)
             fails = any(it.service in scope.shows_at for it in self._failing(known.at_ms, now_ms))
             known.failing_ms = (known.failing_ms or now_ms) if fails else 0
             known.is_superseded = fails and now_ms - known.failing_ms >= RELAPSE_MS
@@ -235,14 +235,16 @@ class IncidentEndings:
     def _has_recovered(
         self, incident: IncidentLifecycleState, since_ms: int, now_ms: int, ignored: Leftovers
     ) -> bool:
-        council, window = self._council, self._window
+        state_machine, window = self._state_machine, self._window
         return (
             not self._findings.keeps_open(incident)
-            and is_over(incident, council, window, since_ms, now_ms, ignored)
-            and not unrecovered_sources(incident, council, window, since_ms, now_ms)
+            and is_over(incident, state_machine, window, since_ms, now_ms, ignored)
+            and not unrecovered_sources(incident, state_machine, window, since_ms, now_ms)
         )
 
     def _failing(self, since_ms: int, now_ms: int) -> frozenset[SignalId]:
         """Return the signals that could open an incident, by the calls and logs after ``since_ms``."""
-        found = detection.fast_anomalies(self._window, self._council.manifest, now_ms, since_ms)
+        found = detection.fast_anomalies(
+            self._window, self._state_machine.manifest, now_ms, since_ms
+        )
         return frozenset(it.signal for it in found if it.likelihood_permille >= ALARM_PERMILLE)

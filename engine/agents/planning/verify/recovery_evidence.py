@@ -54,7 +54,8 @@ def is_slowness_learned(anomaly: Anomaly, window: SlidingWindow) -> bool:
     # The detector stops firing long before the baseline has caught up.
     limit = (3 * anomaly.expected_permille + anomaly.observed_permille) / 4_000
     return (
-        newest is not None and min(series.habit.late_share, newest.late / newest.requests) > limit
+        newest is not None
+        and min(series.baseline.late_share, newest.late / newest.requests) > limit
     )
 
 
@@ -62,10 +63,10 @@ class RecoveryEvidence:
     """One agent's record of the failed requests that no success has followed, for each open incident."""
 
     def __init__(
-        self, machine: IncidentStateMachine, window: SlidingWindow, findings: IncidentFindings
+        self, state_machine: IncidentStateMachine, window: SlidingWindow, findings: IncidentFindings
     ) -> None:
         """Start with no history. The caller keeps all three arguments up to date."""
-        self._machine = machine
+        self._state_machine = state_machine
         self._window = window
         self._findings = findings
         self._failed_ms: dict[IncidentKey, list[int]] = {}
@@ -93,7 +94,7 @@ class RecoveryEvidence:
 
     def update(self, now_ms: int) -> None:
         """Read the newest requests. Call this at each step, after the findings were updated."""
-        incidents = self._machine.open_incidents
+        incidents = self._state_machine.open_incidents
         called = {it.key: self._called_services(it) for it in incidents}
         self._failed_calls_ms = {
             name: at_ms
@@ -126,7 +127,7 @@ class RecoveryEvidence:
         self._absorbed &= called.keys()
         expiring = services_with_expiring_anomalies(self._window, now_ms) if incidents else ()
         for incident in incidents:
-            services = scope_of(incident, self._machine.manifest).shows_at if expiring else ()
+            services = scope_of(incident, self._state_machine.manifest).shows_at if expiring else ()
             if any(it in expiring for it in services):
                 self._relearned_ms[incident.key] = now_ms
         expired = {key for key, found in self._findings.expired.items() if found}
@@ -166,9 +167,15 @@ class RecoveryEvidence:
 
     def lasting_fixes(self, now: Now) -> list[IncidentKey]:
         """Return the incidents whose fix this agent has seen last for ``PROBATION_MS``."""
-        machine, now_ms = self._machine, now.monotonic_ms
-        self._probation_ms = {it: self._probation_ms.get(it, now_ms) for it in machine.probation}
-        relapsed = {key for it in machine.open_incidents for key in relapsed_incidents(machine, it)}
+        state_machine, now_ms = self._state_machine, now.monotonic_ms
+        self._probation_ms = {
+            it: self._probation_ms.get(it, now_ms) for it in state_machine.probation
+        }
+        relapsed = {
+            key
+            for it in state_machine.open_incidents
+            for key in relapsed_incidents(state_machine, it)
+        }
         return [
             key
             for key, since_ms in self._probation_ms.items()
@@ -228,11 +235,11 @@ class RecoveryEvidence:
     def _logged_failures(
         self, incident: IncidentLifecycleState, now_ms: int
     ) -> Iterator[FailedRequests]:
-        failed, manifest = self._window.checks.failed_requests(now_ms), self._machine.manifest
+        failed, manifest = self._window.checks.failed_requests(now_ms), self._state_machine.manifest
         if not failed:
             return
         scope = scope_of(incident, manifest)
-        others = other_scopes(incident, self._machine.open_incidents, manifest)
+        others = other_scopes(incident, self._state_machine.open_incidents, manifest)
         related = scope.suspects if is_user_facing(incident, manifest) else scope.shows_at
         services = related.difference(*(it.shows_at for it in others)) | scope.causes
         onset_ms = self._findings.onsets_ms.get(incident.key, now_ms)
@@ -270,7 +277,7 @@ class RecoveryEvidence:
         stores = {
             it for it in causes if it in checks.delayed and not checks.delayed[it].counts_requests
         }
-        callers = (it.caller for it in self._machine.manifest.call if it.callee in stores)
+        callers = (it.caller for it in self._state_machine.manifest.call if it.callee in stores)
         for traffic in filter(None, map(checks.delayed.get, (*causes, *callers))):
             for it in traffic.periods[-1:]:
                 if since_ms - it.to_ms < traffic.delay_ms and (
@@ -285,7 +292,7 @@ class RecoveryEvidence:
         ]
         if any(it.kind is not SignalKind.LOGS for it in signals):
             return set()
-        is_checked = incident_cause(self._machine, incident).finding is not None
+        is_checked = incident_cause(self._state_machine, incident).finding is not None
         return set() if is_checked else {it.service for it in signals}
 
     def _last_logged_fault_ms(self, service: ServiceName, now_ms: int) -> int:

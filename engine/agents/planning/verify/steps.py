@@ -29,13 +29,13 @@ class StepVerifier:
 
     def __init__(
         self,
-        machine: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         window: SlidingWindow,
         stopwatch: Stopwatch,
         once: Callable[..., bool],
     ) -> None:
         """Share the planner's state. ``once`` returns True only the first time that it gets a key."""
-        self._machine = machine
+        self._state_machine = state_machine
         self._window = window
         self._stopwatch = stopwatch
         self._once = once
@@ -48,7 +48,7 @@ class StepVerifier:
         assert body is not None, "a pending step belongs to a certificate"
         name = f"{incident.attempt.number} step {pending.step} {pending.undo}"
         reached = self._stopwatch.reached(incident, name, now)
-        since, limit_ms = reached, max(VERIFY_MS, self._machine.rules.patience.recover_ms)
+        since, limit_ms = reached, max(VERIFY_MS, self._state_machine.rules.timeouts.recover_ms)
         if pending.is_cleared:
             since = self._stopwatch.reached(incident, f"{name} cleared", now)
             # The last clearance must have expired, so that the step cannot begin after the plan stops.
@@ -82,7 +82,7 @@ class StepVerifier:
             return
         action, since = active_drains(attempt)[0], self._stopwatch.reached(incident, "drained", now)
         if (
-            not (self._machine.frozen or action.service in self._machine.planned)
+            not (self._state_machine.frozen or action.service in self._state_machine.planned)
             and self.keeps_drained(incident, now)
             and is_repaired(action, window, now_ms)
             and has_stayed_up(window, action.service, since.unix_ms, now_ms)
@@ -95,7 +95,7 @@ class StepVerifier:
 
     def _may_begin(self, pending: PendingStep, since_ms: int, now_ms: int) -> bool:
         window, action = self._window, pending.action
-        if self._machine.frozen or action.service in self._machine.planned:
+        if self._state_machine.frozen or action.service in self._state_machine.planned:
             return False
         if not window.knows_status(action.service, now_ms) or is_on_hold(action, window):
             return False
@@ -120,6 +120,10 @@ def has_stayed_up(window: SlidingWindow, service: ServiceName, since_ms: int, no
         and is_up(window, service, now_ms)
         and bool(alive)
         and all(alive)
-        and (status is None or status.generation is None or status.generation.started_ms <= from_ms)
-        and window.is_answered_well(service, since_ms)
+        and (
+            status is None
+            or status.process_instance is None
+            or status.process_instance.started_ms <= from_ms
+        )
+        and window.has_passed_health_check(service, since_ms)
     )

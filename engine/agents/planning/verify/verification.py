@@ -30,7 +30,7 @@ from engine.observe.telemetry.sliding_window import Link, SlidingWindow
 
 def is_over(
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow,
     since_ms: int,
     now_ms: int,
@@ -40,16 +40,16 @@ def is_over(
 
     Only data after ``since_ms`` counts.
     """
-    joined = joined_services(incident, council)
+    joined = joined_services(incident, state_machine)
     if is_about_findings(incident) and not joined and not causes_of(incident):
         # Only the findings keep a machine's incident open, and the planner checks those.
         return now_ms - since_ms >= recovery.MIN_RECOVERY_MS and not window.is_stale(now_ms)
-    if not all(window.is_answered_well(service, 0) for service in joined):
+    if not all(window.has_passed_health_check(service, 0) for service in joined):
         return False
     ahead = forecasts.forecasts(window, now_ms)
     if any(forecast.signal.service == incident.subject for forecast in ahead):
         return False  # The limit is still forecast. A lack of impact so far is not a recovery.
-    unrelated = split_off_services(incident, council)
+    unrelated = split_off_services(incident, state_machine)
     own = [
         it for it in incident.anomalies if it.signal.caller or it.signal.service not in unrelated
     ]
@@ -57,15 +57,15 @@ def is_over(
         return False  # This agent has not probed since then, or has never had a good result.
     causes = causes_of(incident)
     about = causes | joined if causes else causes
-    apart = affected_by_others(incident, council) | window.unrelated
+    apart = affected_by_others(incident, state_machine) | window.unrelated
     # Another incident excuses failed calls to a service, but not the fault that opened this one.
     excused = apart & _opened_by(incident)
     if not causes and not recovery.are_healthy(window, excused, since_ms, now_ms):
         return False
-    felt = _affected_user_links(incident, council.manifest)
+    user_links = _affected_user_links(incident, state_machine.manifest)
     apart |= _silent_callers(about, window, now_ms)
     return recovery.has_recovered(
-        window, council.manifest, since_ms, now_ms, about, apart, felt, ignored
+        window, state_machine.manifest, since_ms, now_ms, about, apart, user_links, ignored
     )
 
 
@@ -74,12 +74,12 @@ def _silent_callers(
 ) -> set[ServiceName]:
     """Return the callers on other hosts that have stopped reporting. They cannot show a recovery."""
     manifest = window.manifest
-    nodes = {it.place for it in manifest.service if it.name in services}
+    nodes = {it.node for it in manifest.service if it.name in services}
     callers = {it for name in services for it in manifest.callers_of(name)}
     return {
         it.name
         for it in manifest.service
-        if it.name in callers and it.place not in nodes and not window.knows_status(it.name, now_ms)
+        if it.name in callers and it.node not in nodes and not window.knows_status(it.name, now_ms)
         if window.status_age_ms(now_ms, it.name) is not None
     }
 
@@ -106,7 +106,7 @@ def _affected_user_links(incident: IncidentLifecycleState, manifest: Manifest) -
 
 def has_failed(
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow,
     stopwatch: Stopwatch,
     now: Now,
@@ -123,12 +123,12 @@ def has_failed(
         # Requests that were shed on purpose do not show that the fix failed.
         judged_ms = stopwatch.let_in(incident, now).unix_ms
     # A forecast problem may have had an impact before the action, which is not the action's fault.
-    looks_worse = all(
+    has_worsened = all(
         recovery.has_worsened(
-            window, council.manifest, before_ms, judged_ms, now.unix_ms, causes_of(incident)
+            window, state_machine.manifest, before_ms, judged_ms, now.unix_ms, causes_of(incident)
         )
         for before_ms in (stopwatch.opened_ms(incident, now), acted_ms)
     )
     # If there is no undo, a fix that did not last ends the attempt at once.
     undoes = attempt.live is not None and bool(attempt.live.plan.undo)
-    return looks_worse or (not undoes and did_not_hold(attempt, window, acted_ms))
+    return has_worsened or (not undoes and did_not_hold(attempt, window, acted_ms))

@@ -30,7 +30,7 @@ def assess_plan(
     role: AgentRole,
     plan: RemediationPlan,
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow,
     now_ms: int,
     cause: DirectCause | None = None,
@@ -41,8 +41,8 @@ def assess_plan(
     ``cause`` is the finding that explains the incident, if this agent knows one, and ``decision`` is
     the agent's whole diagnosis.
     """
-    view = IncidentView(incident, council, window, cause, now_ms, decision)
-    if not has_valid_expiry(plan, council, now_ms, incident):
+    view = IncidentView(incident, state_machine, window, cause, now_ms, decision)
+    if not has_valid_expiry(plan, state_machine, now_ms, incident):
         return PlanJudgement(
             AssessmentVerdict.REJECT,
             0,
@@ -61,7 +61,7 @@ def assess_plan(
         return PlanJudgement(AssessmentVerdict.ABSTAIN, 0, reason=reason)
     if guarded.is_guarded(plan):
         judgement = guarded.assess(plan, view)
-        return _unless_relayed(judgement, plan, council, window, now_ms, incident)
+        return _unless_relayed(judgement, plan, state_machine, window, now_ms, incident)
     if is_futile(plan, cause) or any(
         restarts_full_database(it, window, now_ms) for it in plan.actions
     ):
@@ -73,9 +73,9 @@ def assess_plan(
         return PlanJudgement(
             AssessmentVerdict.ABSTAIN, 0, reason="an alarm or a metric is no reason for a restart"
         )
-    told = reject_if_operator_needed(window, plan, now_ms)
-    if told is not None:
-        return told
+    rejection = reject_if_operator_needed(window, plan, now_ms)
+    if rejection is not None:
+        return rejection
     if is_plan_blocked(window, plan, now_ms):
         # Abstain, because agents learn at different times that an orchestrator has given up.
         return PlanJudgement(
@@ -102,20 +102,20 @@ def assess_plan(
             plan.hypothesis.evidence[:1],
             reason="a check has confirmed the fault that the plan fixes",
         )
-    return _unless_relayed(judgement, plan, council, window, now_ms, incident)
+    return _unless_relayed(judgement, plan, state_machine, window, now_ms, incident)
 
 
 def _unless_relayed(
     judgement: PlanJudgement,
     plan: RemediationPlan,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow,
     now_ms: int,
     incident: IncidentLifecycleState,
 ) -> PlanJudgement:
     """Turn an acceptance that rests on second-hand evidence into an abstention."""
     if judgement.verdict is AssessmentVerdict.ACCEPT and rests_on_relayed(
-        plan, council, window, now_ms, incident
+        plan, state_machine, window, now_ms, incident
     ):
         return PlanJudgement(
             AssessmentVerdict.ABSTAIN,
@@ -148,12 +148,12 @@ def _by_role(role: AgentRole, plan: RemediationPlan, view: IncidentView) -> Plan
         AgentRole.RESOLUTION: repair_planning.assess,
         AgentRole.COMMUNICATION: communication.assess,
     }[role]
-    return assess(view.window, view.machine.manifest, plan, view.now_ms)
+    return assess(view.window, view.state_machine.manifest, plan, view.now_ms)
 
 
 def rests_on_relayed(
     plan: RemediationPlan,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow,
     now_ms: int,
     incident: IncidentLifecycleState | None = None,
@@ -164,7 +164,7 @@ def rests_on_relayed(
     or only from the requests of a few clients in an access log. The restart of a running Redis with
     unsaved data is treated alike, so that it is never automatic.
     """
-    if council.mode(plan, incident) is not Policy.AUTO:
+    if state_machine.mode(plan, incident) is not Policy.AUTO:
         return False
     if is_relayed_only(window, plan.reached, now_ms) or loses_unsaved_data(plan, window):
         return True
@@ -174,18 +174,18 @@ def rests_on_relayed(
 
 def plan_ttl_ms(
     plan: RemediationPlan,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     incident: IncidentLifecycleState | None = None,
 ) -> int:
     """Return the maximum lifetime of a plan, which is longer if the plan needs approval."""
-    return council.rules.spans.of(council.mode(plan, incident))
+    return state_machine.rules.spans.of(state_machine.mode(plan, incident))
 
 
 def has_valid_expiry(
     plan: RemediationPlan,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     now_ms: int,
     incident: IncidentLifecycleState | None = None,
 ) -> bool:
     """Check whether a plan has not expired and expires within the lifetime that policy allows."""
-    return now_ms < plan.not_after_ms <= now_ms + plan_ttl_ms(plan, council, incident)
+    return now_ms < plan.not_after_ms <= now_ms + plan_ttl_ms(plan, state_machine, incident)

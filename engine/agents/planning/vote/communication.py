@@ -61,9 +61,9 @@ def assess(
     if window.is_stale(now_ms):
         return PlanJudgement(AssessmentVerdict.ABSTAIN, 0, reason="it has no current telemetry")
     inside = internal_state(window, suspect, now_ms)
-    is_told = inside.is_full or bool(inside.named)
+    has_known_cause = inside.is_full or bool(inside.named)
     if not _change_happened(plan, window) or (
-        plan.hypothesis.kind is FaultKind.USED_UP and not is_told
+        plan.hypothesis.kind is FaultKind.USED_UP and not has_known_cause
     ):
         return reject_plan(
             plan, reason="the change or the exhausted resource that the plan names does not exist"
@@ -102,9 +102,9 @@ def _change_happened(plan: RemediationPlan, window: SlidingWindow) -> bool:
     The orchestrator's status is the reference. Return True if the plan blames no change.
     """
     for action in plan.actions:
-        if isinstance(action, SetParameter) and action.knob is RuntimeParameterKind.SETTINGS:
-            dial = find_parameter(window, action.service, RuntimeParameterKind.SETTINGS)
-            if dial is None or not dial.since_ms or dial.now != action.old:
+        if isinstance(action, SetParameter) and action.parameter is RuntimeParameterKind.SETTINGS:
+            parameter = find_parameter(window, action.service, RuntimeParameterKind.SETTINGS)
+            if parameter is None or not parameter.since_ms or parameter.now != action.old:
                 return False
         if not isinstance(action, RollBack):
             continue
@@ -113,7 +113,7 @@ def _change_happened(plan: RemediationPlan, window: SlidingWindow) -> bool:
             return False
         *earlier, live = status.changes
         ran = {change.release for change in earlier}
-        if live.release != action.generation.release or action.to_release not in ran:
+        if live.release != action.process_instance.release or action.to_release not in ran:
             return False
     if plan.hypothesis.kind is FaultKind.BAD_DEPLOY:
         status = window.status(plan.hypothesis.service)
@@ -147,7 +147,7 @@ def _assess_by_logs(
     suspect, kind = plan.hypothesis.service, plan.hypothesis.kind
     lately = window.logs(suspect, now_ms - SILENCE_MS, now_ms)
     # If only one of several replicas is unresponsive, the others keep logging.
-    others_write = internal_state(window, suspect, now_ms).has_ill_run
+    others_write = internal_state(window, suspect, now_ms).has_unhealthy_instance
     silent_kind = kind in (FaultKind.CRASH, FaultKind.HANG) and not others_write
     if silent_kind and sum(count.count for count in lately) >= MIN_ACTIVE_LINES:
         return PlanJudgement(
@@ -183,10 +183,10 @@ def _assess_by_logs(
         )
     evidence = []
     for service in speakers:
-        loud = _high_severity(window.logs(service, now_ms - RECENT_MS, now_ms))
-        if sum(count.count for count in loud) >= MIN_ERROR_LINES:
+        error_logs = _high_severity(window.logs(service, now_ms - RECENT_MS, now_ms))
+        if sum(count.count for count in error_logs) >= MIN_ERROR_LINES:
             signal = SignalId(service, SignalKind.LOGS)
-            evidence.append(HypothesisEvidence(signal, 1_000, loud[0].template))
+            evidence.append(HypothesisEvidence(signal, 1_000, error_logs[0].template))
     if silent_kind and window.is_halted(suspect, now_ms):
         return PlanJudgement(
             AssessmentVerdict.ACCEPT,
@@ -238,13 +238,18 @@ def _suspicious_callee(
             continue
         lately = window.logs(call.callee, now_ms - RECENT_MS, now_ms)
         before = window.logs(call.callee, now_ms - BEFORE_MS, now_ms - 2 * RECENT_MS)
-        loud, was_loud = (sum(it.count for it in _high_severity(them)) for them in (lately, before))
+        error_count, errors_before = (
+            sum(it.count for it in _high_severity(them)) for them in (lately, before)
+        )
         spans = (BEFORE_MS - 2 * RECENT_MS) / RECENT_MS
-        if loud >= MIN_CALLEE_ERROR_LINES and loud > ERROR_LOG_FACTOR * was_loud / spans:
+        if (
+            error_count >= MIN_CALLEE_ERROR_LINES
+            and error_count > ERROR_LOG_FACTOR * errors_before / spans
+        ):
             return call.callee
-        said_before = sum(it.count for it in before) / spans
+        lines_before = sum(it.count for it in before) / spans
         just_now = window.logs(call.callee, now_ms - SILENCE_MS, now_ms)
-        if talks and said_before >= 2 * RECENT_MS / 1_000 and not just_now:
+        if talks and lines_before >= 2 * RECENT_MS / 1_000 and not just_now:
             return call.callee
     return None
 

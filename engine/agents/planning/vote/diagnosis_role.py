@@ -45,23 +45,23 @@ def assess_against(
     targets = {action.service for action in plan.actions}
     of_target = [h for h in diagnosis.hypotheses if h.service in targets]
     suspected = sum(h.probability_permille for h in of_target)
-    mended = sum(
+    fixed_permille = sum(
         h.probability_permille
         for h in of_target
         if any(_is_remedy(action, h, window, now_ms) for action in plan.actions)
     )
     best = diagnosis.hypotheses[0]
-    if suspected >= 500 and mended * 2 >= suspected:
+    if suspected >= 500 and fixed_permille * 2 >= suspected:
         return PlanJudgement(
             AssessmentVerdict.ACCEPT,
-            mended,
+            fixed_permille,
             of_target[0].evidence,
             reason="its own diagnosis names the target, and the action fixes that fault",
         )
-    if suspected >= 500 and mended * 5 <= suspected:
+    if suspected >= 500 and fixed_permille * 5 <= suspected:
         return PlanJudgement(
             AssessmentVerdict.REJECT,
-            mended,
+            fixed_permille,
             of_target[0].evidence,
             reason="its own diagnosis names the target, but the action does not fix that fault",
         )
@@ -82,7 +82,7 @@ def _is_remedy(action: Repair, hypothesis: Hypothesis, window: SlidingWindow, no
     """Check whether ``action`` would fix the fault if ``hypothesis`` is right."""
     if not fixes_hypothesis(action, hypothesis):
         return False
-    if isinstance(action, SetParameter) and action.knob is RuntimeParameterKind.ROUTE:
+    if isinstance(action, SetParameter) and action.parameter is RuntimeParameterKind.ROUTE:
         return action.about in cut_off_callers(window, hypothesis.service, now_ms)
-    is_in_vain = isinstance(action, RestartService) and hypothesis.kind is FaultKind.SLOW
-    return not (is_in_vain and stays_slow_after_restart(window, hypothesis.service, now_ms))
+    may_not_help = isinstance(action, RestartService) and hypothesis.kind is FaultKind.SLOW
+    return not (may_not_help and stays_slow_after_restart(window, hypothesis.service, now_ms))

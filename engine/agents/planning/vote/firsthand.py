@@ -46,8 +46,10 @@ def is_relayed_only(window: SlidingWindow, services: Collection[ServiceName], no
     Relayed telemetry is the copy that all agents receive from one shared relay.
     """
     found = _anomalies_with_origin(window, now_ms)
-    told = any(it.signal.service in services and copied for it, copied in found)
-    return told and not any(has_direct_evidence(window, service, now_ms) for service in services)
+    is_relayed = any(it.signal.service in services and copied for it, copied in found)
+    return is_relayed and not any(
+        has_direct_evidence(window, service, now_ms) for service in services
+    )
 
 
 def _anomalies_with_origin(window: SlidingWindow, now_ms: int) -> Iterator[tuple[Anomaly, bool]]:

@@ -62,10 +62,10 @@ def expects_recovery(
         if callee in around
     ]
     known = [(late, early) for late, early in shares if late is not None and early is not None]
-    suffering = [(late, early) for late, early in known if max(late, early) >= 0.05]
-    if not suffering:
+    affected = [(late, early) for late, early in known if max(late, early) >= 0.05]
+    if not affected:
         return False if gets_no_answer(window, service, now_ms) else None
-    return all(late <= 0.2 * early for late, early in suffering)
+    return all(late <= 0.2 * early for late, early in affected)
 
 
 def assess(
@@ -143,7 +143,7 @@ def _onset_contradicts_plan(plan: RemediationPlan, window: SlidingWindow, now_ms
     """
     for action in plan.actions:
         is_turned_back = (
-            isinstance(action, SetParameter) and action.knob is RuntimeParameterKind.SETTINGS
+            isinstance(action, SetParameter) and action.parameter is RuntimeParameterKind.SETTINGS
         )
         if not isinstance(action, RollBack | RestartService) and not is_turned_back:
             continue
@@ -188,11 +188,11 @@ def _load_has_grown(window: SlidingWindow, service: ServiceName, now_ms: int) ->
         return False
     into = [it for (_, callee), it in window.links.items() if callee == service]
     lately = [it.counts(now_ms - RECENT_MS, now_ms) for it in into]
-    asked = sum(1_000 * it.attempts / max(1, it.span_ms) for it in lately)
-    usual = sum(it.habit.per_second for it in into)
+    request_rate = sum(1_000 * it.attempts / max(1, it.span_ms) for it in lately)
+    usual = sum(it.baseline.per_second for it in into)
     earlier = [it.counts(now_ms - LONG_AGO_MS, now_ms - LONG_AGO_MS // 2) for it in into]
     before = sum(1_000 * it.attempts / max(1, it.span_ms) for it in earlier)
-    return asked > GROWTH_FACTOR * min(usual, before or usual)
+    return request_rate > GROWTH_FACTOR * min(usual, before or usual)
 
 
 def _before(now_ms: int) -> tuple[int, int]:

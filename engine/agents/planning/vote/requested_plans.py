@@ -36,7 +36,7 @@ class ExplainedVote(NamedTuple):
 def assess_request(role: AgentRole, request: PlanRequest, view: IncidentView) -> ExplainedVote:
     """Return this agent's vote on a requested plan, from its own readings."""
     plan, window, now_ms = request.plan, view.window, view.now_ms
-    if not has_valid_expiry(plan, view.machine, now_ms, view.incident):
+    if not has_valid_expiry(plan, view.state_machine, now_ms, view.incident):
         return _reject(
             "the plan has expired, or would stay valid for longer than the policy allows"
         )
@@ -66,7 +66,14 @@ def _assess_need(role: AgentRole, request: PlanRequest, view: IncidentView) -> E
         if not all(it.service == service and fixes_hypothesis(it, own) for it in plan.actions):
             return _reject(f"the plan does not fix the fault in {service} ({own.kind})")
     judgement = assess_plan(
-        role, plan, view.incident, view.machine, view.window, view.now_ms, view.cause, view.decision
+        role,
+        plan,
+        view.incident,
+        view.state_machine,
+        view.window,
+        view.now_ms,
+        view.cause,
+        view.decision,
     )
     reasons = {
         AssessmentVerdict.ACCEPT: f"the readings show a fault in {service} that the plan fixes",

@@ -39,7 +39,7 @@ class StatementFile:
             Malformed: The file is corrupt elsewhere, so the later statements are unknown.
         """
         self._path = path
-        self._said: dict[str, Operation] = {}
+        self._statements: dict[str, Operation] = {}
         if not path.exists():
             replace_file(path, b"", mode=PRIVATE, durable=True)
         data = path.read_bytes()
@@ -82,13 +82,13 @@ class StatementFile:
         )
 
     def _keep(self, identity: str, operation: Operation) -> None:
-        self._said.setdefault(identity, operation)
-        while len(self._said) > MAX_KEPT:
-            del self._said[next(iter(self._said))]
+        self._statements.setdefault(identity, operation)
+        while len(self._statements) > MAX_KEPT:
+            del self._statements[next(iter(self._statements))]
 
     def recall(self, identity: str) -> Operation | None:
         """Return the vote that is stored under the given key, or None."""
-        return self._said.get(identity)
+        return self._statements.get(identity)
 
     def remember(self, identity: str, operation: Operation) -> None:
         """Store a vote durably. If this raises an error, the vote must not be sent.
@@ -97,7 +97,7 @@ class StatementFile:
             ValueError: A different operation is already stored under the same key.
             OSError: There is no space for the record.
         """
-        if self._said.get(identity, operation) != operation:
+        if self._statements.get(identity, operation) != operation:
             raise ValueError(f"{self._path}: {identity}: a different vote is already recorded")
         self._file.append(_record(identity, operation))
         self._keep(identity, operation)
@@ -108,12 +108,12 @@ class StatementFile:
     def _rewrite(self) -> None:
         """Compact the file: atomically rewrite it with only the newest ``MAX_KEPT`` statements."""
         try:
-            self._file.replace(_record(identity, it) for identity, it in self._said.items())
+            self._file.replace(_record(identity, it) for identity, it in self._statements.items())
         except OSError as error:
             # Both the old and the new file have every kept record. The next append retries.
             log.warning("statements_not_compacted", path=str(self._path), why=str(error))
         else:
-            self._records = len(self._said)
+            self._records = len(self._statements)
 
     def close(self) -> None:
         """Close the file."""

@@ -191,7 +191,7 @@ def _bad_release(
     api: Reader, account: Account, resource: Resource, errors: LoggedErrors
 ) -> Problem | None:
     known = (CAUSES.get(cause_in(it.text)) for it in errors.lines[:1])
-    if any(it and not (it.may_come_with_release or it.restart_mends) for it in known):
+    if any(it and not (it.may_come_with_release or it.restart_fixes) for it in known):
         return None
     if not (resource.releases and _began_with_release(account, resource, errors, api.now_ms)):
         return None

@@ -71,8 +71,8 @@ def read_errors(api: Reader, resource: Resource, onset_ms: int) -> LoggedErrors:
     usual = {it.template for it in before}
     new = [it for it in recent if it.template not in usual]
     counts = Counter(it.template for it in new or recent)
-    least = COMMON_SHARE * max(counts.values())
-    lines = tuple(it for it in new or recent if counts[it.template] >= least)
+    min_count = COMMON_SHARE * max(counts.values())
+    lines = tuple(it for it in new or recent if counts[it.template] >= min_count)
     return LoggedErrors(
         lines, bool(new) and is_known and len(api.failures) == failures, is_read=True
     )

@@ -82,7 +82,7 @@ def read(api: Reader, key: Key, _peers: Sequence[Key]) -> Resource | None:
             release=release_name,
             id=f"{release_name} {_modified_ms(live)}",
             began_ms=_modified_ms(live),
-            slack_ms=round(1_000 * api.turn_s("lambda:ListAliases")),
+            slack_ms=round(1_000 * api.max_age_s("lambda:ListAliases")),
             is_running=is_shifting,
             is_held=is_shifting,
         ),

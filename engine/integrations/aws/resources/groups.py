@@ -134,7 +134,7 @@ def _rollout(api: Reader, key: Key, release: str, version: Json) -> Rollout:
         id=release,
         began_ms=max(unix_ms(version.get("CreateTime")), unix_ms(refresh.get("StartTime"))),
         ended_ms=unix_ms(refresh.get("EndTime")),
-        slack_ms=round(1_000 * api.turn_s("autoscaling:DescribeAutoScalingGroups")),
+        slack_ms=round(1_000 * api.max_age_s("autoscaling:DescribeAutoScalingGroups")),
         is_running=is_running,
         is_held=is_running,
     )

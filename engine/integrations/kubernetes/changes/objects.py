@@ -14,7 +14,12 @@ from engine.integrations.kubernetes.patches import OWN_FIELD_MANAGER
 from engine.integrations.kubernetes.releases import RESTARTED
 from engine.integrations.kubernetes.versions import ObjectKey
 from engine.observe.changes.observer import ContentFormat, Part
-from engine.observe.changes.undo_risks import MOUNTS, POSSIBLE_MIGRATION, RIGHTS, granting_options
+from engine.observe.changes.undo_risks import (
+    MOUNTS,
+    PERMISSIONS,
+    POSSIBLE_MIGRATION,
+    granting_options,
+)
 
 RawObject = Mapping[str, Any]
 Objects = Mapping[ObjectKey, RawObject]
@@ -168,7 +173,7 @@ def workload_parts(service: str, workload: RawObject) -> list[Part]:
             common,
             fingerprints={
                 MOUNTS: digest_text(mounts) if mounts else "",
-                RIGHTS: digest_text(_pod_rights(workload)),
+                PERMISSIONS: digest_text(_pod_permissions(workload)),
             },
         ),
     ]
@@ -187,19 +192,19 @@ def _lasting_mounts(workload: RawObject) -> list[tuple[RawObject, RawObject]]:
     return found
 
 
-def _pod_rights(workload: RawObject) -> list[object]:
+def _pod_permissions(workload: RawObject) -> list[object]:
     template = pod_template(workload)
-    found: list[object] = [_rights(template.get("spec") or {})]
+    found: list[object] = [_permissions(template.get("spec") or {})]
     for container in containers_of(workload):
         host_ports = [
             port["hostPort"] for port in container.get("ports") or () if "hostPort" in port
         ]
         command = (word for name in ("command", "args") for word in container.get(name) or ())
-        found += (_rights(container), host_ports, granting_options(map(str, command)))
+        found += (_permissions(container), host_ports, granting_options(map(str, command)))
     return found
 
 
-def _rights(spec: RawObject) -> RawObject:
+def _permissions(spec: RawObject) -> RawObject:
     return {
         name: value
         for name, value in spec.items()
@@ -207,7 +212,7 @@ def _rights(spec: RawObject) -> RawObject:
     }
 
 
-def _reach(raw: RawObject) -> str:
+def _exposure_digest(raw: RawObject) -> str:
     """Return a digest of who can reach the pods through a Service or an Ingress."""
     spec = {k: v for k, v in (raw.get("spec") or {}).items() if k not in _ASSIGNED_FIELDS}
     is_internal = spec.get("type", "ClusterIP") == "ClusterIP"
@@ -216,7 +221,7 @@ def _reach(raw: RawObject) -> str:
         (rule.get("host"), [path.get("path") for path in field(rule, "http", "paths") or ()])
         for rule in spec.get("rules") or ()
     ]
-    return digest_text((_rights(spec), ports, _annotations(raw)))
+    return digest_text((_permissions(spec), ports, _annotations(raw)))
 
 
 def object_part(service: str, raw: RawObject) -> Part:
@@ -238,7 +243,7 @@ def object_part(service: str, raw: RawObject) -> Part:
         format=ContentFormat.SECRET if kind == "Secret" else ContentFormat.TEXT,
         author=author,
         changed_ms=changed_ms,
-        fingerprints={RIGHTS: _reach(raw)} if kind in ("Service", "Ingress") else {},
+        fingerprints={PERMISSIONS: _exposure_digest(raw)} if kind in ("Service", "Ingress") else {},
     )
 
 

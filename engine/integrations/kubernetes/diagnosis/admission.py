@@ -54,10 +54,12 @@ class AdmissionDiagnoser:
             own = (it.metadata for it in pods if it.metadata.belongs_to(maker.metadata.uid))
             made_ms = max((unix_ms(it.creation_timestamp) for it in own), default=0)
             true = [it for it in maker.conditions if it.status == "True"]
-            said = [(it.reason, it.message, unix_ms(it.last_transition_time or "")) for it in true]
-            events = self._cluster.said_of_late(maker.title)
-            said += [(it.reason, it.text, it.first_ms) for it in events if it.last_ms >= made_ms]
-            for reason, message, at_ms in said:
+            reports = [
+                (it.reason, it.message, unix_ms(it.last_transition_time or "")) for it in true
+            ]
+            events = self._cluster.recent_warning_events(maker.title)
+            reports += [(it.reason, it.text, it.first_ms) for it in events if it.last_ms >= made_ms]
+            for reason, message, at_ms in reports:
                 since_ms = at_ms or maker.made_ms
                 if reason in _CREATE_FAILED_REASONS:
                     yield self._why(message or "", newest, since_ms), since_ms
@@ -65,8 +67,10 @@ class AdmissionDiagnoser:
                     yield ObjectFault(OrchestratorFindingKind.ENDS), since_ms
 
     def _why(self, message: str, maker: KubernetesObject, at_ms: int) -> ObjectFault:
-        if asked := _WEBHOOK_FAILURE.search(message):
-            return self._asked(asked[1] or "", asked[2] or "", message, maker)
+        if webhook_match := _WEBHOOK_FAILURE.search(message):
+            return self._webhook_failure_cause(
+                webhook_match[1] or "", webhook_match[2] or "", message, maker
+            )
         found = parse_object_fault(message)
         if found and not self._cluster.is_there(found, at_ms):
             is_quota = found.thing.startswith("ResourceQuota ")
@@ -99,28 +103,39 @@ class AdmissionDiagnoser:
             return ObjectFault(OrchestratorFindingKind.REFUSED, "", f"{found.thing}: {reason}")
         return found._replace(detail=reason)
 
-    def _asked(
+    def _webhook_failure_cause(
         self, named: str, service: str, message: str, maker: KubernetesObject
     ) -> ObjectFault:
         """Return the cause of a failed admission webhook call: the webhook's pods or its configuration."""
-        asked = self._cluster.named.get(f"Service {service}")
-        behind = self._cluster.found_by(asked) if asked else ()
-        ill = next(((it, why) for it in behind if (why := self._pods.why(it))), None)
+        service_object = self._cluster.named.get(f"Service {service}")
+        behind = self._cluster.found_by(service_object) if service_object else ()
+        failing_pod = next(((it, why) for it in behind if (why := self._pods.why(it))), None)
         if behind and "certificate has expired" in message:
             return ObjectFault(
                 OrchestratorFindingKind.NO_ANSWER, self._cluster.maker(behind[0].metadata, "Pod")
             )
         # A DaemonSet that makes nodes ready must not depend on a webhook that needs a ready node.
-        if ill and not (maker.kind == "DaemonSet" and ill[1].kind is OrchestratorFindingKind.NODE):
-            own_title = self._cluster.maker(ill[0].metadata, "Pod")
+        if failing_pod and not (
+            maker.kind == "DaemonSet" and failing_pod[1].kind is OrchestratorFindingKind.NODE
+        ):
+            own_title = self._cluster.maker(failing_pod[0].metadata, "Pod")
             return (
-                ill[1]
-                if ill[1].thing
+                failing_pod[1]
+                if failing_pod[1].thing
                 else ObjectFault(OrchestratorFindingKind.NO_ANSWER, own_title)
             )
-        for it in self._cluster.things.workloads if asked and asked.selector and not behind else ():
+        for it in (
+            self._cluster.things.workloads
+            if service_object and service_object.selector and not behind
+            else ()
+        ):
             is_top = self._cluster.maker(it.metadata, it.title) == it.title
-            if is_top and it.replicas == 0 and asked and asked.selects(it.pattern.metadata.labels):
+            if (
+                is_top
+                and it.replicas == 0
+                and service_object
+                and service_object.selects(it.pattern.metadata.labels)
+            ):
                 return ObjectFault(
                     OrchestratorFindingKind.NO_ANSWER, it.title, "spec.replicas is 0"
                 )

@@ -38,39 +38,54 @@ class CauseAnalyzer:
     """Finds causes across the workloads of a namespace, after each was diagnosed on its own."""
 
     def __init__(
-        self, cluster: NamespaceSnapshot, routes: RouteDiagnoser, told: Mapping[str, _Findings]
+        self,
+        cluster: NamespaceSnapshot,
+        routes: RouteDiagnoser,
+        findings_by_title: Mapping[str, _Findings],
     ) -> None:
         """Store the findings of each workload, keyed by kind and name, such as ``Deployment orders``."""
         self._cluster = cluster
         self._routes = routes
-        self._told = told
+        self._findings_by_title = findings_by_title
         self._used: dict[str, set[str]] = {}
-        for title in told:
+        for title in findings_by_title:
             pods = (cluster.named[title].pattern, *cluster.pods[title])
             self._used[title] = {thing for it in pods for thing in referenced_objects(it)}
-        ill = [it for title, it in told.items() if it and title.startswith("DaemonSet ")]
-        self._nodes_lack = any(not it[0].serves and it[0].detail != NOT_READY for it in ill)
+        daemonset_findings = [
+            it for title, it in findings_by_title.items() if it and title.startswith("DaemonSet ")
+        ]
+        self._nodes_lack = any(
+            not it[0].serves and it[0].detail != NOT_READY for it in daemonset_findings
+        )
         """Whether a DaemonSet that nodes may need in order to be ready is failing everywhere."""
-        self._called_and_ill = any(routes.leading[it] for it in told if _is_only_symptom(told[it]))
+        self._has_unhealthy_callee = any(
+            routes.leading[it]
+            for it in findings_by_title
+            if _is_only_symptom(findings_by_title[it])
+        )
 
     def explained(self, title: str) -> _Findings:
         """Return a workload's findings, preceded by their root cause if one is found."""
-        told = self._told[title]
-        if told and told[0].detail == NOT_READY and self._nodes_lack:
-            return (replace(told[0], suffers=True), *told[1:])
-        if not _is_only_symptom(told):
-            return told
+        findings = self._findings_by_title[title]
+        if findings and findings[0].detail == NOT_READY and self._nodes_lack:
+            return (replace(findings[0], may_be_symptom=True), *findings[1:])
+        if not _is_only_symptom(findings):
+            return findings
         maker = self._cluster.named[title]
-        if routing := self._routing_cause(maker, told[0]):
-            return (routing, *told)[:MAX_FINDINGS]
-        for kind, thing in self._causes(maker, told[0]):
-            is_told = kind is OrchestratorFindingKind.NEEDED and bool(self._told.get(thing))
-            cause = replace(told[0], kind=kind, thing=thing, detail="", suffers=is_told)
-            return (cause, *(it for it in told if it.thing != thing))[:MAX_FINDINGS]
+        if routing := self._routing_cause(maker, findings[0]):
+            return (routing, *findings)[:MAX_FINDINGS]
+        for kind, thing in self._causes(maker, findings[0]):
+            has_own_finding = kind is OrchestratorFindingKind.NEEDED and bool(
+                self._findings_by_title.get(thing)
+            )
+            cause = replace(
+                findings[0], kind=kind, thing=thing, detail="", may_be_symptom=has_own_finding
+            )
+            return (cause, *(it for it in findings if it.thing != thing))[:MAX_FINDINGS]
         # A workload without a Service cannot cause others to fail, but may be affected by one that
         # has one.
-        is_above = self._called_and_ill and not self._routes.leading[title]
-        return (replace(told[0], suffers=is_above), *told[1:])
+        is_above = self._has_unhealthy_callee and not self._routes.leading[title]
+        return (replace(findings[0], may_be_symptom=is_above), *findings[1:])
 
     def _routing_cause(
         self, maker: KubernetesObject, first: OrchestratorFinding
@@ -88,7 +103,7 @@ class CauseAnalyzer:
         """The nodes on which several workloads fail and none works, while pods work elsewhere."""
         failing: defaultdict[str, set[str]] = defaultdict(set)
         working = set[str]()
-        for title, findings in self._told.items():
+        for title, findings in self._findings_by_title.items():
             for pod in self._cluster.pods[title] if "Job" not in title.partition(" ")[0] else ():
                 if self._cluster.works(pod):
                     working.add(pod.spec.node_name)
@@ -116,7 +131,7 @@ class CauseAnalyzer:
                 yield OrchestratorFindingKind.CHANGED, thing
         if policy := self._routes.cutting_off(maker, self._cluster.pods[maker.title]):
             yield OrchestratorFindingKind.CUTS_OFF, policy
-        for thing in self._rights(maker):
+        for thing in self._rbac_objects(maker):
             yield OrchestratorFindingKind.NO_RIGHT, thing
         for thing in self._left_over(maker, first):
             yield OrchestratorFindingKind.OUTDATED, thing
@@ -126,10 +141,10 @@ class CauseAnalyzer:
             if self._cluster.lacks(thing):
                 yield OrchestratorFindingKind.MISSING, thing
         pods = self._cluster.pods[maker.title] if maker.kind == "DaemonSet" else ()
-        well = {it.spec.node_name for it in pods if self._cluster.works(it)}
-        ill = {it.spec.node_name for it in pods} - well
-        if well and len(ill) == 1:
-            yield OrchestratorFindingKind.NODE, f"Node {ill.pop()}"
+        healthy_nodes = {it.spec.node_name for it in pods if self._cluster.works(it)}
+        unhealthy_nodes = {it.spec.node_name for it in pods} - healthy_nodes
+        if healthy_nodes and len(unhealthy_nodes) == 1:
+            yield OrchestratorFindingKind.NODE, f"Node {unhealthy_nodes.pop()}"
 
     def _needed(self, maker: KubernetesObject) -> Iterator[str]:
         """Yield the backends of the Services that a workload calls, if they are down or flapping."""
@@ -141,7 +156,7 @@ class CauseAnalyzer:
             if service.selector and self._routes.leads_nowhere(service):
                 yield behind[0].title if behind else service.title
             for it in behind:
-                if any(_is_new_block(one, maker) for one in self._told[it.title]):
+                if any(_is_new_block(one, maker) for one in self._findings_by_title[it.title]):
                     yield it.title
                 if any(map(self._cluster.wavers, self._cluster.pods[it.title])):
                     yield it.title
@@ -170,7 +185,7 @@ class CauseAnalyzer:
             if is_loop or not all(has_valid_syntax(*it) for it in files.items()):
                 yield title
 
-    def _rights(self, maker: KubernetesObject) -> Iterator[str]:
+    def _rbac_objects(self, maker: KubernetesObject) -> Iterator[str]:
         """Yield the RBAC objects that may deny the given workload a permission that it needs.
 
         These are bindings with a missing role or the wrong account, and roles that allow ``list``
@@ -233,5 +248,5 @@ def missing_roles(cluster: NamespaceSnapshot, maker: KubernetesObject) -> Iterat
             )
 
 
-def _is_only_symptom(told: _Findings) -> bool:
-    return bool(told) and told[0].meaning.is_symptom and told[0].meaning.keeps_from_work
+def _is_only_symptom(findings: _Findings) -> bool:
+    return bool(findings) and findings[0].meaning.is_symptom and findings[0].meaning.keeps_from_work

@@ -79,16 +79,16 @@ class NamespaceSnapshot:
             metadata = made.metadata if made else Metadata()
         return title
 
-    def said(self, title: str) -> Sequence[KubernetesEvent]:
+    def warning_events(self, title: str) -> Sequence[KubernetesEvent]:
         """Return an object's latest warning events, newest first."""
-        told = self._events.get(title, ())
-        newest_ms = max((it.last_ms for it in told), default=0)
-        lasting = [it for it in told if newest_ms - it.until_ms <= EVENT_REPEAT_MS]
+        events = self._events.get(title, ())
+        newest_ms = max((it.last_ms for it in events), default=0)
+        lasting = [it for it in events if newest_ms - it.until_ms <= EVENT_REPEAT_MS]
         return sorted(lasting, key=lambda it: (-it.last_ms, -(it.count or 1)))
 
-    def said_of_late(self, title: str) -> Sequence[KubernetesEvent]:
+    def recent_warning_events(self, title: str) -> Sequence[KubernetesEvent]:
         """Return an object's latest warning events that are recent enough to still matter."""
-        return [it for it in self.said(title) if self.is_late(it.until_ms)]
+        return [it for it in self.warning_events(title) if self.is_late(it.until_ms)]
 
     def is_late(self, at_ms: int) -> bool:
         """Check whether the time ``at_ms`` is at most ten minutes before this snapshot."""
@@ -107,14 +107,14 @@ class NamespaceSnapshot:
             return kind in self.things.listed
         return bool(self.kinds.get(kind)) or (kind == "ConfigMap" and self.things.is_whole)
 
-    def is_there(self, found: ObjectFault, said_ms: int = 0) -> bool:
+    def is_there(self, found: ObjectFault, reported_ms: int = 0) -> bool:
         """Check whether an object that was reported as missing exists by now.
 
         The object must have been created after the time of the report.
         """
         it = self.named.get(found.thing)
         is_absent = found.kind is OrchestratorFindingKind.MISSING and not found.detail
-        return is_absent and it is not None and it.made_ms > said_ms
+        return is_absent and it is not None and it.made_ms > reported_ms
 
     def releases(self, maker: KubernetesObject) -> list[KubernetesObject]:
         """Return a workload's ReplicaSets, newest first, or the workload itself if it has none."""
@@ -154,8 +154,8 @@ class NamespaceSnapshot:
 
     def wavers(self, pod: Pod) -> bool:
         """Check whether a ready pod has failed its probes repeatedly since it became ready."""
-        told = self.said_of_late(f"Pod {pod.metadata.name}") if is_ready(pod) else ()
-        again = (it for it in told if it.reason == "Unhealthy" and (it.count or 1) > 1)
+        events = self.recent_warning_events(f"Pod {pod.metadata.name}") if is_ready(pod) else ()
+        again = (it for it in events if it.reason == "Unhealthy" and (it.count or 1) > 1)
         return any(it.last_ms > self.since_ms(pod) for it in again)
 
     def since_ms(self, pod: Pod) -> int:
@@ -178,14 +178,16 @@ class NamespaceSnapshot:
         return bool(is_gone or given_up) or self.ails(pod.spec.node_name) == NOT_READY
 
     @cached_property
-    def ill_nodes(self) -> dict[str, str]:
+    def unhealthy_nodes(self) -> dict[str, str]:
         """The unhealthy or unreachable nodes, each with its problem."""
         return {name: found for name, it in self.nodes.items() if (found := _node_problem(it))}
 
     def ails(self, node: str) -> str:
         """Return a node's problem from its conditions or events, or an empty string."""
-        told = (it.reason or "" for it in self.said_of_late(f"Node {node}"))
-        return self.ill_nodes.get(node) or next(filter(_UNHEALTHY_NODE_EVENT.search, told), "")
+        reasons = (it.reason or "" for it in self.recent_warning_events(f"Node {node}"))
+        return self.unhealthy_nodes.get(node) or next(
+            filter(_UNHEALTHY_NODE_EVENT.search, reasons), ""
+        )
 
     def lacking_on(self, node: str, text: str, maker: str) -> str:
         """Return a DaemonSet that has pods on other nodes but none on ``node``, or an empty string.
@@ -233,5 +235,5 @@ def is_ready(pod: Pod) -> bool:
 def _node_problem(node: KubernetesObject) -> str:
     if any(it.type == "Ready" and it.status != "True" for it in node.conditions):
         return NOT_READY
-    said = (it.type for it in node.conditions if it.status == "True")
-    return next((it for it in said if it.endswith(_UNHEALTHY_CONDITIONS)), "")
+    true_conditions = (it.type for it in node.conditions if it.status == "True")
+    return next((it for it in true_conditions if it.endswith(_UNHEALTHY_CONDITIONS)), "")

@@ -40,9 +40,9 @@ def _sources_of(part: Mapping[str, Any]) -> Iterator[str]:
     Optional references are skipped.
     """
     for field, (kind, key) in _SOURCES.items():
-        told = part.get(field)
-        if isinstance(told, dict) and not told.get("optional"):
-            yield f"{kind} {told.get(key) or told.get('name')}"
+        reference = part.get(field)
+        if isinstance(reference, dict) and not reference.get("optional"):
+            yield f"{kind} {reference.get(key) or reference.get('name')}"
     for it in (part.get("projected") or {}).get("sources") or ():
         yield from _sources_of(it)
 
@@ -116,8 +116,8 @@ def _service_in(host: str, namespace: str) -> str:
     Return an empty string for an external host.
     """
     words = host.split(".")
-    for place, name in enumerate(words[:2]):
-        behind = words[place + 1 :]
+    for index, name in enumerate(words[:2]):
+        behind = words[index + 1 :]
         if not behind or behind == [namespace] or behind[:2] == [namespace, "svc"]:
             return name
     return ""

@@ -48,8 +48,8 @@ def diagnose_namespace(
     cluster, history = NamespaceSnapshot(things, now_ms), history or FindingHistory()
     history.observe(cluster)
     judge = _NamespaceDiagnoser(cluster, history)
-    told = {service: judge.explained(title) for title, service in services.items()}
-    return {service: it for service, it in told.items() if it}
+    findings_by_service = {service: judge.explained(title) for title, service in services.items()}
+    return {service: it for service, it in findings_by_service.items() if it}
 
 
 class _NamespaceDiagnoser:
@@ -64,14 +64,14 @@ class _NamespaceDiagnoser:
         makers = [it for it in there if cluster.maker(it.metadata, it.title) == it.title]
         self._routes = RouteDiagnoser(cluster, makers, history.deleted_ms)
         found = history.with_first_times({it.title: self._of(it) for it in makers})
-        self._told = {title: _merged(it) for title, it in found.items()}
-        self._causes = CauseAnalyzer(cluster, self._routes, self._told)
+        self._findings_by_title = {title: _merged(it) for title, it in found.items()}
+        self._causes = CauseAnalyzer(cluster, self._routes, self._findings_by_title)
 
     def explained(self, title: str) -> tuple[OrchestratorFinding, ...]:
         """Return a workload's findings, preceded by their root cause and followed by its degraded state."""
         it = self._cluster.named.get(title)
         first = self._cluster.maker(it.metadata, title) if it else ""
-        if first not in self._told:
+        if first not in self._findings_by_title:
             return ()
         causes = self._causes.explained(first)
         state = degraded_state(self._cluster, self._history, self._cluster.named[first], causes)
@@ -83,40 +83,49 @@ class _NamespaceDiagnoser:
             return self._of_scaled_to_zero(maker)
         newest = self._newest(maker)
         pods = self._lasting(maker, newest.replicas)
-        well = [it for it in pods if self._cluster.works(it)]
-        new = [it for it in well if it.metadata.belongs_to(newest.metadata.uid)]
-        told = [(why, self._cluster.since_ms(it)) for it in pods if (why := self._pods.why(it))]
+        healthy_pods = [it for it in pods if self._cluster.works(it)]
+        new = [it for it in healthy_pods if it.metadata.belongs_to(newest.metadata.uid)]
+        faults = [(why, self._cluster.since_ms(it)) for it in pods if (why := self._pods.why(it))]
         if newest.replicas is None or len(new) < newest.replicas:
-            told += self._refusals.of(maker, newest)
+            faults += self._refusals.of(maker, newest)
             idle_ms = self._cluster.idle_since_ms
             if idle_ms and len(pods) < (newest.replicas or 1):
-                told.append(
+                faults.append(
                     (ObjectFault(OrchestratorFindingKind.NOT_CARRIED_OUT, "Controllers"), idle_ms)
                 )
-            is_short = not told and len(pods) < (newest.replicas or 0)
+            is_short = not faults and len(pods) < (newest.replicas or 0)
             if is_short and (full := self._cluster.exhausted_quota(*_POD_RESOURCES)):
                 # The event about the rejection may have expired.
                 short_ms = self._history.short_since_ms.get(maker.title, self._cluster.now_ms)
-                told.append((full, short_ms))
+                faults.append((full, short_ms))
         found = []
-        for why, at_ms in told:
-            of_release = bool(well) and not new and FINDING_EXPLANATIONS[why.kind].keeps_from_work
-            of_release |= not well and self._came_with_release(maker, why, at_ms)
-            found.append(_finding(maker, why, at_ms, serves=bool(well), of_release=of_release))
-        flaws = self._flaws(maker, well) if well else []
-        if len(well) == len(pods):
+        for why, at_ms in faults:
+            of_release = (
+                bool(healthy_pods) and not new and FINDING_EXPLANATIONS[why.kind].keeps_from_work
+            )
+            of_release |= not healthy_pods and self._came_with_release(maker, why, at_ms)
+            found.append(
+                _finding(maker, why, at_ms, serves=bool(healthy_pods), of_release=of_release)
+            )
+        flaws = self._flaws(maker, healthy_pods) if healthy_pods else []
+        if len(healthy_pods) == len(pods):
             # A restart that the pods have recovered from must not hide a newer flaw.
             newest_ms = max((it.since_ms for it in flaws if it.meaning.blocks_requests), default=0)
             found = [it for it in found if not it.meaning.is_symptom or it.since_ms >= newest_ms]
         return [*found, *flaws]
 
-    def _flaws(self, maker: KubernetesObject, well: Sequence[Pod]) -> list[OrchestratorFinding]:
-        """Return the problems of the objects around a workload whose pods ``well`` work."""
+    def _flaws(
+        self, maker: KubernetesObject, healthy_pods: Sequence[Pod]
+    ) -> list[OrchestratorFinding]:
+        """Return the problems of the objects around a workload whose pods ``healthy_pods`` work."""
         return [
             _finding(
                 maker, it, it.since_ms, serves=it.kind is not OrchestratorFindingKind.FINDS_NO_POD
             )
-            for it in (*self._routes.astray(maker, well), *missing_roles(self._cluster, maker))
+            for it in (
+                *self._routes.astray(maker, healthy_pods),
+                *missing_roles(self._cluster, maker),
+            )
         ]
 
     def _came_with_release(self, maker: KubernetesObject, why: ObjectFault, at_ms: int) -> bool:
@@ -177,14 +186,16 @@ def _finding(
     return OrchestratorFinding(why.kind, thing, at_ms, why.detail, serves, of_release)
 
 
-def _merged(told: Iterable[OrchestratorFinding]) -> tuple[OrchestratorFinding, ...]:
+def _merged(findings: Iterable[OrchestratorFinding]) -> tuple[OrchestratorFinding, ...]:
     """Deduplicate findings, and sort causes before symptoms.
 
     Of the failures of pods, the oldest comes first, because it may have caused the others. Of the
     routing flaws, the newest comes first, because the workload has worked in spite of the others.
     """
     found: dict[tuple[OrchestratorFindingKind, str], OrchestratorFinding] = {}
-    for it in sorted(told, key=lambda it: it.since_ms * (-1 if it.meaning.blocks_requests else 1)):
+    for it in sorted(
+        findings, key=lambda it: it.since_ms * (-1 if it.meaning.blocks_requests else 1)
+    ):
         found.setdefault((it.kind, it.thing), it)
     return tuple(sorted(found.values(), key=_rank)[:MAX_FINDINGS])
 

@@ -123,13 +123,13 @@ class UnschedulableReason(Enum):
 
     VOLUME = r"(?i)unbound|volume node affinity|pvc|persistentvolume|find available persistent"
     CORDON = r"(?i)unschedulable"
-    ILL = r"taint \{node\.|(?i:were not ready|not ?ready|unreachable|had \w+ pressure|under\w+pressure)"
+    UNHEALTHY = r"taint \{node\.|(?i:were not ready|not ?ready|unreachable|had \w+ pressure|under\w+pressure)"
     PORT = r"free ports|HostPorts|NodePorts"
     ROOM = r"Insufficient|Too many pods|ExceedsFree|enough resource|(?i:max ?volume ?count)"
     TAINT = r"(?i)taint"
     OTHER_PODS = r"anti-affinity|pod affinity|topology spread"
     """The pod must be near other pods, or away from them."""
-    WISH = ""
+    SELECTOR = ""
     """The node does not match the pod's selector or affinity."""
 
 

@@ -102,32 +102,32 @@ class KubernetesObject(msgspec.Struct, frozen=True, rename="camel", dict=True):
     @cached_property
     def replicas(self) -> int | None:
         """The desired number of pods, or None if the workload does not specify one."""
-        told = self.spec.get("replicas")
-        return told if isinstance(told, int) and "Job" not in self.kind else None
+        replicas = self.spec.get("replicas")
+        return replicas if isinstance(replicas, int) and "Job" not in self.kind else None
 
     @cached_property
     def pattern(self) -> Pod:
         """The workload's pod template, represented as a pod."""
         try:
             spec = (self.spec.get("jobTemplate") or {}).get("spec") or self.spec
-            told = spec.get("template") or {}
+            template = spec.get("template") or {}
             # Keep only the labels, because the template's metadata also has a null timestamp.
-            labels = (told.get("metadata") or {}).get("labels") or {}
-            return msgspec.convert({**told, "metadata": {"labels": labels}}, Pod)
+            labels = (template.get("metadata") or {}).get("labels") or {}
+            return msgspec.convert({**template, "metadata": {"labels": labels}}, Pod)
         except msgspec.ValidationError, AttributeError:
             return Pod(Metadata())
 
     @cached_property
     def selector(self) -> Mapping[str, Any]:
         """The labels by which a Service, network policy or disruption budget selects pods."""
-        told = self.spec.get("podSelector", self.spec.get("selector"))
-        told = told if isinstance(told, dict) else {}
-        return told.get("matchLabels") or ({} if "matchExpressions" in told else told)
+        selector = self.spec.get("podSelector", self.spec.get("selector"))
+        selector = selector if isinstance(selector, dict) else {}
+        return selector.get("matchLabels") or ({} if "matchExpressions" in selector else selector)
 
     def selects(self, labels: Mapping[str, str]) -> bool:
         """Check whether the object's selector matches a pod with these labels."""
-        told = self.spec.get("podSelector") or self.spec.get("selector") or {}
-        for it in told.get("matchExpressions") or ():
+        selector = self.spec.get("podSelector") or self.spec.get("selector") or {}
+        for it in selector.get("matchExpressions") or ():
             value, among = labels.get(str(it.get("key"))), it.get("values")
             is_in = value is not None and (not among or value in among)
             if is_in == (it.get("operator") in ("NotIn", "DoesNotExist")):

@@ -62,7 +62,7 @@ class PodDiagnoser:
 
     def __init__(self, cluster: NamespaceSnapshot) -> None:
         self._cluster = cluster
-        self._places = SchedulingDiagnoser(cluster)
+        self._scheduling = SchedulingDiagnoser(cluster)
         self._known: dict[int, ObjectFault | None] = {}
 
     def why(self, pod: Pod) -> ObjectFault | None:
@@ -85,7 +85,7 @@ class PodDiagnoser:
                 return ObjectFault(OrchestratorFindingKind.OUT_OF_STORAGE)
             return _node_finding(pod, self._cluster.ails(pod.spec.node_name) or "out of resources")
         if not pod.spec.node_name:
-            return self._places.why(pod)
+            return self._scheduling.why(pod)
         if reason.startswith(_NODE_REJECTION_PREFIXES):
             return _node_finding(pod, "rejects new pods")
         if pod.status.phase == "Failed" and not pod.status.container_statuses:
@@ -101,7 +101,7 @@ class PodDiagnoser:
         return self._cluster.now_ms - self._cluster.since_ms(pod) >= POD_STARTUP_MS
 
     def _about(self, pod: Pod) -> Sequence[KubernetesEvent]:
-        return self._cluster.said(f"Pod {pod.metadata.name}")
+        return self._cluster.warning_events(f"Pod {pod.metadata.name}")
 
     def _of_containers(self, pod: Pod) -> Iterator[ObjectFault]:
         first, others = pod.status.init_container_statuses, pod.status.container_statuses
@@ -140,9 +140,11 @@ class PodDiagnoser:
 
     def _hangs(self, pod: Pod) -> str:
         """Return which probe of a pod fails and how, or "" if no event reports that."""
-        told = [it.text for it in self._about(pod) if it.reason == "Unhealthy"]
-        is_silent = told and all(any(one in it for one in _TIMES_OUT) for it in told)
-        return joined(probe_reason(told), "the probe times out" if is_silent else "")
+        probe_messages = [it.text for it in self._about(pod) if it.reason == "Unhealthy"]
+        is_silent = probe_messages and all(
+            any(one in it for one in _TIMES_OUT) for it in probe_messages
+        )
+        return joined(probe_reason(probe_messages), "the probe times out" if is_silent else "")
 
     def _end(self, status: ContainerStatus, *, may_end: bool) -> Terminated | None:
         """Return a description of a container's unexpected exit, or None if there was no such exit.
@@ -178,52 +180,60 @@ class PodDiagnoser:
         if is_ready(pod) and status.state.running and status.restart_count < 2:
             return ObjectFault(OrchestratorFindingKind.AILS_BESIDE, "", "exited once")
         # The kubelet emits only a few events about killing a container for a failed probe.
-        is_asked = end.exit_code in (0, 143) and ("livenessProbe" in own or "startupProbe" in own)
+        is_probe_restart = end.exit_code in (0, 143) and (
+            "livenessProbe" in own or "startupProbe" in own
+        )
         ended_ms = unix_ms(end.finished_at or "")
-        told = [
+        event_offsets_ms = [
             it.last_ms - ended_ms
             for it in self._about(pod)
             if it.text.startswith(_PROBE_FAILURE_PREFIXES)
         ]
-        if is_asked or any(abs(it) <= POD_STARTUP_MS or end.exit_code in _KILLED for it in told):
+        if is_probe_restart or any(
+            abs(it) <= POD_STARTUP_MS or end.exit_code in _KILLED for it in event_offsets_ms
+        ):
             return ObjectFault(OrchestratorFindingKind.FAILS_PROBE, "", self._hangs(pod))
         return ObjectFault(OrchestratorFindingKind.ENDS, "", code)
 
-    def _named(self, texts: Sequence[str], said_ms: int = 0) -> ObjectFault | None:
+    def _named(self, texts: Sequence[str], reported_ms: int = 0) -> ObjectFault | None:
         """Return the Kubernetes object that the given messages report as missing, if it is still missing."""
         found = (it for it in map(parse_object_fault, texts) if it)
-        return next((it for it in found if not self._cluster.is_there(it, said_ms)), None)
+        return next((it for it in found if not self._cluster.is_there(it, reported_ms)), None)
 
     def _of_waiting(self, pod: Pod, status: ContainerStatus, reason: str) -> ObjectFault:
         """Return why a container's image cannot be pulled or the container cannot be created."""
         waiting = [status.state.waiting.message] if status.state.waiting else []
         failed = [it.text for it in self._about(pod) if it.reason == "Failed"]
-        told = "\n".join(waiting + failed)
-        if message_matches(told, MessagePattern.MACHINE):
+        error_text = "\n".join(waiting + failed)
+        if message_matches(error_text, MessagePattern.MACHINE):
             return _node_finding(pod, "cannot create containers")
         if "Image" not in reason and reason != "RegistryUnavailable":
-            return self._named([told]) or ObjectFault(
+            return self._named([error_text]) or ObjectFault(
                 OrchestratorFindingKind.CANNOT_START,
                 "",
-                joined(valid_name(reason), start_reason(told)),
+                joined(valid_name(reason), start_reason(error_text)),
             )
-        said = [it.text for it in self._about(pod) if "ImagePullSecret" in (it.reason or "")]
-        missing = self._named(said)
-        if missing and not message_matches(told, MessagePattern.FOR_NOBODY):
+        secret_messages = [
+            it.text for it in self._about(pod) if "ImagePullSecret" in (it.reason or "")
+        ]
+        missing = self._named(secret_messages)
+        if missing and not message_matches(error_text, MessagePattern.FOR_NOBODY):
             return missing
         images = (it.get("image") for it in pod.spec.containers if it.get("name") == status.name)
         image = next((f"image {it}" for it in images if it), "")
-        return ObjectFault(OrchestratorFindingKind.NO_IMAGE, "", joined(image, pull_reason(told)))
+        return ObjectFault(
+            OrchestratorFindingKind.NO_IMAGE, "", joined(image, pull_reason(error_text))
+        )
 
     def _of_making(self, pod: Pod) -> Iterator[ObjectFault]:
         """Yield why a pod's containers are not created yet. A missing object takes precedence."""
-        told = [it for it in self._about(pod) if it.reason in (*_MOUNTS, *_SANDBOX)]
-        told.sort(
+        events = [it for it in self._about(pod) if it.reason in (*_MOUNTS, *_SANDBOX)]
+        events.sort(
             key=lambda it: message_matches(it.text, MessagePattern.BY_NODE)
         )  # Sort timeouts last, because they do not give a cause.
         # Timestamps have a resolution of one second.
-        missing = filter(None, (self._named([it.text], it.last_ms - 1) for it in told))
-        found = next(missing, None) or next((self._of_event(pod, it) for it in told), None)
+        missing = filter(None, (self._named([it.text], it.last_ms - 1) for it in events))
+        found = next(missing, None) or next((self._of_event(pod, it) for it in events), None)
         ails = self._cluster.ails(pod.spec.node_name)
         if found or ails:
             yield found or _node_finding(pod, ails)
@@ -257,7 +267,7 @@ class PodDiagnoser:
             if message_matches(text, MessagePattern.MACHINE, MessagePattern.NO_SANDBOX):
                 return _node_finding(pod, "cannot create containers")
             return ObjectFault(OrchestratorFindingKind.NO_NETWORK, f"Node {pod.spec.node_name}")
-        thing = self._places.source(pod, volumes_in(text))
+        thing = self._scheduling.source(pod, volumes_in(text))
         if key := volume_key_in(text):
             return ObjectFault(OrchestratorFindingKind.MISSING, thing, key)
         if message_matches(text, MessagePattern.NO_DRIVER):
@@ -274,14 +284,14 @@ class PodDiagnoser:
         if (
             not held
             and message_matches(text, MessagePattern.BY_NODE)
-            and self._places.is_bound(thing)
+            and self._scheduling.is_bound(thing)
         ):
             if [volume_source(pod, it) for it in pod.spec.volumes].count(thing) > 1:
                 return ObjectFault(
                     OrchestratorFindingKind.CANNOT_START, "", "it mounts a claim twice"
                 )
             return _node_finding(pod, "fails to mount a volume")
-        return held or self._places.of_claim(thing)
+        return held or self._scheduling.of_claim(thing)
 
 
 def _is_weak(it: ObjectFault) -> bool:

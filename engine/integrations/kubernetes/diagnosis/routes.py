@@ -151,28 +151,28 @@ class RouteDiagnoser:
         name = service.metadata.name
         return bool(self.callers[name]) or any(name in there for _, there, _ in self._entries)
 
-    def astray(self, maker: KubernetesObject, well: Sequence[Pod]) -> Iterator[ObjectFault]:
+    def astray(self, maker: KubernetesObject, healthy_pods: Sequence[Pod]) -> Iterator[ObjectFault]:
         """Yield the reasons why traffic to or from a workload fails, most certain first.
 
         The caller passes the workload and its healthy pods.
         """
         leading, named = self.leading[maker.title], self._cluster.named
-        ready_ms = min(map(self._cluster.since_ms, well))
-        for it in () if leading else self._meant_for(maker, well[0]):
-            unmatched = it.selector.items() - well[0].metadata.labels.items()
+        ready_ms = min(map(self._cluster.since_ms, healthy_pods))
+        for it in () if leading else self._meant_for(maker, healthy_pods[0]):
+            unmatched = it.selector.items() - healthy_pods[0].metadata.labels.items()
             detail = f"spec.selector {labels_text(unmatched)}"
             since_ms = max(it.edited_ms, ready_ms)
             yield ObjectFault(OrchestratorFindingKind.FINDS_NO_POD, it.title, detail, since_ms)
         for it in leading:
-            if detail := next(filter(None, (_wrong_port(it, pod) for pod in well)), ""):
+            if detail := next(filter(None, (_wrong_port(it, pod) for pod in healthy_pods)), ""):
                 released_ms = self._cluster.introduced_ms(maker, partial(targets_wrong_port, it))
                 since_ms = max(it.edited_ms, released_ms)
                 yield ObjectFault(OrchestratorFindingKind.LEADS_ASTRAY, it.title, detail, since_ms)
         callers = [one for it in leading for one in self.callers[it.metadata.name]]
-        if leading and (policy := self._closing(well, "Ingress", callers)):
+        if leading and (policy := self._closing(healthy_pods, "Ingress", callers)):
             since_ms = named[policy].edited_ms
             yield ObjectFault(OrchestratorFindingKind.SHUTS_OUT, policy, "spec.ingress", since_ms)
-        if policy := self.cutting_off(maker, well):
+        if policy := self.cutting_off(maker, healthy_pods):
             since_ms = named[policy].edited_ms
             yield ObjectFault(OrchestratorFindingKind.CUTS_OFF, policy, "spec.egress", since_ms)
         yield from self._beside(maker, ready_ms)
@@ -275,7 +275,7 @@ class RouteDiagnoser:
                 one for one in it.conditions if one.type in _WORKING and one.status == "False"
             ]
             reasons = [one.reason for one in failed]
-            reasons += [one.reason for one in self._cluster.said_of_late(it.title)]
+            reasons += [one.reason for one in self._cluster.recent_warning_events(it.title)]
             if reasons:
                 detail = valid_name(reasons[0]) if reasons[0] else ""
                 yield ObjectFault(OrchestratorFindingKind.AILS_BESIDE, it.title, detail, ready_ms)
@@ -334,18 +334,22 @@ class RouteDiagnoser:
         called = [one for name in self.calls[maker.title] for one in self.behind.get(name, ())]
         return self._closing(pods, "Egress", called) if called else ""
 
-    def _closing(self, pods: Sequence[Pod], way: str, others: Sequence[KubernetesObject]) -> str:
+    def _closing(
+        self, pods: Sequence[Pod], direction: str, others: Sequence[KubernetesObject]
+    ) -> str:
         """Return the NetworkPolicy that blocks traffic between ``pods`` and the given other workloads.
 
         Return an empty string if there is none. The direction is given as ``Ingress`` or
         ``Egress``. A policy that allows no traffic at all also counts.
         """
         there = self._cluster.kinds["NetworkPolicy"] if pods else ()
-        there = [it for it in there if way in (it.spec.get("policyTypes") or ("Ingress",))]
+        there = [it for it in there if direction in (it.spec.get("policyTypes") or ("Ingress",))]
         about = [it for it in there if it.selects(pods[0].metadata.labels)]
-        rules = [rule for it in about for rule in it.spec.get(way.lower()) or ()]
+        rules = [rule for it in about for rule in it.spec.get(direction.lower()) or ()]
         ports = [it for rule in rules for it in rule.get("ports") or [{"port": DNS_PORT}]]
-        asks = way == "Ingress" or any(it.get("port") in (None, DNS_PORT, "dns") for it in ports)
+        asks = direction == "Ingress" or any(
+            it.get("port") in (None, DNS_PORT, "dns") for it in ports
+        )
         is_open = rules and all(
             any(_rule_allows(rule, it.pattern) for rule in rules) for it in others
         )
@@ -362,15 +366,15 @@ def _wrong_port(service: KubernetesObject, pod: Pod) -> str:
     programs = [it.get("ports") or () for it in containers(pod)]
     own = [{port.get("containerPort") for port in them} for them in programs]
     listed = [port for it in programs for port in it]
-    ways = {(it.get(key), it.get("protocol") or "TCP") for it in listed for key in _PORT}
+    container_ports = {(it.get(key), it.get("protocol") or "TCP") for it in listed for key in _PORT}
     # Declaring ports is optional. The list counts as complete only for a single container that
     # declares no metrics or admin port.
     is_all = len(own) == 1 and not any(map(_AUXILIARY_PORT_NAME.search, map(str, listed)))
     for it in service.spec.get("ports") or ():
         port, target = it.get("port"), it.get("targetPort") or it.get("port")
-        is_sure = isinstance(target, str) or any(target == one for one, _ in ways)
+        is_sure = isinstance(target, str) or any(target == one for one, _ in container_ports)
         protocol = it.get("protocol") or "TCP"
-        is_absent = (is_sure or (listed and is_all)) and (target, protocol) not in ways
+        is_absent = (is_sure or (listed and is_all)) and (target, protocol) not in container_ports
         # The Service's port belongs to a different container than its target port.
         is_other = isinstance(target, int) and any(port in it and target not in it for it in own)
         if is_absent or is_other:

@@ -87,9 +87,9 @@ class SchedulingDiagnoser:
     def why(self, pod: Pod) -> ObjectFault | None:
         """Return why a pod is not scheduled, or None if it was only just created."""
         placed = pod.condition("PodScheduled")
-        told = self._cluster.said(f"Pod {pod.metadata.name}")
+        events = self._cluster.warning_events(f"Pod {pod.metadata.name}")
         # The condition is current, but events may be from an earlier attempt.
-        texts = [it.text for it in told if it.reason != "NotTriggerScaleUp"]
+        texts = [it.text for it in events if it.reason != "NotTriggerScaleUp"]
         texts = [placed.message, *texts] if placed and placed.message else texts
         if texts:
             named = (it for it in map(parse_object_fault, texts) if it)
@@ -97,7 +97,7 @@ class SchedulingDiagnoser:
             return next(absent, None) or self._by_count(pod, texts[0])
         if self._cluster.now_ms - self._cluster.since_ms(pod) < POD_STARTUP_MS:
             return None
-        for name in self._cluster.ill_nodes:
+        for name in self._cluster.unhealthy_nodes:
             return ObjectFault(OrchestratorFindingKind.NODE, f"Node {name}", NOT_READY)
         return ObjectFault(OrchestratorFindingKind.NOT_STARTED, "", "no scheduler has processed it")
 
@@ -115,7 +115,7 @@ class SchedulingDiagnoser:
             return self.of_claim(self.claim(pod))
         if unavailable := self._unavailable_node(pod, lacks, text):
             return unavailable
-        is_unmatched = lacks[UnschedulableReason.WISH] and self._selects_no_node(pod)
+        is_unmatched = lacks[UnschedulableReason.SELECTOR] and self._selects_no_node(pod)
         room = lacks[UnschedulableReason.ROOM]
         if room and room >= lacks[UnschedulableReason.OTHER_PODS] and not is_unmatched:
             return self._without_room(pod, text)
@@ -124,8 +124,12 @@ class SchedulingDiagnoser:
                 OrchestratorFindingKind.NO_NODE_FITS, "", "its host ports are in use"
             )
         # On a tie, a taint comes last: most clusters have a node that is always tainted.
-        own = (UnschedulableReason.OTHER_PODS, UnschedulableReason.WISH, UnschedulableReason.TAINT)
-        reason = UnschedulableReason.WISH if is_unmatched else max(own, key=lacks.__getitem__)
+        own = (
+            UnschedulableReason.OTHER_PODS,
+            UnschedulableReason.SELECTOR,
+            UnschedulableReason.TAINT,
+        )
+        reason = UnschedulableReason.SELECTOR if is_unmatched else max(own, key=lacks.__getitem__)
         clause = scheduler_reason(text, reason)
         if lacks[UnschedulableReason.TAINT] == sum(lacks[it] for it in own) > 0:
             tainted = [it for it in self._cluster.workers if not tolerates_node(pod, it)]
@@ -143,28 +147,28 @@ class SchedulingDiagnoser:
         selected = [it for it in cluster.workers if selects_node(pod, it)]
         usable = [it for it in selected if tolerates_node(pod, it) and not _is_too_small(it, pod)]
         usable.sort(key=lambda it: (-_unavailable_since_ms(it), self._is_unused(it)))
-        ill = [it for it in usable if it.metadata.name in cluster.ill_nodes]
+        unhealthy = [it for it in usable if it.metadata.name in cluster.unhealthy_nodes]
         closed = [it for it in usable if it.spec.get("unschedulable")]
-        has_no_other = all(it in ill or it in closed for it in usable)
+        has_no_other = all(it in unhealthy or it in closed for it in usable)
         maker = cluster.named.get(cluster.maker(pod.metadata, "Pod"))
         # The workload was installed without a node that has been away for longer.
         installed_ms = maker.made_ms - RECENT_MS if maker and not has_no_other else 0
-        ill, closed = (
+        unhealthy, closed = (
             [it for it in them if not 0 < _unavailable_since_ms(it) < installed_ms]
-            for them in (ill, closed)
+            for them in (unhealthy, closed)
         )
-        most = max(lacks.values(), default=0)
-        if count := lacks[UnschedulableReason.ILL]:
-            if ill:
-                return ObjectFault(OrchestratorFindingKind.NODE, ill[0].title, NOT_READY)
-            if count == most and not (cluster.nodes and lacks[UnschedulableReason.ROOM]):
+        max_count = max(lacks.values(), default=0)
+        if count := lacks[UnschedulableReason.UNHEALTHY]:
+            if unhealthy:
+                return ObjectFault(OrchestratorFindingKind.NODE, unhealthy[0].title, NOT_READY)
+            if count == max_count and not (cluster.nodes and lacks[UnschedulableReason.ROOM]):
                 return ObjectFault(OrchestratorFindingKind.NODE, "Nodes", NOT_READY)
         if count := lacks[UnschedulableReason.CORDON]:
             is_pinned = has_no_other and len(selected) < len(cluster.workers)
             # A tainted or unselected node is no alternative, so it does not count against a cordon.
             rivals = max(lacks[UnschedulableReason.ROOM], lacks[UnschedulableReason.OTHER_PODS])
-            is_most = count == most or (count >= rivals and closed == usable)
-            if (closed and (is_most or is_pinned)) or (is_most and not cluster.nodes):
+            is_main_reason = count == max_count or (count >= rivals and closed == usable)
+            if (closed and (is_main_reason or is_pinned)) or (is_main_reason and not cluster.nodes):
                 clause = scheduler_reason(text, UnschedulableReason.CORDON)
                 thing = closed[0].title if closed else "Nodes"
                 return ObjectFault(OrchestratorFindingKind.CORDONED, thing, clause)
@@ -198,8 +202,8 @@ class SchedulingDiagnoser:
         """Check whether a workload's newest ReplicaSet requests more resources than the one before."""
         sets = [it for it in self._cluster.parts[maker] if it.kind == "ReplicaSet"]
         sets.sort(key=lambda it: it.metadata.revision)
-        asked: list[Mapping[str, float]] = [{}, {}, *(total_requests(it.pattern) for it in sets)]
-        return any(0 < asked[-2].get(it, 0) < wanted for it, wanted in asked[-1].items())
+        requests: list[Mapping[str, float]] = [{}, {}, *(total_requests(it.pattern) for it in sets)]
+        return any(0 < requests[-2].get(it, 0) < wanted for it, wanted in requests[-1].items())
 
     def _take_nobody(self, nodes: Sequence[KubernetesObject]) -> bool:
         """Check whether all nodes are tainted and no scheduled pod tolerates a custom taint."""
@@ -239,7 +243,7 @@ class SchedulingDiagnoser:
         if not claim or self.is_bound(claim):
             return ObjectFault(OrchestratorFindingKind.NO_VOLUME, claim)
         name = claim.partition(" ")[2]
-        named = (parse_object_fault(it.text) for it in self._cluster.said(claim))
+        named = (parse_object_fault(it.text) for it in self._cluster.warning_events(claim))
         absent = (it for it in named if it and it.thing != claim and not self._cluster.is_there(it))
         found = next(absent, ObjectFault(OrchestratorFindingKind.NO_VOLUME, claim, "not bound"))
         if found.thing.startswith("StorageClass "):
@@ -269,9 +273,10 @@ def _unavailable_since_ms(node: KubernetesObject) -> int:
 
 
 def _is_too_small(node: KubernetesObject, pod: Pod, part: float = 1.0) -> bool:
-    has, asked = node.status.get("allocatable") or {}, total_requests(pod)
+    has, requested = node.status.get("allocatable") or {}, total_requests(pod)
     return any(
-        it in has and part * parse_quantity(str(has[it])) < wanted for it, wanted in asked.items()
+        it in has and part * parse_quantity(str(has[it])) < wanted
+        for it, wanted in requested.items()
     )
 
 

@@ -59,8 +59,8 @@ class Metadata(msgspec.Struct, frozen=True, rename="camel"):
     @property
     def revision(self) -> int:
         """The revision number, which counts releases, rollbacks and restarts."""
-        said = self.annotations.get(REVISION, "")
-        return int(said) if said.isdecimal() and len(said) < 19 else 0
+        revision = self.annotations.get(REVISION, "")
+        return int(revision) if revision.isdecimal() and len(revision) < 19 else 0
 
     def belongs_to(self, uid: str) -> bool:
         """Check whether the object is owned by ``uid``."""
@@ -238,8 +238,8 @@ class Pod(msgspec.Struct, frozen=True, dict=True, tag_field="kind", tag="Pod"):
     @property
     def serves(self) -> bool:
         """Whether the pod is Ready as ``kubectl`` shows it, including sidecars and readiness gates."""
-        said = self.condition("Ready")
-        return self.is_ready if said is None else said.status == "True"
+        ready_condition = self.condition("Ready")
+        return self.is_ready if ready_condition is None else ready_condition.status == "True"
 
     def condition(self, kind: str) -> Condition | None:
         """Return the condition of type ``kind``, such as ``Ready`` or ``PodScheduled``, or None."""

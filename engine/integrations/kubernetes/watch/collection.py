@@ -105,16 +105,16 @@ class WatchedCollection:
     async def _follow(self, listed: asyncio.Event) -> None:
         while True:
             try:
-                pause_s = await self._list_and_watch(listed)
+                delay_s = await self._list_and_watch(listed)
             except StoreFullError as error:
                 self._report(f"there are too many {self.resource.plural}: {error}", clear=True)
-                pause_s = POLL_S
+                delay_s = POLL_S
             except ApiError as error:
-                pause_s = self._fail(error)
+                delay_s = self._fail(error)
             except _INVALID as error:
-                pause_s = self._fail(ApiError(f"cannot parse the response: {error!r}"))
+                delay_s = self._fail(ApiError(f"cannot parse the response: {error!r}"))
             listed.set()
-            await asyncio.sleep(pause_s)
+            await asyncio.sleep(delay_s)
 
     def _fail(self, error: ApiError) -> float:
         """Record a failed request, and return how long to wait before the next list."""

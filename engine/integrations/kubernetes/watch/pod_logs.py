@@ -25,7 +25,7 @@ class PodLog:
     def __init__(self) -> None:
         self._chunks: asyncio.Queue[bytes | OSError] = asyncio.Queue(MAX_QUEUED_CHUNKS)
 
-    async def read(self, _most: int, /) -> bytes:
+    async def read(self, _max_bytes: int, /) -> bytes:
         """Return the next complete lines, or empty bytes at the end of the log.
 
         Raises:

@@ -102,7 +102,9 @@ class Attribution:
                 workers = records.rq_workers if queue.system == RQ else records.sidekiq_workers
                 queue = self._by_registrations(queue, name, workers)
         if any(it.is_blocked and it.command in _WRITES for it in self._clients):
-            queue = replace(queue, pause="The broker blocks all writes, as after CLIENT PAUSE.")
+            queue = replace(
+                queue, pause_reason="The broker blocks all writes, as after CLIENT PAUSE."
+            )
         senders = {it.service for it in self._clients if it.command in _SENDING[queue.system]}
         # Workers send the same commands for their own records.
         senders -= {key for key, it in self._commands.items() if not it.is_scheduler}
@@ -144,7 +146,9 @@ class Attribution:
         if not own:
             others = tuple(it for it in queue.consumers if it not in live.values())
             return replace(queue, consumers=others)
-        pause = "`rq suspend` has paused" if queue.system == RQ else "A quiet signal has paused"
+        pause_prefix = (
+            "`rq suspend` has paused" if queue.system == RQ else "A quiet signal has paused"
+        )
         return replace(
             queue,
             consumers=tuple(sorted(set(own.values()))),
@@ -152,7 +156,7 @@ class Attribution:
             is_listening=False,
             jobs=tuple(job for it in own for job in it.jobs),
             finished=sum(it.finished for it in own if len(it.queues) == 1),
-            pause=f"{pause} its workers." if all(it.is_quiet for it in own) else "",
+            pause_reason=f"{pause_prefix} its workers." if all(it.is_quiet for it in own) else "",
         )
 
     def _service_of(self, worker: Registration, system: str) -> str | None:
@@ -184,5 +188,7 @@ def _with_busy_consumer(queue: QueueReading) -> QueueReading:
 
 def _with_bull_records(queue: QueueReading, records: JobRecords) -> QueueReading:
     is_paused, is_limited = records.bull_state()
-    pause = "The queue is paused." if is_paused else ""
-    return replace(queue, jobs=records.bull_jobs(), pause=pause, is_limited=is_limited)
+    pause_reason = "The queue is paused." if is_paused else ""
+    return replace(
+        queue, jobs=records.bull_jobs(), pause_reason=pause_reason, is_limited=is_limited
+    )

@@ -60,7 +60,9 @@ def logged_packages(log: str) -> Iterator[PackageEvent]:
             yield PackageEvent(at_ms, f"{name} {_VERBS.get(verb, 'updated')}")
 
 
-def package_runs(subject: str, place: str, events: Iterable[PackageEvent]) -> Iterator[HostChange]:
+def package_runs(
+    subject: str, location: str, events: Iterable[PackageEvent]
+) -> Iterator[HostChange]:
     """Yield one change for each series of events, so that an upgrade does not fill the list."""
     runs: list[list[PackageEvent]] = []
     for event in sorted(events, key=lambda it: -it.at_ms):
@@ -71,7 +73,7 @@ def package_runs(subject: str, place: str, events: Iterable[PackageEvent]) -> It
         texts = list(dict.fromkeys(it.text for it in run))
         more = f" and {len(texts) - MAX_NAMED_PACKAGES} more" * (len(texts) > MAX_NAMED_PACKAGES)
         yield HostChange(
-            run[0].at_ms, subject, f"{place}: {', '.join(texts[:MAX_NAMED_PACKAGES])}{more}"
+            run[0].at_ms, subject, f"{location}: {', '.join(texts[:MAX_NAMED_PACKAGES])}{more}"
         )
 
 

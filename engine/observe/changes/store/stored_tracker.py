@@ -50,8 +50,8 @@ class StoredTracker:
         self.on_undelivered: Callable[[], None] = lambda: None
         """Called when there are new changes for the engine."""
 
-        def load(place: Path | None) -> tuple[PrivateStore, ChangeTracker]:
-            store = PrivateStore(place)
+        def load(path: Path | None) -> tuple[PrivateStore, ChangeTracker]:
+            store = PrivateStore(path)
             try:
                 tracker = ChangeTracker(store.key, redact, node, config.ignores)
                 tracker.load(store.histories(), store.part)

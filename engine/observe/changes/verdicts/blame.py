@@ -59,7 +59,7 @@ def settled_verdict(judged: Judgement | ChangeJudged | None) -> ChangeVerdict | 
     return ChangeVerdict.HEALTHY if has_worked(judged.verdict, judged.reason) else judged.verdict
 
 
-class Standing(StrEnum):
+class BlameStatus(StrEnum):
     """Whether a deployment can be the cause of a service's current failure."""
 
     CLEARED = "cleared"
@@ -77,7 +77,7 @@ class Suspicion(NamedTuple):
     kinds: tuple[ChangeKind, ...]
     """The kind of each change."""
     started_ms: int
-    standing: Standing
+    blame_status: BlameStatus
     judgement: Judgement
     version: str = ""
     """The name and new version of the release, by which services that were deployed together are recognized."""

@@ -163,8 +163,8 @@ def _cause(progress: QueueProgress, now_ms: int, *, once: bool) -> StallCause:
         return StallCause(STUCK_CONSUMER, f"A stop signal has suspended {listed(names)}.")
     if queue.held and queue.consumers:  # A dead worker leaves its reservations behind.
         return _job_cause(progress, listed(queue.held), now_ms, once=once)
-    if queue.pause:
-        return StallCause(PAUSED, queue.pause)
+    if queue.pause_reason:
+        return StallCause(PAUSED, queue.pause_reason)
     starts = [it.started_ms for it in queue.workers if once]
     if queue.is_limited or now_ms - max([progress.busy_ms, *starts]) < NEXT_JOB_MS:
         return StallCause(BUSY_CONSUMER, "", FindingSeverity.INFO)

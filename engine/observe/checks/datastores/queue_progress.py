@@ -145,7 +145,9 @@ class QueueProgress:
         self.last = queue
         if (severity := self.stall_severity(now_ms)) is not None:
             is_batch = queue.unacknowledged > 1 and not any(it.wait for it in queue.workers)
-            has_reason = bool((queue.held and not is_batch) or queue.pause or queue.is_abandoned)
+            has_reason = bool(
+                (queue.held and not is_batch) or queue.pause_reason or queue.is_abandoned
+            )
             self.is_unusual |= has_reason or severity is FindingSeverity.CRITICAL
 
     def first_severity(self, now_ms: int) -> FindingSeverity | None:
@@ -153,7 +155,9 @@ class QueueProgress:
         queue = self.last
         if not queue.length or self.moved_ms == now_ms:
             return None
-        is_clear = queue.held == () or queue.pause or any(it.is_suspended for it in queue.workers)
+        is_clear = (
+            queue.held == () or queue.pause_reason or any(it.is_suspended for it in queue.workers)
+        )
         is_clear = is_clear or queue.consumer_count == 0
         if is_clear and queue.consumers and (self.arrivals or not queue.is_guess):
             return FindingSeverity.CRITICAL

@@ -66,7 +66,7 @@ class QueueReading(msgspec.Struct, frozen=True, kw_only=True):
     """The running total of the finished jobs, as far as its consumers count them."""
     redeliveries: int = 0
     """The broker's running total."""
-    pause: str = ""
+    pause_reason: str = msgspec.field(name="pause", default="")
     """A sentence on what has paused the queue."""
     has_counter: bool = True
     """Whether ``position`` is real. Otherwise it always changes."""

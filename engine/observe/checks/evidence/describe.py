@@ -95,24 +95,24 @@ def _stack_sentence(service: str, workers: set[int], group: StackGroup, at: int)
             f"{pluralize(count, 'worker')} of {service} recently {_verb(count, 'was', 'were')} slow"
         )
         # A line of the slow log names a function and the place from which it was called.
-        return f"{who} in {own.function}, called from {_place(own)}."
+        return f"{who} in {own.function}, called from {_frame_location(own)}."
     if group.tool != JCMD and count == len(group.pids) and workers.issuperset(group.pids):
         who = f"{count} of {pluralize(len(workers), 'worker')}"
     else:
         who = pluralize(count, "thread")
     who = f"{who} of {service} {_verb(count, 'is', 'are')}"
     if not at:
-        return f"{who} in {own.function} at {_place(own)}."
+        return f"{who} in {own.function} at {_frame_location(own)}."
     called = group.frames[at - 1]
     name = called.function if group.tool == JCMD else f"{called.file} {called.function}"
-    return f"{who} in {name}, called from {_place(own)}."
+    return f"{who} in {name}, called from {_frame_location(own)}."
 
 
 def _verb(count: int, singular: str, plural: str) -> str:
     return singular if count == 1 else plural
 
 
-def _place(frame: StackFrame) -> str:
+def _frame_location(frame: StackFrame) -> str:
     return f"{frame.file}:{frame.line}" if frame.line else frame.file
 
 
@@ -168,6 +168,6 @@ def _everything(snapshot: EvidenceSnapshot) -> Iterator[str]:
         for group in service.stacks:
             pids = ", ".join(map(str, group.pids))
             yield f"  Stack of {pluralize(group.threads, 'thread')} (pid {pids}; {group.tool}):"
-            yield from (f"    {it.function} ({_place(it)})" for it in group.frames)
+            yield from (f"    {it.function} ({_frame_location(it)})" for it in group.frames)
         yield from (f"  {it}" for it in service.gaps)
     yield from snapshot.gaps

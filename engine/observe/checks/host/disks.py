@@ -243,16 +243,16 @@ class DiskEvaluator:
         trend = self._trends[key] = self._trends.get(key) or Forecaster()
         name = f"{resource} of {disk.mount.path}"
         trend.plateau = self.plateaus.pop(name, Plateau())
-        ahead, at_most = trend.step(now_ms, total - free, total), _failure_severity(disk)
+        ahead, max_severity = trend.step(now_ms, total - free, total), _failure_severity(disk)
         if trend.plateau.share:
             self.plateaus[name] = trend.plateau
         if ahead and ahead.is_critical:
             self._forecast_full.add(key)
         elif key not in self._full:
             self._forecast_full.discard(key)
-        if at_most and key in self._forecast_full:
+        if max_severity and key in self._forecast_full:
             # Steady growth proves that there is a writer, even if none of its files is seen open.
-            at_most = FindingSeverity.CRITICAL
+            max_severity = FindingSeverity.CRITICAL
         left = (
             f"{format_size(free)} of {format_size(total)}"
             if is_space
@@ -267,7 +267,7 @@ class DiskEvaluator:
             self._full.add(key)
             state = "is full" if is_space else "has no inodes left"
             summary = f"The filesystem {_name(disk)} {state} ({left} free)."
-            found = _finding(FULL, at_most, disk, summary, command)
+            found = _finding(FULL, max_severity, disk, summary, command)
             return replace(found, value=total - free, limit=total)
         # A warning ends only a little below its threshold, so that it does not flap.
         is_high = used >= (0.88 if key in self._filling else 0.9)
@@ -277,7 +277,7 @@ class DiskEvaluator:
         self._filling.add(key)
         forecast = f" and will be full {ahead.when}" if ahead else ""
         summary = f"The filesystem {_name(disk)} is {used:.0%} used ({left} free){forecast}."
-        worst = min(ahead.severity if ahead else FindingSeverity.WARNING, at_most)
+        worst = min(ahead.severity if ahead else FindingSeverity.WARNING, max_severity)
         found = _finding(FILLING, worst, disk, summary, command)
         return replace(found, value=total - free, limit=total)
 
@@ -316,10 +316,10 @@ def with_files(
 
 def with_new_files(finding: CheckFinding, new: Sequence[NewFiles]) -> CheckFinding:
     """Add the directory with the most new files to a finding about inodes."""
-    most = max(new, key=lambda it: it.count, default=None)
-    if most is None or most.count <= MAX_FILES:
+    largest = max(new, key=lambda it: it.count, default=None)
+    if largest is None or largest.count <= MAX_FILES:
         return finding
-    return replace(finding, summary=f"{finding.summary} {_growing(most)}.")
+    return replace(finding, summary=f"{finding.summary} {_growing(largest)}.")
 
 
 def with_deleted_log(finding: CheckFinding, held_bytes: Mapping[str, int]) -> CheckFinding:

@@ -106,15 +106,15 @@ class MapCollector(Collector):
         findings = self._debouncer.apply(found, now_ms)
         connected = {to for it in current.sockets.values() for to in it.connected}
         added = self._extension(system_map) if self._extension else CollectorResult()
-        pause_s = min(MAX_INTERVAL_S, PAUSE_FACTOR * (time.thread_time() - began_s))
-        self.deep_interval_s = max(DEEP_INTERVAL_S, pause_s / 10)
+        delay_s = min(MAX_INTERVAL_S, PAUSE_FACTOR * (time.thread_time() - began_s))
+        self.deep_interval_s = max(DEEP_INTERVAL_S, delay_s / 10)
         # What has just changed may still be starting, and may not listen yet.
         is_settled = before.system_map.services == system_map.services
         if added.system_map is not None:
             system_map = added.system_map
             is_settled &= self._extended == (system_map.sites, system_map.services)
             self._extended = system_map.sites, system_map.services
-        self.interval_s = max(INTERVAL_S, pause_s) if is_settled else self.deep_interval_s
+        self.interval_s = max(INTERVAL_S, delay_s) if is_settled else self.deep_interval_s
         checked = [it.name for it in context.services if it.health_url.startswith("http")]
         # An instance monitors only the chosen services, and lists the other processes by itself.
         unmapped = unmapped_servers(

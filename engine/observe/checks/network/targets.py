@@ -9,7 +9,7 @@ from engine.observe.topology.model import Provenance
 from engine.observe.topology.peers import Peers
 from engine.observe.topology.proxy.model import Address
 
-USED_WITHIN_MS = 3_600_000
+OBSERVED_ADDRESS_TTL_MS = 3_600_000
 """An address that is only known from a connection is probed for this long after that connection."""
 MAX_CANDIDATES_PER_HOST = 8
 
@@ -32,7 +32,10 @@ def probe_targets(
     targets: dict[Address, Target] = {}
     for caller, known in memory.addresses.items():
         for it in known:
-            if it.provenance is Provenance.OBSERVED and now_ms - it.seen_ms > USED_WITHIN_MS:
+            if (
+                it.provenance is Provenance.OBSERVED
+                and now_ms - it.seen_ms > OBSERVED_ADDRESS_TTL_MS
+            ):
                 continue
             for address in it.remote:
                 for service in peers.services_at([address.host], address.port)[:1]:

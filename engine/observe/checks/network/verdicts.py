@@ -31,7 +31,7 @@ class Machine(NamedTuple):
     """When the report arrived, by the agent's clock."""
 
 
-class _Sighting(NamedTuple):
+class _PathObservation(NamedTuple):
     node: str
     probe: PathProbe
     since_ms: int
@@ -46,12 +46,12 @@ def network_findings(
         for node, it in machines.items()
         if it.report and now_ms - it.reported_ms <= WITNESS_MS
     }
-    seen: dict[str, list[_Sighting]] = {}
+    seen: dict[str, list[_PathObservation]] = {}
     for node, it in witnesses.items():
         for probe in it.report.paths if it.report else ():
             if probe.node != node and _is_valid(probe, machines):
                 since_ms = it.reported_ms - max(0, probe.failing_ms)
-                seen.setdefault(probe.node, []).append(_Sighting(node, probe, since_ms))
+                seen.setdefault(probe.node, []).append(_PathObservation(node, probe, since_ms))
     # The last probes of a machine that has failed itself show nothing about the others.
     failed = {node for node, it in seen.items() if _has_failed(it, machines[node], now_ms)}
     seen = {
@@ -64,12 +64,14 @@ def network_findings(
     if len(down) > 1 and len(down) == len(seen) and len(watching) == 1:
         yield watching.pop(), _isolated(down, machines)
         return
-    for node, sightings in seen.items():
+    for node, observations in seen.items():
         if node in down:
             yield node, _host_down(node, down[node], machines)
         elif node in witnesses:
-            broken = (it for it in sightings if _is_broken_path(it, sightings, machines[node]))
-            yield from ((it.node, _path(it, sightings, machines)) for it in broken)
+            broken = (
+                it for it in observations if _is_broken_path(it, observations, machines[node])
+            )
+            yield from ((it.node, _path(it, observations, machines)) for it in broken)
 
 
 def undecided_services(reports: Iterable[CheckReport]) -> set[str]:
@@ -89,26 +91,28 @@ def _is_valid(probe: PathProbe, machines: Mapping[str, Machine]) -> bool:
     return target is not None and probe.service in target.services and is_address
 
 
-def _has_failed(sightings: Sequence[_Sighting], target: Machine, now_ms: int) -> bool:
-    is_unanswered = any(it.probe.outcome is ProbeOutcome.NO_ANSWER for it in sightings)
+def _has_failed(observations: Sequence[_PathObservation], target: Machine, now_ms: int) -> bool:
+    is_unanswered = any(it.probe.outcome is ProbeOutcome.NO_ANSWER for it in observations)
     return is_unanswered and now_ms - target.reported_ms >= CONFIRM_MS
 
 
-def _is_down(sightings: Sequence[_Sighting], target: Machine, now_ms: int) -> bool:
+def _is_down(observations: Sequence[_PathObservation], target: Machine, now_ms: int) -> bool:
     return (
         now_ms - target.reported_ms >= CONFIRM_MS
-        and all(it.probe.outcome is ProbeOutcome.NO_ANSWER for it in sightings)
-        and any(it.probe.failing_ms >= CONFIRM_MS for it in sightings)
+        and all(it.probe.outcome is ProbeOutcome.NO_ANSWER for it in observations)
+        and any(it.probe.failing_ms >= CONFIRM_MS for it in observations)
     )
 
 
-def _is_broken_path(seen: _Sighting, sightings: Sequence[_Sighting], target: Machine) -> bool:
+def _is_broken_path(
+    seen: _PathObservation, observations: Sequence[_PathObservation], target: Machine
+) -> bool:
     probe, report = seen.probe, target.report
     if report is None or not probe.callers or probe.failing_ms < CONFIRM_MS:
         return False
     if target.reported_ms < seen.since_ms + CONFIRM_MS // 2:
         return False  # The host may have failed since its last report.
-    alike = (it.probe for it in sightings if it.probe.address == probe.address)
+    alike = (it.probe for it in observations if it.probe.address == probe.address)
     if any(it.outcome is ProbeOutcome.CONNECTED for it in alike):
         return True
     # A service that accepts no connections drops new ones once its queue is full.
@@ -118,28 +122,28 @@ def _is_broken_path(seen: _Sighting, sightings: Sequence[_Sighting], target: Mac
 
 
 def _host_down(
-    node: str, sightings: Sequence[_Sighting], machines: Mapping[str, Machine]
+    node: str, observations: Sequence[_PathObservation], machines: Mapping[str, Machine]
 ) -> CheckFinding:
     host = machines[node]
-    watchers = _listed(machines[it.node].name for it in sightings)
+    observer_names = _listed(machines[it.node].name for it in observations)
     return CheckFinding(
         check=HOST_DOWN.id,
         severity=FindingSeverity.CRITICAL,
         object=CheckedObject("host", node or "engine"),
         summary=f"Host {host.name}, which runs {_listed(host.services)}, is down: it sends no "
-        f"reports, and is unreachable from {watchers}.",
-        next_command=shlex.join(("ping", "-c", "3", _host_of(sightings[0].probe))),
+        f"reports, and is unreachable from {observer_names}.",
+        next_command=shlex.join(("ping", "-c", "3", _host_of(observations[0].probe))),
         affected=host.services,
-        details=_matrix(sightings, machines),
-        since_ms=min(it.since_ms for it in sightings),
+        details=_matrix(observations, machines),
+        since_ms=min(it.since_ms for it in observations),
     )
 
 
 def _isolated(
-    down: Mapping[str, Sequence[_Sighting]], machines: Mapping[str, Machine]
+    down: Mapping[str, Sequence[_PathObservation]], machines: Mapping[str, Machine]
 ) -> CheckFinding:
-    sightings = [it for found in down.values() for it in found]
-    own = sightings[0].node
+    observations = [it for found in down.values() for it in found]
+    own = observations[0].node
     return CheckFinding(
         check=HOST_ISOLATED.id,
         severity=FindingSeverity.CRITICAL,
@@ -148,17 +152,19 @@ def _isolated(
         f"({_listed(machines[it].name for it in down)}). Its network has failed, or all of them are down.",
         next_command="ip route",
         affected=tuple(name for it in down for name in machines[it].services),
-        details=_matrix(sightings, machines),
-        since_ms=min(it.since_ms for it in sightings),
+        details=_matrix(observations, machines),
+        since_ms=min(it.since_ms for it in observations),
     )
 
 
 def _path(
-    seen: _Sighting, sightings: Sequence[_Sighting], machines: Mapping[str, Machine]
+    seen: _PathObservation,
+    observations: Sequence[_PathObservation],
+    machines: Mapping[str, Machine],
 ) -> CheckFinding:
     probe = seen.probe
     source, target = machines[seen.node].name, machines[probe.node].name
-    alike = [it for it in sightings if it.probe.address == probe.address]
+    alike = [it for it in observations if it.probe.address == probe.address]
     reaching = [
         machines[it.node].name for it in alike if it.probe.outcome is ProbeOutcome.CONNECTED
     ]
@@ -178,10 +184,12 @@ def _path(
     )
 
 
-def _matrix(sightings: Sequence[_Sighting], machines: Mapping[str, Machine]) -> tuple[str, ...]:
+def _matrix(
+    observations: Sequence[_PathObservation], machines: Mapping[str, Machine]
+) -> tuple[str, ...]:
     """Return a line for each machine with what it could reach."""
     results: dict[str, list[str]] = {}
-    for it in sorted(sightings, key=lambda it: (it.node, it.probe.address)):
+    for it in sorted(observations, key=lambda it: (it.node, it.probe.address)):
         results.setdefault(machines[it.node].name, []).append(
             f"{it.probe.address} ({it.probe.outcome})"
         )

@@ -33,7 +33,7 @@ from engine.observe.topology.reachable import (
 
 MAX_REDIRECTS = 10
 MAX_COOKIES, MAX_COOKIE_CHARS = 16, 4_096
-MAX_ASKED_UPSTREAMS = 2
+MAX_PROBED_UPSTREAMS = 2
 _REDIRECTS = (301, 302, 303, 307, 308)
 _REFUSALS = (400, 403, 404, 421)
 _LOOPBACK = re.compile(r"localhost|127\.[\d.]+|0\.0\.0\.0|::1")
@@ -295,11 +295,11 @@ def _verified(
 def _ask_upstreams(url: SplitResult, route: Route, send: Send, *, is_optional: bool) -> PageReply:
     """Return an upstream's best reply for its health check or the page, or an empty one."""
     fetches, reply = direct_fetches(url, route), PageReply()
-    for fetch in fetches[:MAX_ASKED_UPSTREAMS]:
+    for fetch in fetches[:MAX_PROBED_UPSTREAMS]:
         reply = send(fetch._replace(is_optional=is_optional))
         if reply.status and not is_server_error(reply.status):
             return reply
-    return reply if len(fetches) <= MAX_ASKED_UPSTREAMS else PageReply()
+    return reply if len(fetches) <= MAX_PROBED_UPSTREAMS else PageReply()
 
 
 def direct_fetches(url: SplitResult, route: Route) -> list[Fetch]:

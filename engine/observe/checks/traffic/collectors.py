@@ -124,7 +124,7 @@ class _Log:
         self.writers: tuple[str, ...] = ()
         """The sites whose requests may be in the log."""
         self._sites: ProxySites | None = None
-        self.has_outside_clients = False
+        self.has_external_clients = False
 
     def attribute(self, requests: list[Request], sites: ProxySites) -> None:
         if sites is not self._sites:
@@ -412,8 +412,8 @@ class TrafficCollector(Collector):
         pages.update(it.path for common in self.common_pages.values() for it in common)
         for request in anonymous:
             is_local = request.client.removeprefix("::ffff:") in own
-            log.has_outside_clients |= not is_local
-            is_direct = is_local and log.has_outside_clients and request.forwarded_for in _UNLOGGED
+            log.has_external_clients |= not is_local
+            is_direct = is_local and log.has_external_clients and request.forwarded_for in _UNLOGGED
             if is_direct and request.method == "GET" and request.target in pages:
                 request.agent = OWN_AGENT
 

@@ -22,11 +22,11 @@ from engine.observe.checks.traffic.log_fields import (
     UNKNOWN_DURATION,
     Parser,
     Request,
-    asked_host,
     first_text,
     host_of,
     last_upstream,
     milliseconds,
+    requested_host,
 )
 
 MAX_LINE_BYTES = 16_384
@@ -202,7 +202,7 @@ def _flat_request(fields: dict[str, Any]) -> Request | None:
         upstream,
         forwarded,
         stamp,
-        host=asked_host(fields),
+        host=requested_host(fields),
     )
     if amend:
         amend(fields, request)

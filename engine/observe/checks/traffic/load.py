@@ -12,7 +12,7 @@ from operator import attrgetter
 import msgspec
 
 from engine.observe.checks.traffic.clients import MAX_AGENT_CHARS, is_own_probe, is_robot
-from engine.observe.checks.traffic.log_fields import ABANDONED, PATIENCE_MS, Request
+from engine.observe.checks.traffic.log_fields import ABANDONED, MIN_CLIENT_WAIT_MS, Request
 from engine.observe.checks.traffic.routes import is_long_poll
 
 CLIENT, USER_AGENT, ROUTE = "client", "user-agent", "route"
@@ -27,7 +27,7 @@ MIN_REQUESTS, MIN_HEAVY_REQUESTS = 60, 300
 MIN_LONG_REQUESTS, MIN_CONCURRENCY = 15, 4
 """Fewer requests are a surge too, if this many of them were in progress on average."""
 SURGE_FACTOR = 4
-PAUSE_BINS = 4
+QUIET_BINS = 4
 """A surge begins after this many bins that have requests, but few of the source's."""
 SLOW_MS = 2_000
 MIN_VICTIMS, MIN_RISE = 3, 0.3
@@ -174,7 +174,10 @@ def can_occupy_worker(request: Request) -> bool:
     """Check whether a request that is not for a static file can occupy a worker, unlike a refusal."""
     return not (
         request.status in _TURNED_AWAY
-        or (request.duration_ms > PATIENCE_MS and is_long_poll(request.target, request.duration_ms))
+        or (
+            request.duration_ms > MIN_CLIENT_WAIT_MS
+            and is_long_poll(request.target, request.duration_ms)
+        )
     )
 
 
@@ -206,7 +209,7 @@ def _tally(requests: Sequence[Request]) -> Tally:
 def _outcome(request: Request) -> tuple[int, int, int]:
     """Return 1 or 0 for each of: the request was served, it waited, and it failed otherwise."""
     status, duration_ms = request.status, request.duration_ms
-    has_left = status == ABANDONED and 0 <= duration_ms < PATIENCE_MS
+    has_left = status == ABANDONED and 0 <= duration_ms < MIN_CLIENT_WAIT_MS
     waited = duration_ms >= SLOW_MS or (status in _GAVE_UP and not has_left)
     return int(status < ABANDONED), int(waited), int(status > ABANDONED and not waited)
 
@@ -244,7 +247,7 @@ def _onset(source: Source, bins: Sequence[_Bin], usual: float, sampled_until_ms:
     """Return the index of the bin in which ``source`` began to send ``usual`` requests a bin."""
     onset = len(bins) - 1
     for index in reversed(range(len(bins))):
-        if onset - index > PAUSE_BINS:
+        if onset - index > QUIET_BINS:
             break
         it = bins[index]
         is_sampled = it.start_ms < sampled_until_ms

@@ -13,7 +13,7 @@ BAD_GATEWAY = 502
 BAD_REQUEST = 400
 UNKNOWN_DURATION = -1
 MAX_DURATION_MS = 86_400_000
-PATIENCE_MS = 1_000
+MIN_CLIENT_WAIT_MS = 1_000
 """A client that disconnects sooner has not given up waiting. It has moved on to another page."""
 METHOD_KEYS = ("method", "request_method", "RequestMethod", "http_method")
 PATH_KEYS = ("request_uri", "RequestPath", "path", "uri", "http_uri", "url")
@@ -87,7 +87,7 @@ QUOTED = r'"([^"\\]*+(?:\\.[^"\\]*+)*+)"'
 REQUEST_LINE = r'([A-Z]{3,10}) ([^ "\\]*+(?:\\.[^ "\\]*+)*+)(?: HTTP/[\d.]+)?"'
 
 
-def asked_host(fields: Mapping[str, Any]) -> str:
+def requested_host(fields: Mapping[str, Any]) -> str:
     """Return the host name that the client asked for, without a port."""
     return first_text(fields, _HOST_KEYS)[:255].lower().partition(":")[0]
 

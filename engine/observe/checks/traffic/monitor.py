@@ -21,7 +21,7 @@ from engine.observe.checks.traffic.clients import (
 from engine.observe.checks.traffic.cusum import CusumTest, Episode, Outcomes
 from engine.observe.checks.traffic.formats import span_seconds, stamp_seconds
 from engine.observe.checks.traffic.load import SiteLoad, can_occupy_worker
-from engine.observe.checks.traffic.log_fields import ABANDONED, PATIENCE_MS, Request
+from engine.observe.checks.traffic.log_fields import ABANDONED, MIN_CLIENT_WAIT_MS, Request
 from engine.observe.checks.traffic.probed_routes import ProbedRoutes
 from engine.observe.checks.traffic.request_samples import RequestSamples
 from engine.observe.checks.traffic.routes import (
@@ -557,7 +557,7 @@ def _evidence_of(request: Request, route: Series) -> float:
     """Return a failed request's weight as evidence of a fault. A client may disconnect for unrelated reasons."""
     if request.status != ABANDONED or request.duration_ms >= max(LONG_WAIT_MS, route.slow_limit_ms):
         return 1.0
-    return 0.0 if 0 <= request.duration_ms < PATIENCE_MS else 0.6
+    return 0.0 if 0 <= request.duration_ms < MIN_CLIENT_WAIT_MS else 0.6
 
 
 def _awaited_routes(outage: Episode, routes: dict[str, CusumTest]) -> list[CusumTest]:

@@ -5,7 +5,7 @@ from itertools import islice
 
 import msgspec
 
-from engine.observe.checks.traffic.log_fields import ABANDONED, PATIENCE_MS, Request
+from engine.observe.checks.traffic.log_fields import ABANDONED, MIN_CLIENT_WAIT_MS, Request
 from engine.observe.checks.traffic.routes import METHODS
 
 MAX_NEWEST = 1_000
@@ -63,7 +63,7 @@ class RequestSamples:
         """Record a request under its masked ``route``."""
         status, duration_ms = request.status, request.duration_ms
         is_failed = status > ABANDONED or (
-            status == ABANDONED and not 0 <= duration_ms < PATIENCE_MS
+            status == ABANDONED and not 0 <= duration_ms < MIN_CLIENT_WAIT_MS
         )
         method = request.method if request.method in METHODS else "OTHER"
         self._count += 1

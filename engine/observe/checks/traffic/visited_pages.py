@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
-from engine.core.net.host_names import outside_network
+from engine.core.net.host_names import public_network
 from engine.observe.checks.traffic.clients import is_robot
 from engine.observe.checks.traffic.log_fields import Request
 from engine.observe.checks.traffic.routes import has_long_number, segments_of
@@ -69,7 +69,7 @@ class VisitedPages:
             visits = self._pages.get(key) or self._added(key)
             address = self._address_of(it)
             visits.count += is_served
-            if address in own_addresses or not (network := outside_network(address)):
+            if address in own_addresses or not (network := public_network(address)):
                 continue
             if is_served:
                 visits.served_ms = max(at_ms, visits.served_ms)

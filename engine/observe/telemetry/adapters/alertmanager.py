@@ -107,15 +107,15 @@ def read(body: bytes, names: ServiceNames | None = None) -> Batch:
             "version '4'"
         )
     alerts, rejected, why = [], message.truncatedAlerts, ""
-    strangers: list[AlertRecord] = []
+    unknown_service_alerts: list[AlertRecord] = []
     warning = ""
     for found in message.alerts:
         labels = {key: str(value) for key, value in found.labels.items() if value is not None}
         if _is_informational(labels):
             continue
-        if (trouble := DATASOURCE_ALERTS.get(labels.get("alertname", ""))) is not None:
+        if (problem := DATASOURCE_ALERTS.get(labels.get("alertname", ""))) is not None:
             if found.status == "firing":
-                rejected, why = rejected + 1, why or _datasource_error(labels, trouble)
+                rejected, why = rejected + 1, why or _datasource_error(labels, problem)
             continue
         service, subject = _service(labels, names)
         if names is not None:
@@ -127,13 +127,25 @@ def read(body: bytes, names: ServiceNames | None = None) -> Batch:
         if alert is None:
             rejected += 1
             why = why or _rejection_reason(labels, service, names)
-            stranger = None if service else _alert(found, labels, _service(labels, None)[0])
-            strangers += [stranger] if stranger is not None and stranger.firing else []
+            unknown_service_alert = (
+                None if service else _alert(found, labels, _service(labels, None)[0])
+            )
+            unknown_service_alerts += (
+                [unknown_service_alert]
+                if unknown_service_alert is not None and unknown_service_alert.firing
+                else []
+            )
         else:
             alerts.append(alert)
     if message.truncatedAlerts and not why:
         why = "the sender truncated its list of alerts; raise its max_alerts"
-    return Batch(tuple(alerts), rejected, why, strangers=tuple(strangers), warning=warning)
+    return Batch(
+        tuple(alerts),
+        rejected,
+        why,
+        unknown_service_records=tuple(unknown_service_alerts),
+        warning=warning,
+    )
 
 
 def _from_elsewhere(
@@ -160,9 +172,9 @@ def _service(labels: Mapping[str, str], names: ServiceNames | None) -> tuple[str
     if names is None:
         return next((labels[key] for key in SERVICE_LABELS if labels.get(key)), ""), ""
     for label, value in _service_labels(labels).items():
-        found = names.match_place(value)
+        found = names.match_location(value)
         if found is None and _normalize_label(label) in OWN_HOSTS and not is_address(value):
-            found = names.match_place(value.partition(".")[0])
+            found = names.match_location(value.partition(".")[0])
         if found is not None:
             return found, value
     return "", ""
@@ -203,9 +215,9 @@ def _fingerprint(labels: Mapping[str, str]) -> str:
     return blake2b(msgspec.json.encode(sorted(labels.items())), digest_size=8).hexdigest()
 
 
-def _datasource_error(labels: Mapping[str, str], trouble: str) -> str:
+def _datasource_error(labels: Mapping[str, str], problem: str) -> str:
     rule = redact(labels.get("rulename", ""))[:MAX_CHARACTERS]
-    return f"the Grafana rule {rule!r} {trouble}; check its query and data source"
+    return f"the Grafana rule {rule!r} {problem}; check its query and data source"
 
 
 def _rejection_reason(found: Mapping[str, str], service: str, names: ServiceNames | None) -> str:
@@ -214,8 +226,8 @@ def _rejection_reason(found: Mapping[str, str], service: str, names: ServiceName
     if names is None:
         return f"an alert has no label {' or '.join(SERVICE_LABELS)}"
     labels = list(_service_labels(found).items())[:MAX_SHOWN_LABELS]
-    said = ", ".join(f"{label}={redact(value)[:MAX_CHARACTERS]!r}" for label, value in labels)
+    label_text = ", ".join(f"{label}={redact(value)[:MAX_CHARACTERS]!r}" for label, value in labels)
     return (
-        f"an alert matches no monitored service: it has {said or 'no service label'}; the "
+        f"an alert matches no monitored service: it has {label_text or 'no service label'}; the "
         f"monitored services are {names}"
     )

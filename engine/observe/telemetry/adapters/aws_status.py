@@ -62,7 +62,7 @@ class AwsStatus:
     async def ask(self) -> None:
         """Poll all services once. An error for one service does not affect the others."""
         fleet = await run_in_daemon_thread(self._runs.fleet, self._bindings)
-        self._tell_refused(fleet)
+        self._warn_refused(fleet)
         now_ms = self._clock.unix_ms()
         if not fleet.runs:
             now_s = self._clock.monotonic_ns() / 1e9
@@ -72,10 +72,12 @@ class AwsStatus:
             return
         self.circuit.answered()
         self._source.spoke(now_ms, len(fleet.runs))
-        found = [self._releases.status(name, run, now_ms) for name, run in fleet.runs.items()]
+        found = [
+            self._releases.status(name, instance, now_ms) for name, instance in fleet.runs.items()
+        ]
         self._see(StatusObservation(now_ms, FleetStatus(tuple(found))))
 
-    def _tell_refused(self, fleet: AwsFleetStatus) -> None:
+    def _warn_refused(self, fleet: AwsFleetStatus) -> None:
         """Log a warning, once, for each service whose status AWS refuses to return."""
         refused = {name: f"{error_code(error)}: {error}" for name, error in fleet.refused.items()}
         for name in refused.keys() - self._refused.keys():

@@ -38,7 +38,7 @@ def queries(metrics: Sequence[CloudWatchMetric], period_s: int) -> list[dict[str
     """Return the ``MetricDataQueries`` for ``metrics``. Query ``m3`` is the metric at index 3."""
     return [
         {
-            "Id": f"m{place}",
+            "Id": f"m{index}",
             "MetricStat": {
                 "Metric": {
                     "Namespace": metric.namespace,
@@ -52,7 +52,7 @@ def queries(metrics: Sequence[CloudWatchMetric], period_s: int) -> list[dict[str
                 "Stat": metric.stat,
             },
         }
-        for place, metric in enumerate(metrics)
+        for index, metric in enumerate(metrics)
     ]
 
 
@@ -61,11 +61,11 @@ def points_in(results: Iterable[Mapping[str, Any]], metrics: Sequence[CloudWatch
     points: list[MetricPoint] = []
     rejected, why = 0, ""
     for result in results:
-        place = str(result.get("Id", ""))[1:]
-        if not place.isdecimal() or int(place) >= len(metrics):
+        index = str(result.get("Id", ""))[1:]
+        if not index.isdecimal() or int(index) >= len(metrics):
             rejected, why = rejected + 1, why or "a result does not match any query"
             continue
-        metric = metrics[int(place)]
+        metric = metrics[int(index)]
         for at, value in zip(result.get("Timestamps", ()), result.get("Values", ()), strict=False):
             if math.isfinite(value):
                 points.append(
@@ -83,12 +83,12 @@ class MetricDeduplicator:
     """
 
     def __init__(self) -> None:
-        self._told: dict[tuple[int, str, datetime], float] = {}
+        self._seen_values: dict[tuple[int, str, datetime], float] = {}
         """Values by request part, query ID and timestamp."""
 
     def forget_before(self, at: datetime) -> None:
         """Drop the values before ``at``, which will not be requested again."""
-        self._told = {key: value for key, value in self._told.items() if key[2] >= at}
+        self._seen_values = {key: value for key, value in self._seen_values.items() if key[2] >= at}
 
     def news_in(self, results: Iterable[Mapping[str, Any]], part: int) -> list[dict[str, Any]]:
         """Return CloudWatch's ``MetricDataResults`` with only the new or corrected values.
@@ -99,8 +99,12 @@ class MetricDeduplicator:
         for result in results:
             query = str(result.get("Id", ""))
             pairs = zip(result.get("Timestamps", ()), result.get("Values", ()), strict=False)
-            new = [(at, value) for at, value in pairs if self._told.get((part, query, at)) != value]
-            self._told.update({(part, query, at): value for at, value in new})
+            new = [
+                (at, value)
+                for at, value in pairs
+                if self._seen_values.get((part, query, at)) != value
+            ]
+            self._seen_values.update({(part, query, at): value for at, value in new})
             times, values = [at for at, _ in new], [value for _, value in new]
             found.append({"Id": query, "Timestamps": times, "Values": values})
         return found
@@ -202,8 +206,13 @@ def _parse_alarm(body: str) -> _Alarm:
         found = _object(str(found["Message"]))
     if "detail" not in found:
         return msgspec.convert(found, _Alarm)
-    told = msgspec.convert(found["detail"], _AlarmStateChange)
-    return _Alarm(told.alarmName, told.state.value, told.state.timestamp, told.configuration)
+    state_change = msgspec.convert(found["detail"], _AlarmStateChange)
+    return _Alarm(
+        state_change.alarmName,
+        state_change.state.value,
+        state_change.state.timestamp,
+        state_change.configuration,
+    )
 
 
 def _object(text: str) -> dict[str, object]:

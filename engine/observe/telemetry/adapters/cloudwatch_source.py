@@ -91,7 +91,7 @@ class CloudWatch:
         self._clock = clock
         self._rng = rng
         self._metrics_to_s = 0.0
-        self._told = MetricDeduplicator()
+        self._deduplicator = MetricDeduplicator()
         self._readings = [(group, LogGroupCursor(group.group)) for group in settings.log]
         self._states_page: dict[str, str] = {}
         """Pagination token at which the next poll of alarm states continues."""
@@ -104,7 +104,7 @@ class CloudWatch:
             if self._settings.log:
                 tasks.create_task(self._again("logs", "logs", self.logs))
             if self._settings.alarm_queue:
-                tasks.create_task(self._again("alarms", "sqs", self.alarms, pause_s=0.0))
+                tasks.create_task(self._again("alarms", "sqs", self.alarms, delay_s=0.0))
                 states_s = self._settings.states_s
                 tasks.create_task(self._again("states", "cloudwatch", self.states, states_s))
 
@@ -113,12 +113,12 @@ class CloudWatch:
         what: str,
         service: str,
         ask: Callable[[Client], Awaitable[None]],
-        pause_s: float | None = None,
+        delay_s: float | None = None,
     ) -> None:
         """Call the given polling function in a loop, and back off while AWS returns errors."""
         circuit = self.circuits[what]
         client = await run_in_daemon_thread(self._client, service)
-        pause_s = self._settings.poll_s if pause_s is None else pause_s
+        delay_s = self._settings.poll_s if delay_s is None else delay_s
         source = self._register.add(f"CloudWatch {what}")
         while True:
             if not circuit.may_ask(self._now_s()):
@@ -133,7 +133,7 @@ class CloudWatch:
                 circuit.failed(self._now_s(), self._rng.random(), why)
                 source.fail(why)
                 continue
-            await asyncio.sleep(pause_s)
+            await asyncio.sleep(delay_s)
 
     async def metrics(self, client: Client) -> None:
         """Fetch the CloudWatch metrics once per aggregation period, including values that arrived late."""
@@ -142,18 +142,18 @@ class CloudWatch:
         if self._metrics_to_s >= end:
             return
         begin = end - max(LATE_METRICS_S // period, 2) * period
-        self._told.forget_before(datetime.fromtimestamp(begin, UTC))
+        self._deduplicator.forget_before(datetime.fromtimestamp(begin, UTC))
         whole = self._settings.metric
         for first in range(0, len(whole), MAX_QUERIES):
             part = whole[first : first + MAX_QUERIES]
             results = await run_in_daemon_thread(self._results, client, part, begin, end)
-            await self._offer(points_in(self._told.news_in(results, first), part))
+            await self._offer(points_in(self._deduplicator.news_in(results, first), part))
         self._metrics_to_s = end
 
     def _results(
         self, client: Client, part: tuple[CloudWatchMetric, ...], begin: float, end: float
     ) -> list[dict[str, Any]]:
-        asked = {
+        request = {
             "MetricDataQueries": queries(part, self._settings.period_s),
             "StartTime": datetime.fromtimestamp(begin, UTC),
             "EndTime": datetime.fromtimestamp(end, UTC),
@@ -162,7 +162,7 @@ class CloudWatch:
         found: list[dict[str, Any]] = []
         more: dict[str, Any] = {}
         for _ in range(MAX_PAGES):
-            page = client.get_metric_data(**asked, **more)
+            page = client.get_metric_data(**request, **more)
             found += page.get("MetricDataResults", ())
             if not page.get("NextToken"):
                 break
@@ -184,8 +184,8 @@ class CloudWatch:
 
     async def _read(self, client: Client, group: LogGroup, reading: LogGroupCursor) -> None:
         for _ in range(MAX_PAGES):
-            asked = reading.question(self._clock.unix_ms())
-            page = await run_in_daemon_thread(client.filter_log_events, **asked)
+            request = reading.question(self._clock.unix_ms())
+            page = await run_in_daemon_thread(client.filter_log_events, **request)
             await self._offer(lines_in(reading.news_in(page), group))
             if not reading.has_more:
                 return

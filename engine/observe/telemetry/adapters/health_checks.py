@@ -80,8 +80,8 @@ class HealthChecker:
         self._see = see
         self._clock = clock
         self._phase_ms = phase_ms
-        self._once_well = before or HealthyOnceUrls()
-        self._never_well: dict[str, int] = {}
+        self._once_healthy = before or HealthyOnceUrls()
+        self._never_healthy: dict[str, int] = {}
 
     def questions(self) -> list[UrlCheck]:
         """Return one health check per URL, for the scheduler that shares the checks among the agents."""
@@ -89,7 +89,7 @@ class HealthChecker:
             UrlCheck(
                 url,
                 {service},
-                partial(self._hear, service),
+                partial(self._on_result, service),
                 self._hosts.get(service, ""),
                 expect=self._expect.get(service),
             )
@@ -112,16 +112,16 @@ class HealthChecker:
 
         async def check(service: str, url: str) -> None:
             before_ms, began_ns = waited_ms(), self._clock.monotonic_ns()
-            said = await run_health_check(
+            response = await run_health_check(
                 session, url, self._hosts.get(service, ""), expect=self._expect.get(service)
             )
             took_ms = (self._clock.monotonic_ns() - began_ns) // 1_000_000
             is_starved = waited_ms() - before_ms >= CPU_STARVED_SHARE * timeout_ms
-            if said.answer is HealthCheckResult.SILENT and is_starved:
+            if response.answer is HealthCheckResult.SILENT and is_starved:
                 self._see(MissedScrape(self._clock.unix_ms(), "health"))
             else:
-                outcome = RequestOutcome(said.answer, took_ms, reason=said.reason)
-                self._hear(service, (outcome,), said, took_ms)
+                outcome = RequestOutcome(response.answer, took_ms, reason=response.reason)
+                self._on_result(service, (outcome,), response, took_ms)
 
         async with HOST.http_session(RequestTest.HEALTH_CHECK, timeout_ms / 1_000) as session:
             while True:
@@ -133,20 +133,24 @@ class HealthChecker:
                     for service, url in self._urls.items():
                         tasks.create_task(check(service, url))
 
-    def _hear(
-        self, service: str, heard: tuple[RequestOutcome, ...], said: CheckResponse, took_ms: int = 0
+    def _on_result(
+        self,
+        service: str,
+        outcomes: tuple[RequestOutcome, ...],
+        response: CheckResponse,
+        took_ms: int = 0,
     ) -> None:
         now_ms = self._clock.unix_ms()
         key = check_key(self._urls[service], self._expect.get(service))
-        if any(it.answer is HealthCheckResult.WELL for it in heard):
-            self._once_well.add(key)
-        elif key not in self._once_well:
-            self._doubt(service, said, now_ms)
+        if any(it.answer is HealthCheckResult.HEALTHY for it in outcomes):
+            self._once_healthy.add(key)
+        elif key not in self._once_healthy:
+            self._doubt(service, response, now_ms)
             return
         self._sources[service].spoke(now_ms)
-        if warning := said.warning or self._redirect_warning(service, said.status):
+        if warning := response.warning or self._redirect_warning(service, response.status):
             self._sources[service].fail(warning)
-        for it in heard:
+        for it in outcomes:
             self._see(HealthObservation(now_ms - it.ago_ms, service, it.answer, took_ms, it.reason))
 
     def _redirect_warning(self, service: str, status: int) -> str:
@@ -154,25 +158,27 @@ class HealthChecker:
         url = self._urls[service]
         key = f"{url} without a redirect"
         if HTTPStatus.OK <= status < HTTPStatus.MULTIPLE_CHOICES:
-            self._once_well.add(key)
-        elif 0 < status < MIN_ERROR_STATUS and key in self._once_well:
+            self._once_healthy.add(key)
+        elif 0 < status < MIN_ERROR_STATUS and key in self._once_healthy:
             return f"{url} has begun to redirect (status {status}) and only shows that the service runs. Check where it leads, or set health to the final URL."
         return ""
 
-    def _doubt(self, service: str, said: CheckResponse, now_ms: int) -> None:
+    def _doubt(self, service: str, response: CheckResponse, now_ms: int) -> None:
         url = self._urls[service]
-        self._never_well[service] = self._never_well.get(service, 0) + 1
-        is_general = said.status >= MIN_ERROR_STATUS or not said.why
+        self._never_healthy[service] = self._never_healthy.get(service, 0) + 1
+        is_general = response.status >= MIN_ERROR_STATUS or not response.why
         why = (
-            NEVER_HEALTHY_REASONS[said.answer] if is_general else said.why.removeprefix(f"{url}: ")
+            NEVER_HEALTHY_REASONS[response.answer]
+            if is_general
+            else response.why.removeprefix(f"{url}: ")
         )
         self._sources[service].fail(f"{url} has never been healthy since monitoring began: {why}")
-        if self._never_well[service] == WARN_AFTER_FAILURES:
+        if self._never_healthy[service] == WARN_AFTER_FAILURES:
             log.warning(
                 "health_never_well",
                 service=service,
                 url=redact_output(url),
-                answer=str(said.answer),
+                answer=str(response.answer),
             )
-        if not MIN_ERROR_STATUS <= said.status < MIN_SERVER_ERROR_STATUS:
+        if not MIN_ERROR_STATUS <= response.status < MIN_SERVER_ERROR_STATUS:
             self._see(MissedScrape(now_ms, health_source_name(service)))

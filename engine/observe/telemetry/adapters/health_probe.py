@@ -101,9 +101,9 @@ class UrlCheck:
         self,
         url: str,
         about: Collection[str],
-        hear: ResultCallback,
+        on_result: ResultCallback,
         host: str = "",
-        promise: str = "",
+        slo: str = "",
         trust: Trust = SYSTEM,
         expect: BodyExpectation | None = None,
     ) -> None:
@@ -112,17 +112,17 @@ class UrlCheck:
         Args:
             url: The HTTP or TCP address to check.
             about: The services whose health the check shows.
-            hear: The callback that receives the results.
+            on_result: The callback that receives the results.
             host: The Host header, if it differs from the URL's host.
-            promise: The probe's name if this is the synthetic probe of the user-facing URL, else empty.
+            slo: The probe's name if this is the synthetic probe of the user-facing URL, else empty.
             trust: How the server's TLS certificate is verified.
             expect: What the body of the response must contain.
         """
         self.url = url
         self.host = host
         self.about = frozenset(about)
-        self.hear = hear
-        self.promise = promise
+        self.on_result = on_result
+        self.slo = slo
         self.trust = trust
         self.expect = expect
 
@@ -133,14 +133,14 @@ class CheckRunner:
     def __init__(
         self,
         questions: Sequence[UrlCheck],
-        place: RotationSlot,
+        slot: RotationSlot,
         clock: Clock,
         in_question: Callable[[], Collection[str]] = frozenset,
         suspected: Callable[[], Collection[str]] = frozenset,
     ) -> None:
         """Create a runner for the health checks in ``questions``.
 
-        ``place`` is this process's position in the rotation of agents. ``in_question`` returns the
+        ``slot`` is this process's position in the rotation of agents. ``in_question`` returns the
         names of the services and probes that are part of an open incident, and ``suspected`` those
         that should be checked at once.
         """
@@ -151,9 +151,11 @@ class CheckRunner:
             if _is_port(it.url) and address in pages:
                 # An HTTP check of the same address also shows whether the port is open.
                 host = next(other.host for other in questions if other.url == pages[address])
-                it = UrlCheck(pages[address], it.about, partial(_report_port_result, it.hear), host)
+                it = UrlCheck(
+                    pages[address], it.about, partial(_report_port_result, it.on_result), host
+                )
             at[address].setdefault(it.url, []).append(it)
-        self._addresses = [_AddressChecks(address, urls, place) for address, urls in at.items()]
+        self._addresses = [_AddressChecks(address, urls, slot) for address, urls in at.items()]
         self._clock = clock
         self._in_question = in_question
         self._suspected = suspected
@@ -203,13 +205,15 @@ class CheckRunner:
         for effect in effects:
             match effect:
                 case SendCheckRequest(number, url):
-                    asking = self._ask(number, url, address, session, tasks)
-                    address.open[number] = tasks.create_task(asking)
+                    check_coroutine = self._ask(number, url, address, session, tasks)
+                    address.open[number] = tasks.create_task(check_coroutine)
                 case CancelCheckRequest(number):
                     address.open.pop(number).cancel()
-                case CheckCompletion(url, heard):
+                case CheckCompletion(url, outcomes):
                     for question in address.questions[url]:
-                        question.hear(heard, _newest(address.said, heard[-1], url))
+                        question.on_result(
+                            outcomes, _newest(address.last_response, outcomes[-1], url)
+                        )
 
     async def _ask(
         self,
@@ -221,12 +225,12 @@ class CheckRunner:
     ) -> None:
         sharing = address.questions[url]
         question = next((it for it in sharing if it.expect), sharing[0])
-        ask = partial(probe, sites=self.sites()) if question.promise else run_health_check
-        said = address.said = await ask(
+        ask = partial(probe, sites=self.sites()) if question.slo else run_health_check
+        response = address.last_response = await ask(
             session, url, question.host, question.trust, question.expect
         )
         del address.open[number]
-        effects = address.visits.answered(number, said.answer, self._now_ms(), said.reason)
+        effects = address.visits.answered(number, response.answer, self._now_ms(), response.reason)
         self._carry_out(effects, address, session, tasks)
 
 
@@ -234,13 +238,13 @@ class _AddressChecks:
     """The health checks of one host and port, and their schedule."""
 
     def __init__(
-        self, address: str, questions: Mapping[str, list[UrlCheck]], place: RotationSlot
+        self, address: str, questions: Mapping[str, list[UrlCheck]], slot: RotationSlot
     ) -> None:
-        of_users = any(it.promise for them in questions.values() for it in them)
-        self.visits = CheckScheduler(address, list(questions), place, of_users=of_users)
+        of_users = any(it.slo for them in questions.values() for it in them)
+        self.visits = CheckScheduler(address, list(questions), slot, of_users=of_users)
         self.questions = questions
         self.open: dict[int, asyncio.Task[None]] = {}
-        self.said = CheckResponse(HealthCheckResult.WELL)
+        self.last_response = CheckResponse(HealthCheckResult.HEALTHY)
         """The latest response."""
 
     def is_covered_by(self, served: frozenset[str]) -> bool:
@@ -258,18 +262,18 @@ def urls_under_investigation(
     included only if no other URL matches. It runs often enough anyway, and would delay the checks
     of the unhealthy service.
     """
-    ill = [
+    unhealthy_urls = [
         url for url, them in questions.items() if any(not it.about.isdisjoint(names) for it in them)
     ]
-    return ill or [
-        url for url, them in questions.items() if any(it.promise in names for it in them)
+    return unhealthy_urls or [
+        url for url, them in questions.items() if any(it.slo in names for it in them)
     ]
 
 
-def _newest(said: CheckResponse, heard: RequestOutcome, url: str) -> CheckResponse:
-    """Return the last response ``said``, or a timeout result if the request ``heard`` got none."""
-    is_silent = heard.answer is HealthCheckResult.SILENT
-    return _timed_out(url) if is_silent else said
+def _newest(response: CheckResponse, outcome: RequestOutcome, url: str) -> CheckResponse:
+    """Return the last response ``response``, or a timeout result if the request ``outcome`` got none."""
+    is_silent = outcome.answer is HealthCheckResult.SILENT
+    return _timed_out(url) if is_silent else response
 
 
 def _timed_out(url: str) -> CheckResponse:
@@ -283,9 +287,9 @@ def _is_port(url: str) -> bool:
 
 
 def _report_port_result(
-    hear: ResultCallback, heard: tuple[RequestOutcome, ...], said: CheckResponse
+    on_result: ResultCallback, outcomes: tuple[RequestOutcome, ...], response: CheckResponse
 ) -> None:
-    """Convert the results of an HTTP check to those of a TCP port check, and pass them to ``hear``.
+    """Convert the results of an HTTP check to those of a TCP port check, and pass them to ``on_result``.
 
     Any HTTP response shows that the port is open. Timeouts are skipped, because only the page may be slow.
     """
@@ -293,12 +297,14 @@ def _report_port_result(
     answers = tuple(
         it
         if it.answer is refused
-        else RequestOutcome(HealthCheckResult.WELL, it.took_ms, it.ago_ms)
-        for it in heard
+        else RequestOutcome(HealthCheckResult.HEALTHY, it.took_ms, it.ago_ms)
+        for it in outcomes
         if it.answer is not HealthCheckResult.SILENT
     )
     if answers:
-        hear(answers, said if said.answer is refused else CheckResponse(answers[-1].answer))
+        on_result(
+            answers, response if response.answer is refused else CheckResponse(answers[-1].answer)
+        )
 
 
 async def accepts_connections(address: str) -> bool:
@@ -352,13 +358,13 @@ async def run_health_check(
     A redirect and status 429 pass: the service is running, and a rate limit does not mean that it
     is unhealthy. With ``expect``, a redirect passes only if its own body is as expected.
     """
-    said, _ = await _request(
+    response, _ = await _request(
         session, RequestTarget(url, host), trust, {}, expect, is_health_check=True
     )
-    if said.status == HTTPStatus.TOO_MANY_REQUESTS:
+    if response.status == HTTPStatus.TOO_MANY_REQUESTS:
         warning = f"{url} is rate-limited (status 429) and only shows that the service runs. Exempt it from the limit."
-        return CheckResponse(HealthCheckResult.WELL, status=said.status, warning=warning)
-    return said
+        return CheckResponse(HealthCheckResult.HEALTHY, status=response.status, warning=warning)
+    return response
 
 
 async def probe(
@@ -386,16 +392,16 @@ async def probe(
             warning = f"ca_file {trust.ca_file} cannot be used ({error.strerror}), so only the certificate's dates are checked. Correct it in [probe]."
             trust = DATES_ONLY
     for count in range(MAX_REDIRECTS + 1):
-        said, location = await _request(session, target, trust, cookies, expect)
+        response, location = await _request(session, target, trust, cookies, expect)
         following = redirect_target(target, location) if location else None
         if following is not None and sites is None:
-            return msgspec.structs.replace(said, awaits_map=True)
+            return msgspec.structs.replace(response, awaits_map=True)
         if following is None or is_private_url(sites or (), following.public_url):
             if location:
                 where = "a restricted route or a third party" if following else "another site"
                 warning = f"{url} redirects to {where}, {shown_url(location)}, so the probe may not reach the application. Set url and host in [probe] to a page that the application serves."
             final = shown_url(target.public_url) if count else ""
-            return msgspec.structs.replace(said, redirected_to=final, warning=warning)
+            return msgspec.structs.replace(response, redirected_to=final, warning=warning)
         target = following
     reason, final = probe_failures.REDIRECT_LOOP, shown_url(target.public_url)
     return CheckResponse(
@@ -421,7 +427,7 @@ async def _request(
     try:
         if url.startswith(TCP):
             if await accepts_connections(url.removeprefix(TCP)):
-                return CheckResponse(HealthCheckResult.WELL), ""
+                return CheckResponse(HealthCheckResult.HEALTHY), ""
             why = f"{url}: all its connections are in use"
             return CheckResponse(
                 HealthCheckResult.UNWELL, why, reason=probe_failures.NO_CONNECTIONS
@@ -446,7 +452,7 @@ async def _request(
                 return CheckResponse(
                     HealthCheckResult.UNWELL, f"{url}: {reason}", status, reason
                 ), ""
-            return CheckResponse(HealthCheckResult.WELL, status=status), location
+            return CheckResponse(HealthCheckResult.HEALTHY, status=status), location
     except TimeoutError:
         return _timed_out(url), ""
     except (aiohttp.ClientError, OSError, CookieError) as error:

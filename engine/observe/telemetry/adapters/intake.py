@@ -50,8 +50,8 @@ class Intake:
         self.rejected += batch.rejected
         return True
 
-    def take(self, most: int = MAX_WAITING) -> list[Record]:
+    def take(self, limit: int = MAX_WAITING) -> list[Record]:
         """Remove and return all urgent records from the queue, then up to the given number of others, oldest first."""
         urgent = list(self._urgent)
         self._urgent.clear()
-        return urgent + [self._waiting.popleft() for _ in range(min(most, len(self._waiting)))]
+        return urgent + [self._waiting.popleft() for _ in range(min(limit, len(self._waiting)))]

@@ -127,7 +127,7 @@ class IngestServer:
         self._reasons: set[str] = set()
         self._held_bytes = 0
         self._reading, self._reading_alerts = asyncio.Lock(), asyncio.Lock()
-        self._heard: dict[web.RequestHandler, float] = {}
+        self._last_request_s: dict[web.RequestHandler, float] = {}
         """Time of each open connection's last complete request."""
         self._server = web.Server(self._serve, access_log=None, auto_decompress=False)
 
@@ -138,12 +138,12 @@ class IngestServer:
 
     def protocol(self) -> asyncio.Protocol:
         """Return the protocol for a new connection. Connections over the limit are closed at once."""
-        most = MAX_CONNECTIONS if self._copy is None else MAX_SHARED_CONNECTIONS
-        if self.connections >= most:
+        limit = MAX_CONNECTIONS if self._copy is None else MAX_SHARED_CONNECTIONS
+        if self.connections >= limit:
             self.connections_refused += 1
             return _RejectedConnection()
         handler = _Handler(self._server, self._report_wrong_protocol)
-        self._heard[handler] = self._now_s()
+        self._last_request_s[handler] = self._now_s()
         return handler
 
     async def watch(self) -> None:
@@ -155,10 +155,10 @@ class IngestServer:
             # A connection that is just opening is not listed yet, so it counts as closed only if it
             # is missing twice.
             for handler in closed - opened:
-                del self._heard[handler]
-            closed = self._heard.keys() - opened
+                del self._last_request_s[handler]
+            closed = self._last_request_s.keys() - opened
             for handler in opened:
-                if self._heard[handler] < limit:
+                if self._last_request_s[handler] < limit:
                     self.turned_away += 1
                     handler.force_close()
                     if handler.transport is not None:
@@ -189,14 +189,14 @@ class IngestServer:
                 response.force_close()
             return response
         finally:
-            self._heard[request.protocol] = self._now_s()
+            self._last_request_s[request.protocol] = self._now_s()
 
     async def _respond(self, request: web.BaseRequest) -> web.Response:
         path, packed = request.path, bytearray()
         try:
             intake = self._authorize(request)
             sent = await self._received(request, packed)
-            self._heard[request.protocol] = (
+            self._last_request_s[request.protocol] = (
                 math.inf
             )  # Not idle: the client is now waiting for the server.
             async with self._reading_alerts if sent.is_alert else self._reading:
@@ -218,7 +218,7 @@ class IngestServer:
             self._held_bytes -= len(packed)
         if self._copy is not None and batch.records:
             self._copy(sent)
-        self._tell(batch, path)
+        self._record_batch(batch, path)
         return _success_response(SIGNALS.get(path), batch, json=sent.json)
 
     async def _respond_to_api(self, request: web.BaseRequest, api: ApiHandler) -> web.Response:
@@ -310,15 +310,15 @@ class IngestServer:
             self.shed += 1
             raise IngestRejection(503, f"{OVERLOAD_MESSAGE}; retry later", is_overload=True)
 
-    def _tell(self, batch: Batch, door: str) -> None:
+    def _record_batch(self, batch: Batch, endpoint: str) -> None:
         """Count the records received at the given URL path, and log why any were rejected.
 
         The reason is logged because few senders show the HTTP response.
         """
-        self._sources[door].took(batch, self._clock.unix_ms(), self._names)
+        self._sources[endpoint].took(batch, self._clock.unix_ms(), self._names)
         if batch.why and batch.why not in self._reasons and len(self._reasons) < MAX_REASONS:
             self._reasons.add(batch.why)
-            log.warning("left_out", door=door, count=batch.rejected, why=batch.why)
+            log.warning("left_out", door=endpoint, count=batch.rejected, why=batch.why)
 
     def _report_wrong_protocol(self, why: str) -> None:
         """Report that a sender does not use HTTP/1.1, in the ``doctor`` command and once in the log."""
@@ -421,15 +421,17 @@ async def serve_ingest(
     if listen.certificate is not None:
         context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
         context.load_cert_chain(listen.certificate, listen.key)
-    doors = IngestServer(intake, token, listen, clock, names, register, copy, budget, trusted, api)
+    ingest_server = IngestServer(
+        intake, token, listen, clock, names, register, copy, budget, trusted, api
+    )
     loop = asyncio.get_running_loop()
-    server = await loop.create_server(doors.protocol, listen.host, listen.port, ssl=context)
-    watch = asyncio.create_task(doors.watch())
+    server = await loop.create_server(ingest_server.protocol, listen.host, listen.port, ssl=context)
+    watch = asyncio.create_task(ingest_server.watch())
     try:
-        yield doors, server.sockets[0].getsockname()[1]
+        yield ingest_server, server.sockets[0].getsockname()[1]
     finally:
         watch.cancel()
         with suppress(asyncio.CancelledError):
             await watch
         server.close()
-        await doors.close()
+        await ingest_server.close()

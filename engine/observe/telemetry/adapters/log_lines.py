@@ -23,7 +23,7 @@ from engine.observe.telemetry.levels import find_level, severity_of, without_har
 from engine.observe.telemetry.log_fields import with_source
 from engine.observe.telemetry.records import MAX_BODY, LogRecord
 from engine.observe.telemetry.severity import looks_like_failure
-from engine.observe.telemetry.stacks import Stack, StackLineKind, stack_within_limit, without_frames
+from engine.observe.telemetry.stacks import Stack, StackLineKind, truncate_stack, without_frames
 from engine.observe.telemetry.structured import (
     MESSAGES,
     SYSLOG_SEVERITIES,
@@ -146,53 +146,53 @@ class LogReader:
         """Parse ``line`` into a record, or return None. ``now_s`` is the default timestamp."""
         self.is_unclear = self.is_of_others = self.is_head = False
         text = line[:MAX_LINE_BYTES].decode(errors="replace")
-        said = _READERS[self._form](text, now_s)
-        is_past_logger = said is None and self._form is LogFormat.JSON
+        parsed = _READERS[self._form](text, now_s)
+        is_past_logger = parsed is None and self._form is LogFormat.JSON
         if is_past_logger and not text.lstrip().startswith("{"):
-            said = _plain(text, now_s)
-        if said is None:
+            parsed = _plain(text, now_s)
+        if parsed is None:
             self._below = 0
             self._stack.end()
             return None
-        if said.severity in _PROBLEM_LEVELS and _EMPTY_RUBY_LINE.fullmatch(said.body):
-            self._announced, self.is_head = said, True
+        if parsed.severity in _PROBLEM_LEVELS and _EMPTY_RUBY_LINE.fullmatch(parsed.body):
+            self._announced, self.is_head = parsed, True
             return None
-        said = self._with_announced_level(said)
-        part = self._stack.part(said.body.strip(), is_inner=said.is_inner)
-        is_usage = self._follow_usage(said) and part is StackLineKind.NONE
-        if is_past_logger and not self._tells(said, part):
+        parsed = self._with_announced_level(parsed)
+        part = self._stack.part(parsed.body.strip(), is_inner=parsed.is_inner)
+        is_usage = self._follow_usage(parsed) and part is StackLineKind.NONE
+        if is_past_logger and not self._reports_problem(parsed, part):
             self._below = 0
             return None
-        if not said.body:
+        if not parsed.body:
             # Header lines of Erlang and Db2: ``=ERROR REPORT==== 22-Dec-2026::03:20:01 ===``.
-            self._before, self._is_stated, self._below = said.severity, True, MAX_LINES_PER_HEADER
+            self._before, self._is_stated, self._below = parsed.severity, True, MAX_LINES_PER_HEADER
             self.is_head = True
             return None
         service = self._service
         if self._writers is not None:
-            goes_on = said.is_inner or part in (StackLineKind.FRAME, StackLineKind.THROWN)
-            service = self._writers.of(said.by, goes_on=goes_on)
+            goes_on = parsed.is_inner or part in (StackLineKind.FRAME, StackLineKind.THROWN)
+            service = self._writers.of(parsed.by, goes_on=goes_on)
             if not service:
                 self.is_of_others = True
                 return None
-        severity = said.severity
+        severity = parsed.severity
         if is_usage or part is StackLineKind.BESIDE:
-            return LogRecord(said.at_s, service, "info", said.body[:MAX_BODY], said.trace_id)
+            return LogRecord(parsed.at_s, service, "info", parsed.body[:MAX_BODY], parsed.trace_id)
         if self._level is not None:
             severity = _found_by(self._level, text) or severity
         if self._begun and not severity and part is not StackLineKind.FRAME:
-            said = said._replace(body=f"{self._begun} {said.body}")
-        body = without_frames(said.body)[:MAX_BODY]
+            parsed = parsed._replace(body=f"{self._begun} {parsed.body}")
+        body = without_frames(parsed.body)[:MAX_BODY]
         self._begun = (
             body if body.endswith(":") and _EXCEPTION_HEADER.match(body) is not None else ""
         )
         if severity:
             self._before, self._is_stated, self._below = severity, True, 0
         else:
-            severity = self._unstated(said, part)
-        stack = (said.stack or stack_within_limit(said.body)) if severity in _PROBLEM_LEVELS else ""
-        body = with_source(body, said.source)
-        return LogRecord(said.at_s, service, severity, body, said.trace_id, stack)
+            severity = self._unstated(parsed, part)
+        stack = (parsed.stack or truncate_stack(parsed.body)) if severity in _PROBLEM_LEVELS else ""
+        body = with_source(body, parsed.source)
+        return LogRecord(parsed.at_s, service, severity, body, parsed.trace_id, stack)
 
     def _follow_usage(self, line: _ParsedLine) -> bool:
         """Track usage texts, and return whether ``line`` is an indented line of one.
@@ -206,31 +206,31 @@ class LogReader:
             return False
         return head.by == line.by and abs(line.at_s - head.at_s) <= _USAGE_S
 
-    def _with_announced_level(self, said: _ParsedLine) -> _ParsedLine:
+    def _with_announced_level(self, parsed: _ParsedLine) -> _ParsedLine:
         """Return a parsed log line with the level of a preceding error line that had no message.
 
         Rails logs an exception that way. Both lines must come from the same process.
         """
         head = self._announced
-        if head is None or head.by != said.by or _ONLY_TAGS.fullmatch(said.body):
-            return said
+        if head is None or head.by != parsed.by or _ONLY_TAGS.fullmatch(parsed.body):
+            return parsed
         self._announced = None
-        is_own_entry = said.severity and said.severity not in _PROBLEM_LEVELS
-        return said if is_own_entry else said._replace(severity=head.severity)
+        is_own_entry = parsed.severity and parsed.severity not in _PROBLEM_LEVELS
+        return parsed if is_own_entry else parsed._replace(severity=head.severity)
 
-    def _tells(self, said: _ParsedLine, part: StackLineKind) -> bool:
+    def _reports_problem(self, parsed: _ParsedLine, part: StackLineKind) -> bool:
         """Check whether a non-JSON line in a JSON log reports a problem, such as a runtime's crash."""
         goes_on = self._before in _PROBLEM_LEVELS and (
-            said.is_inner or part is not StackLineKind.NONE
+            parsed.is_inner or part is not StackLineKind.NONE
         )
         return (
             goes_on
             or self._begun != ""
-            or said.severity in _PROBLEM_LEVELS
-            or _indicates_failure(said.body[:MAX_BODY])
+            or parsed.severity in _PROBLEM_LEVELS
+            or _indicates_failure(parsed.body[:MAX_BODY])
         )
 
-    def _unstated(self, said: _ParsedLine, part: StackLineKind) -> str:
+    def _unstated(self, parsed: _ParsedLine, part: StackLineKind) -> str:
         """Infer the severity of a line without a level, from the preceding entry or from its text."""
         if part is StackLineKind.FRAME:
             return self._before or "info"
@@ -238,16 +238,16 @@ class LogReader:
             self._before, self._is_stated = "error", False
             return "error"
         self._below -= self._below > 0
-        if (said.is_inner or self._below) and self._is_stated and self._before in _PROBLEM_LEVELS:
+        if (parsed.is_inner or self._below) and self._is_stated and self._before in _PROBLEM_LEVELS:
             return self._before
-        is_failure = _indicates_failure(said.body[:MAX_BODY])
+        is_failure = _indicates_failure(parsed.body[:MAX_BODY])
         self.is_unclear = not is_failure
-        is_in_vain = (
-            _FAILURE_PHRASE.search(said.body, 0, MAX_PREFIX_CHARACTERS) is not None
-            or said.body.rpartition(": ")[2].lower() in _ERROR_SUFFIXES
+        is_unsuccessful = (
+            _FAILURE_PHRASE.search(parsed.body, 0, MAX_PREFIX_CHARACTERS) is not None
+            or parsed.body.rpartition(": ")[2].lower() in _ERROR_SUFFIXES
         )
-        severity = "error" if is_failure else "warning" if is_in_vain else "info"
-        if not said.is_inner or is_failure:
+        severity = "error" if is_failure else "warning" if is_unsuccessful else "info"
+        if not parsed.is_inner or is_failure:
             self._before, self._is_stated = severity, False
         return severity
 
@@ -287,8 +287,8 @@ def _found_by(level: re.Pattern[str], text: str) -> str:
 
 def _json(line: str, now_s: float) -> _ParsedLine | None:
     held = unwrap_line(line, now_s)
-    said = _object(held.text, held.at_s)
-    return said._replace(by=held.by) if said is not None and held.by else said
+    parsed = _object(held.text, held.at_s)
+    return parsed._replace(by=held.by) if parsed is not None and held.by else parsed
 
 
 def _object(text: str, now_s: float) -> _ParsedLine | None:
@@ -327,13 +327,13 @@ def _journald(line: str, now_s: float) -> _ParsedLine | None:
     known = isinstance(priority, str) and len(priority) == 1 and priority in "01234567"
     severity = SYSLOG_SEVERITIES[int(priority)] if known and isinstance(priority, str) else "info"
     # systemd labels all of a service's output as info, so parse the level from the text.
-    said = _plain(message, at_s) if severity == "info" and message != TOO_LONG else None
-    if said is None:
+    parsed = _plain(message, at_s) if severity == "info" and message != TOO_LONG else None
+    if parsed is None:
         return _ParsedLine(at_s, severity, message, is_inner=message[:1] in (" ", "\t"))
     # A program that logs to the journal directly sets the priority on purpose.
     is_meant = found.get("_TRANSPORT", "stdout") != "stdout"
-    return said._replace(
-        at_s=at_s, body=message, severity=said.severity or ("info" if is_meant else "")
+    return parsed._replace(
+        at_s=at_s, body=message, severity=parsed.severity or ("info" if is_meant else "")
     )
 
 
@@ -349,9 +349,9 @@ def _listed(message: list[object]) -> str:
 def _plain(line: str, now_s: float) -> _ParsedLine | None:
     """Parse a plain line: a JSON object, key=value pairs, or a timestamp, level and message."""
     text, at_s, is_inner, by, is_dated = unwrap_line(line, now_s)
-    said = _object(text, at_s) if text.startswith("{") else None
-    if said is not None:
-        return said._replace(by=by) if by else said
+    parsed = _object(text, at_s) if text.startswith("{") else None
+    if parsed is not None:
+        return parsed._replace(by=by) if by else parsed
     given, text = split_level_prefix(text, is_dated=is_dated)
     if given and not is_dated:
         # The syslog priority is followed by the usual syslog prefix.
@@ -378,10 +378,10 @@ def _plain(line: str, now_s: float) -> _ParsedLine | None:
 def _embedded_json(text: str, at_s: float) -> _ParsedLine | None:
     """Parse a JSON object after an unknown prefix. Return None unless it has a level."""
     start = text.find('{"', 0, MAX_PREFIX_CHARACTERS)
-    said = _object(text[start:], at_s) if start > 0 else None
-    if said is None or not said.severity:
+    parsed = _object(text[start:], at_s) if start > 0 else None
+    if parsed is None or not parsed.severity:
         return None
-    return said._replace(by=text[:start].partition(" ")[0].rstrip("|:"))
+    return parsed._replace(by=text[:start].partition(" ")[0].rstrip("|:"))
 
 
 _READERS: dict[LogFormat, Callable[[str, float], _ParsedLine | None]] = {

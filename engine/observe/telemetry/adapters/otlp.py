@@ -194,13 +194,13 @@ def _metrics(
     for resource in request.resource_metrics:
         yield tuple
         service, reject = resources.read(resource.resource)
-        told = ResourceIdentity(resource.resource)
+        identity = ResourceIdentity(resource.resource)
         for scope in resource.scope_metrics:
             yield tuple
-            teller = MetricOrigin(service, told.source_of(scope.scope.name))
+            origin = MetricOrigin(service, identity.source_of(scope.scope.name))
             for metric in scope.metrics:
                 yield tuple
-                yield from (reject or it for it in points(teller, metric))
+                yield from (reject or it for it in points(origin, metric))
 
 
 def _logs(

@@ -36,12 +36,12 @@ def service_of(resource: Resource, fleet: ServiceNames | None = None) -> str:
 
     With ``fleet``, a workload in another namespace gets a qualified name that matches no service.
     """
-    said = {
+    values = {
         pair.key: pair.value.string_value
         for pair in resource.attributes[:MAX_RESOURCE_ATTRIBUTES]
         if pair.key in SERVICE_ATTRIBUTES or pair.key == NAMESPACE
     }
-    names = (said.get(key, "") for key in SERVICE_ATTRIBUTES)
+    names = (values.get(key, "") for key in SERVICE_ATTRIBUTES)
     service = next(
         (
             name
@@ -50,7 +50,7 @@ def service_of(resource: Resource, fleet: ServiceNames | None = None) -> str:
         ),
         "",
     )
-    return fleet.qualify(service, said.get(NAMESPACE, "")) if fleet else service
+    return fleet.qualify(service, values.get(NAMESPACE, "")) if fleet else service
 
 
 def environment_labels(resource: Resource) -> dict[str, str]:
@@ -63,12 +63,12 @@ class ResourceIdentity:
     """Checksum of an OTLP resource's attributes, which tells the senders of a metric apart."""
 
     def __init__(self, resource: Resource) -> None:
-        said = sorted(
+        identity_pairs = sorted(
             f"{pair.key}={text_of(pair.value)}"
             for pair in resource.attributes[:MAX_RESOURCE_ATTRIBUTES]
             if pair.key != "service.name"
         )
-        self._checksum = zlib.crc32("\n".join(said).encode()) if said else None
+        self._checksum = zlib.crc32("\n".join(identity_pairs).encode()) if identity_pairs else None
 
     def source_of(self, scope: str) -> str:
         """Return eight hex digits that distinguish this resource and scope from other metric sources.

@@ -96,8 +96,8 @@ def _each(value_of: Callable[[Any], Any] | None, name: str, values: object) -> l
         raise Malformed(f"{name} must be a list")
     if value_of is not None:
         # Convert in place to save memory.
-        for place, value in enumerate(values):
-            values[place] = value_of(value)
+        for index, value in enumerate(values):
+            values[index] = value_of(value)
     return values
 
 

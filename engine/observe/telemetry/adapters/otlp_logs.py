@@ -16,7 +16,7 @@ from engine.observe.telemetry.adapters.otlp_spans import MAX_SPAN_ATTRIBUTES
 from engine.observe.telemetry.adapters.series import Unusable
 from engine.observe.telemetry.levels import is_error_level, severity_of
 from engine.observe.telemetry.records import MAX_BODY, LogRecord, Record
-from engine.observe.telemetry.stacks import stack_within_limit, without_frames
+from engine.observe.telemetry.stacks import truncate_stack, without_frames
 from engine.observe.telemetry.structured import (
     ERRORS,
     EXCEPTION_FIELDS,
@@ -40,12 +40,12 @@ MAX_UNCLEAR = 64
 """Maximum number of lines without a recognizable level that are reported per request."""
 TRACE_BYTES = 16
 _STACK = "exception.stacktrace"
-_LOOKED_FOR = frozenset(
+_WANTED_ATTRIBUTES = frozenset(
     (*MESSAGES, *LEVELS, *SYSLOG_LEVELS, *PYTHON_LEVELS, *EXCEPTION_FIELDS, *ERRORS, _STACK)
 )
 """The log record attributes that are read."""
 _OUTER = frozenset(
-    name[:end] for name in _LOOKED_FOR for end, sign in enumerate(name) if sign == "."
+    name[:end] for name in _WANTED_ATTRIBUTES for end, sign in enumerate(name) if sign == "."
 )
 """Attributes that may be maps containing one of the attributes that are read."""
 _NON_MESSAGES = frozenset(["true", "false", "<array>", "<bytes>"])
@@ -60,7 +60,7 @@ _FIRST_CAUSE = re.compile(
 
 @lru_cache(maxsize=64)
 def _severity(number: int) -> str:
-    return next(word for least, word in _SEVERITIES if number >= least)
+    return next(word for min_number, word in _SEVERITIES if number >= min_number)
 
 
 def log_of(service: str, row: OtlpLog, reader: LogReader, unclear: list[str]) -> list[Record]:
@@ -70,11 +70,16 @@ def log_of(service: str, row: OtlpLog, reader: LogReader, unclear: list[str]) ->
         Unusable: The record has no service, timestamp or message.
     """
     at_ns = row.time_unix_nano or row.observed_time_unix_nano
-    told = _flatten_attributes(row.attributes, _LOOKED_FOR)
+    attributes = _flatten_attributes(row.attributes, _WANTED_ATTRIBUTES)
     text = row.body.string_value
-    within = {} if text else _flatten_attributes(row.body.kvlist_value.values)
-    body = text or _body_text(row.body, within) or first_text(told, MESSAGES) or row.event_name
-    fields = told | within
+    body_fields = {} if text else _flatten_attributes(row.body.kvlist_value.values)
+    body = (
+        text
+        or _body_text(row.body, body_fields)
+        or first_text(attributes, MESSAGES)
+        or row.event_name
+    )
+    fields = attributes | body_fields
     thrown = _exception_text(fields, body) if fields else ""
     if not service or not at_ns or not (body or thrown):
         raise Unusable("a log record without service, time or body")
@@ -91,7 +96,7 @@ def log_of(service: str, row: OtlpLog, reader: LogReader, unclear: list[str]) ->
             severity = "error"
         elif reader.is_unclear and len(unclear) < MAX_UNCLEAR:
             unclear.append(body[:MAX_BODY])
-    stack = stack_in(fields) or stack_within_limit(body) if is_error_level(severity) else ""
+    stack = stack_in(fields) or truncate_stack(body) if is_error_level(severity) else ""
     body = without_frames(body)
     if thrown:
         body = f"{body} [{thrown}]" if body else thrown
@@ -127,7 +132,7 @@ def _body_text(body: AnyValue, fields: Mapping[str, str]) -> str:
 def _flatten_attributes(
     pairs: Sequence[KeyValue],
     wanted: Container[str] | None = None,
-    within: str = "",
+    prefix: str = "",
     nested: int = MAX_NESTING,
 ) -> dict[str, str]:
     """Return OTLP attributes as a flat dict of strings, keyed by lower-case name.
@@ -137,7 +142,7 @@ def _flatten_attributes(
     """
     found: dict[str, str] = {}
     for pair in pairs[:MAX_SPAN_ATTRIBUTES]:
-        name = within + pair.key.lower()
+        name = prefix + pair.key.lower()
         if wanted is not None and name not in wanted and name not in _OUTER:
             continue  # Skip early: most attributes are irrelevant, and reading values is slow.
         if nested and pair.value.WhichOneof("value") == "kvlist_value":

@@ -41,29 +41,29 @@ class MetricOrigin(NamedTuple):
 
 
 def points(
-    teller: MetricOrigin, metric: metrics_pb2.Metric
+    origin: MetricOrigin, metric: metrics_pb2.Metric
 ) -> Iterator[Callable[[], Iterable[Record]]]:
     """Yield, for each data point of ``metric``, a function that converts it to records."""
     name, data = metric.name, metric.WhichOneof("data")
     if data == "gauge":
         for row in metric.gauge.data_points:
-            yield partial(_number, teller, name, MetricKind.GAUGE, row)
+            yield partial(_number, origin, name, MetricKind.GAUGE, row)
     elif data == "sum":
         total = metric.sum
         kind = _kind(total.aggregation_temporality) if total.is_monotonic else MetricKind.GAUGE
         for row in total.data_points:
-            yield partial(_number, teller, name, kind, row)
+            yield partial(_number, origin, name, kind, row)
     elif data == "histogram":
         kind = _kind(metric.histogram.aggregation_temporality)
         for part in metric.histogram.data_points:
-            yield partial(_histogram, teller, name, part, kind)
+            yield partial(_histogram, origin, name, part, kind)
     elif data == "exponential_histogram":
         kind = _kind(metric.exponential_histogram.aggregation_temporality)
         for whole in metric.exponential_histogram.data_points:
-            yield partial(_totals, teller, name, whole, kind)
+            yield partial(_totals, origin, name, whole, kind)
     elif data == "summary":
         for summary in metric.summary.data_points:
-            yield partial(_totals, teller, name, summary, MetricKind.COUNTER)
+            yield partial(_totals, origin, name, summary, MetricKind.COUNTER)
 
 
 def _kind(temporality: int) -> MetricKind:
@@ -73,18 +73,18 @@ def _kind(temporality: int) -> MetricKind:
 
 
 def _number(
-    teller: MetricOrigin, name: str, kind: MetricKind, row: metrics_pb2.NumberDataPoint
+    origin: MetricOrigin, name: str, kind: MetricKind, row: metrics_pb2.NumberDataPoint
 ) -> list[Record]:
     if row.flags & _NO_VALUE:
         return []
     value = row.as_double if row.WhichOneof("value") == "as_double" else float(row.as_int)
-    return [_point(row.time_unix_nano, teller, name, _labels(row.attributes), value, kind)]
+    return [_point(row.time_unix_nano, origin, name, _labels(row.attributes), value, kind)]
 
 
 def _histogram(
-    teller: MetricOrigin, name: str, row: metrics_pb2.HistogramDataPoint, kind: MetricKind
+    origin: MetricOrigin, name: str, row: metrics_pb2.HistogramDataPoint, kind: MetricKind
 ) -> list[Record]:
-    found = _totals(teller, name, row, kind)
+    found = _totals(origin, name, row, kind)
     if not found:
         return found
     if row.bucket_counts and len(row.bucket_counts) != len(row.explicit_bounds) + 1:
@@ -97,42 +97,42 @@ def _histogram(
         return found
     bounds = ["+Inf" if it == math.inf else f"{it:g}" for it in (*row.explicit_bounds, math.inf)]
     # Bucket series names differ only in the bound, so build the name once.
-    place = "\0" * max(map(len, bounds))
-    series = series_name(f"{name}_bucket", {**_labels(row.attributes), "le": place})
+    placeholder = "\0" * max(map(len, bounds))
+    series = series_name(f"{name}_bucket", {**_labels(row.attributes), "le": placeholder})
     at_s, seen = seconds_of(row.time_unix_nano), 0
     for bound, count in zip(bounds, row.bucket_counts, strict=True):
         seen += count
-        bucket = series.replace(place, bound)
-        found.append(MetricPoint(at_s, teller.service, bucket, float(seen), kind, teller.source))
+        bucket = series.replace(placeholder, bound)
+        found.append(MetricPoint(at_s, origin.service, bucket, float(seen), kind, origin.source))
     return found
 
 
 def _totals(
-    teller: MetricOrigin, name: str, row: AggregateDataPoint, kind: MetricKind
+    origin: MetricOrigin, name: str, row: AggregateDataPoint, kind: MetricKind
 ) -> list[Record]:
     if row.flags & _NO_VALUE:
         return []
     labels, at = _labels(row.attributes), row.time_unix_nano
     return [
-        _point(at, teller, f"{name}_count", labels, float(row.count), kind),
-        _point(at, teller, f"{name}_sum", labels, row.sum, kind),
+        _point(at, origin, f"{name}_count", labels, float(row.count), kind),
+        _point(at, origin, f"{name}_sum", labels, row.sum, kind),
     ]
 
 
 def _point(
     at_ns: int,
-    teller: MetricOrigin,
+    origin: MetricOrigin,
     name: str,
     labels: dict[str, str],
     value: float,
     kind: MetricKind,
 ) -> MetricPoint:
-    if not teller.service:
+    if not origin.service:
         raise Unusable("a resource without service.name; set OTEL_SERVICE_NAME")
     if not name or not math.isfinite(value):
         raise Unusable(f"metric {name[:MAX_NAME]!r}: no name or no finite value")
     series = series_name(name, labels)
-    return MetricPoint(seconds_of(at_ns), teller.service, series, value, kind, teller.source)
+    return MetricPoint(seconds_of(at_ns), origin.service, series, value, kind, origin.source)
 
 
 def _labels(attributes: Iterable[KeyValue]) -> dict[str, str]:

@@ -73,12 +73,12 @@ def span_of(service: str, row: OtlpSpan) -> list[Record]:
         raise Unusable("a span needs a trace ID of 16 bytes and span IDs of 8 bytes")
     kind = _KINDS.get(row.kind, SpanKind.UNKNOWN)
     wanted = _CLIENT_ATTRIBUTES if kind in _CALLERS else _SERVER_ATTRIBUTES
-    said = tuple(
+    attribute_pairs = tuple(
         (pair.key, text_of(pair.value)[:MAX_NAME])
         for pair in row.attributes[:MAX_SPAN_ATTRIBUTES]
         if pair.key in wanted
     )
-    peer, names = _peer_of(said) if kind in _CALLERS else ("", ())
+    peer, names = _peer_of(attribute_pairs) if kind in _CALLERS else ("", ())
     span = TraceSpan(
         seconds_of(row.start_time_unix_nano),
         service,
@@ -92,52 +92,58 @@ def span_of(service: str, row: OtlpSpan) -> list[Record]:
         kind=kind,
         peer=peer,
         peer_names=names,
-        failed=_failed(said),
-        reached=_server_address(said) if kind is SpanKind.SERVER else "",
+        failed=_failed(attribute_pairs),
+        reached=_server_address(attribute_pairs) if kind is SpanKind.SERVER else "",
     )
     return [span]
 
 
 # Most spans repeat a few attribute combinations, so the results are cached.
 @lru_cache(maxsize=CACHE_SIZE)
-def _failed(told_by_span: AttributePairs) -> bool | None:
+def _failed(attribute_pairs: AttributePairs) -> bool | None:
     """Return whether a span's status attributes show a failure, or None if they give no outcome.
 
     HTTP status 0, which browsers report, is ignored.
     """
-    told = {
+    attributes = {
         key.replace(".", "_"): value
-        for key, value in told_by_span
+        for key, value in attribute_pairs
         if key in _OUTCOMES and not (key in _HTTP_STATUS and value == "0")
     }
-    return failed(told)
+    return failed(attributes)
 
 
 @lru_cache(maxsize=CACHE_SIZE)
-def _peer_of(told_by_span: AttributePairs) -> tuple[str, tuple[str, ...]]:
+def _peer_of(attribute_pairs: AttributePairs) -> tuple[str, tuple[str, ...]]:
     """Return the peer of a client span as ``host:port``, and all other names given for it."""
-    said = dict(told_by_span)
-    addresses = [said[key] for key in _HOSTS if said.get(key)]
+    attributes = dict(attribute_pairs)
+    addresses = [attributes[key] for key in _HOSTS if attributes.get(key)]
     found = [_host_and_port(it) for it in addresses if "://" not in it]
-    found += [_of_url(said[key]) for key in _URLS if said.get(key)]
+    found += [_of_url(attributes[key]) for key in _URLS if attributes.get(key)]
     hosts = [host for host, _ in found if host]
-    ports = [said[key] for key in _PORTS if said.get(key)] + [port for _, port in found if port]
+    ports = [attributes[key] for key in _PORTS if attributes.get(key)] + [
+        port for _, port in found if port
+    ]
     host = hosts[0] if hosts else ""
     peer = f"{host}:{ports[0]}" if host and ports else host
-    asked = said.get("rpc.service", "") or said.get("rpc.method", "").rpartition("/")[0]
-    rpc = asked.rpartition(".")[2]
+    rpc_service = (
+        attributes.get("rpc.service", "") or attributes.get("rpc.method", "").rpartition("/")[0]
+    )
+    rpc = rpc_service.rpartition(".")[2]
     registered = [_registered(it) for it in addresses if "://" in it]
-    called, systems = ([said.get(key, "") for key in keys] for keys in (_NAMES, _SYSTEMS))
+    called, systems = ([attributes.get(key, "") for key in keys] for keys in (_NAMES, _SYSTEMS))
     names = [*called, *hosts[1:], *registered, rpc, *systems]
     return peer, tuple(name for name in dict.fromkeys(names) if name and name != host)
 
 
 @lru_cache(maxsize=CACHE_SIZE)
-def _server_address(told_by_span: AttributePairs) -> str:
+def _server_address(attribute_pairs: AttributePairs) -> str:
     """Return the address at which a server span was called: ``host:port``, or only the host."""
-    said = dict(told_by_span)
-    found = [_host_and_port(said[key]) for key in _OWN_HOSTS if said.get(key)]
-    ports = [said[key] for key in _OWN_PORTS if said.get(key)] + [it for _, it in found if it]
+    attributes = dict(attribute_pairs)
+    found = [_host_and_port(attributes[key]) for key in _OWN_HOSTS if attributes.get(key)]
+    ports = [attributes[key] for key in _OWN_PORTS if attributes.get(key)] + [
+        it for _, it in found if it
+    ]
     host = found[0][0] if found else ""
     return f"{host}:{ports[0]}" if host and ports else host
 

@@ -163,7 +163,7 @@ class PrometheusQueries:
         self._sources = {
             query: register.new(f"Prometheus {query.metric}", every_ms) for query in server.query
         }
-        self._asked_to: dict[Query, float] = {}
+        self._received_until: dict[Query, float] = {}
         """For each query, the time up to which results have been received."""
         self._delay_s = server.delay_s or 0.0
 
@@ -180,14 +180,14 @@ class PrometheusQueries:
         step = self._server.step_s
         # Prometheus evaluates at start, start + step, …, so aligned ranges join without gaps.
         end = math.floor((self._clock.unix_ms() / 1_000 - self._delay_s) / step) * step
-        start = max(self._asked_to.get(query, end - step) + step, end - MAX_BACK_S)
+        start = max(self._received_until.get(query, end - step) + step, end - MAX_BACK_S)
         if start > end:
             return
-        asked = {"query": query.promql, "start": start, "end": end, "step": step}
+        params = {"query": query.promql, "start": start, "end": end, "step": step}
         try:
             async with session.post(
                 f"{self._server.url.rstrip('/')}/api/v1/query_range",
-                data={key: str(value) for key, value in asked.items()},
+                data={key: str(value) for key, value in params.items()},
                 allow_redirects=False,
             ) as response:
                 if response.status in REFUSALS:
@@ -215,7 +215,7 @@ class PrometheusQueries:
             self.answers += 1
             if batch.records or batch.rejected:
                 self._sources[query].took(batch, self._clock.unix_ms(), self._names)
-            self._asked_to[query] = end
+            self._received_until[query] = end
 
 
 class PrometheusConnection:
@@ -233,13 +233,13 @@ class PrometheusConnection:
         """
         url, shown = f"{self._url}/api/v1/{path}", redact_output(self._url)
         # The label endpoints support only GET.
-        asked = (
+        request = (
             self._session.get(url, params=data, allow_redirects=False)
             if path.startswith("label")
             else self._session.post(url, data=dict(data), allow_redirects=False)
         )
         try:
-            async with asked as response:
+            async with request as response:
                 if response.status in REFUSALS:
                     kind = QueryRejectedError if response.status == 404 else Malformed
                     raise kind(f"{shown}: {await refusal_reason(response)}")
@@ -298,7 +298,7 @@ async def refusal_reason(response: aiohttp.ClientResponse) -> str:
     return REFUSALS[response.status]
 
 
-async def read_limited_body(response: aiohttp.ClientResponse, most_bytes: int) -> bytes:
+async def read_limited_body(response: aiohttp.ClientResponse, max_bytes: int) -> bytes:
     """Read and return the response body.
 
     Raises:
@@ -307,6 +307,6 @@ async def read_limited_body(response: aiohttp.ClientResponse, most_bytes: int) -
     body = bytearray()
     async for chunk in response.content.iter_any():
         body += chunk
-        if len(body) > most_bytes:
-            raise Malformed(f"the response exceeds {most_bytes} bytes; {REMEDY}")
+        if len(body) > max_bytes:
+            raise Malformed(f"the response exceeds {max_bytes} bytes; {REMEDY}")
     return bytes(body)

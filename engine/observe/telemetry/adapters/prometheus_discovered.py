@@ -43,7 +43,7 @@ RETRY_S = 60.0
 YOUNG_READINGS = 3
 YOUNG_INTERVAL_S = 150.0
 """A longer sample interval usually means that a target is too new to have more samples."""
-LOOK_BACK_S = 900
+LOOKBACK_S = 900
 SLOW_STEP_S = 60.0
 """The polling interval of the metrics that do not count requests."""
 LATE_SAMPLES = 0.5
@@ -88,9 +88,9 @@ class LiveReading:
             return old
         at_s = self.query_time(now_s)
         try:
-            inventory = await list_metrics(api, at_s - LOOK_BACK_S, at_s)
+            inventory = await list_metrics(api, at_s - LOOKBACK_S, at_s)
             namer = ServiceNamer(self._names, self._server.service_label)
-            self._reading = await read_server(api, inventory, namer, [at_s], LOOK_BACK_S)
+            self._reading = await read_server(api, inventory, namer, [at_s], LOOKBACK_S)
         except Malformed:
             if self._reading is None:
                 raise

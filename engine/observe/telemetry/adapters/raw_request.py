@@ -117,15 +117,15 @@ def _without_unknown_logs(batch: Batch, names: ServiceNames | None) -> Batch:
     """
     if names is None:
         return batch
-    strangers = [
+    unknown_service_records = [
         record
         for record in batch.records
         if isinstance(record, LogRecord) and names.match(record.service) is None
     ]
-    if not strangers:
+    if not unknown_service_records:
         return batch
     why = (
-        f"log lines are from {strangers[0].service!r}, which is not a monitored service; the "
+        f"log lines are from {unknown_service_records[0].service!r}, which is not a monitored service; the "
         f"monitored services are {names}"
     )
     kept = tuple(
@@ -133,7 +133,11 @@ def _without_unknown_logs(batch: Batch, names: ServiceNames | None) -> Batch:
         for record in batch.records
         if not isinstance(record, LogRecord) or names.match(record.service) is not None
     )
-    rejected = batch.rejected + len(strangers)
+    rejected = batch.rejected + len(unknown_service_records)
     return Batch(
-        kept, rejected, batch.why or why, strangers=tuple(strangers), warning=batch.warning
+        kept,
+        rejected,
+        batch.why or why,
+        unknown_service_records=tuple(unknown_service_records),
+        warning=batch.warning,
     )

@@ -80,8 +80,8 @@ class SyntheticProbe:
 
     def __init__(
         self,
-        asked: ProbeSource,
-        promised: tuple[str, int],
+        probe_source: ProbeSource,
+        slo_target: tuple[str, int],
         see: Callable[[Observation], None],
         clock: Clock,
         phase_ms: int,
@@ -91,8 +91,8 @@ class SyntheticProbe:
         """Create the synthetic probe.
 
         Args:
-            asked: The URL or Prometheus query to probe.
-            promised: The user-facing service, and its latency limit in milliseconds.
+            probe_source: The URL or Prometheus query to probe.
+            slo_target: The user-facing service, and its latency limit in milliseconds.
             see: The callback that receives the observations.
             clock: The source of the current time.
             phase_ms: The delay before the first request.
@@ -100,17 +100,17 @@ class SyntheticProbe:
             before: The targets that were healthy before this process started. Their failures count
                 immediately.
         """
-        self._asked = asked
+        self._probe_source = probe_source
         self._before = before or HealthyOnceUrls()
-        self._service, self._latency_ms = promised
+        self._service, self._latency_ms = slo_target
         self._see = see
         self._clock = clock
         self._phase_ms = phase_ms
-        every_ms = round(1_000 * QUERY_EVERY_S) if asked.query else 0
+        every_ms = round(1_000 * QUERY_EVERY_S) if probe_source.query else 0
         self._source = register.add(PROBE_SOURCE, every_ms, "not probed yet")
         self._requests = self._errors = self._late = self._busy_ms = 0
-        self._told_ms = 0
-        self._trust = Trust(asked.ca_file, asked.verify_tls)
+        self._reported_ms = 0
+        self._trust = Trust(probe_source.ca_file, probe_source.verify_tls)
         self._is_warned = False
 
     def questions(self) -> list[UrlCheck]:
@@ -118,30 +118,30 @@ class SyntheticProbe:
 
         The list is empty if the probe is a Prometheus query.
         """
-        asked = self._asked
-        if not asked.url:
+        probe_source = self._probe_source
+        if not probe_source.url:
             return []
-        promise = probe_source_name(self._service)
+        source_name = probe_source_name(self._service)
         return [
             UrlCheck(
-                asked.url,
+                probe_source.url,
                 {self._service},
-                self._hear,
-                asked.host,
-                promise,
+                self._on_result,
+                probe_source.host,
+                source_name,
                 self._trust,
-                asked.expect,
+                probe_source.expect,
             )
         ]
 
     async def run(self) -> None:
         """Run the probe until cancelled, without sharing it with other agents."""
         await asyncio.sleep(self._phase_ms / 1_000)
-        if self._asked.url:
+        if self._probe_source.url:
             await CheckRunner(self.questions(), RotationSlot(), self._clock).run()
             return
-        server = self._asked.server
-        headers = headers_of(server) if self._asked.query and server is not None else {}
+        server = self._probe_source.server
+        headers = headers_of(server) if self._probe_source.query and server is not None else {}
         async with HOST.http_session(RequestTest.METRICS, TIMEOUT_S, headers=headers) as session:
             while True:
                 began_ns = self._clock.monotonic_ns()
@@ -151,13 +151,19 @@ class SyntheticProbe:
 
     async def ask(self, session: aiohttp.ClientSession) -> None:
         """Run the probe once."""
-        if self._asked.url:
+        if self._probe_source.url:
             began_ns = self._clock.monotonic_ns()
-            said = await probe(
-                session, self._asked.url, self._asked.host, self._trust, self._asked.expect
+            response = await probe(
+                session,
+                self._probe_source.url,
+                self._probe_source.host,
+                self._trust,
+                self._probe_source.expect,
             )
             took_ms = (self._clock.monotonic_ns() - began_ns) // 1_000_000
-            self._hear((RequestOutcome(said.answer, took_ms, reason=said.reason),), said)
+            self._on_result(
+                (RequestOutcome(response.answer, took_ms, reason=response.reason),), response
+            )
             return
         try:
             bad = await self._failing(session)
@@ -166,31 +172,31 @@ class SyntheticProbe:
             return
         self._count(REQUESTS_PER_QUERY, bad, 0, self._clock.unix_ms(), "all requests fail")
 
-    def _hear(self, heard: tuple[RequestOutcome, ...], said: CheckResponse) -> None:
-        """Add the request outcomes in ``heard`` to the probe's request and error counters."""
-        if said.awaits_map:
+    def _on_result(self, outcomes: tuple[RequestOutcome, ...], response: CheckResponse) -> None:
+        """Add the request outcomes in ``outcomes`` to the probe's request and error counters."""
+        if response.awaits_map:
             return  # The application has not been reached, so this is neither good nor bad.
-        now_ms, url = self._clock.unix_ms(), self._asked.url
+        now_ms, url = self._clock.unix_ms(), self._probe_source.url
         # Earlier releases recorded a redirect as a good answer, without requesting its target.
-        followed = f"{check_key(url, self._asked.expect)} with redirects"
-        if any(it.answer is HealthCheckResult.WELL for it in heard):
+        followed = f"{check_key(url, self._probe_source.expect)} with redirects"
+        if any(it.answer is HealthCheckResult.HEALTHY for it in outcomes):
             self._before.add(followed)
-        elif said.redirected_to and followed not in self._before:
+        elif response.redirected_to and followed not in self._before:
             if self._errors:
                 # The server that redirects was down and is back: its incident must be able to end.
-                self._count(1, 0, heard[-1].took_ms, now_ms, "")
+                self._count(1, 0, outcomes[-1].took_ms, now_ms, "")
             self._warn(
-                f"{url} redirects to {said.redirected_to}, which has never been healthy "
-                f"({said.reason}). The application is not monitored. Run {COMMAND} "
+                f"{url} redirects to {response.redirected_to}, which has never been healthy "
+                f"({response.reason}). The application is not monitored. Run {COMMAND} "
                 "connect to see which url to set in [probe]."
             )
             self._see(MissedScrape(now_ms, probe_source_name(self._service)))
             return
-        for it in heard:
-            is_bad = it.answer is not HealthCheckResult.WELL
-            self._count(1, int(is_bad), it.took_ms, now_ms - it.ago_ms, said.why, it.reason)
-        if said.warning:
-            self._warn(said.warning)
+        for it in outcomes:
+            is_bad = it.answer is not HealthCheckResult.HEALTHY
+            self._count(1, int(is_bad), it.took_ms, now_ms - it.ago_ms, response.why, it.reason)
+        if response.warning:
+            self._warn(response.warning)
 
     def _warn(self, warning: str) -> None:
         self._source.fail(warning)
@@ -201,11 +207,13 @@ class SyntheticProbe:
     def _count(
         self, count: int, bad: int, took_ms: int, at_ms: int, why: str, reason: str = ""
     ) -> None:
-        asked = check_key(self._asked.url, self._asked.expect) or self._asked.query
+        probe_key = (
+            check_key(self._probe_source.url, self._probe_source.expect) or self._probe_source.query
+        )
         if bad < count:
-            self._before.add(asked)
+            self._before.add(probe_key)
         elif not self._requests:
-            if asked not in self._before:
+            if probe_key not in self._before:
                 self._source.fail(f"the probe has never succeeded since monitoring began: {why}")
                 self._see(MissedScrape(at_ms, probe_source_name(self._service)))
                 return
@@ -213,13 +221,13 @@ class SyntheticProbe:
             self._see(LinkObservation(at_ms - 1, USERS, self._service, 0, 0, 0, 0))
         self._requests += count
         self._errors += bad
-        if self._asked.url:
+        if self._probe_source.url:
             self._late += not bad and took_ms > self._latency_ms
             self._busy_ms += took_ms
         self._source.spoke(at_ms)
-        self._told_ms = max(at_ms, self._told_ms + 1)  # Keep timestamps distinct.
+        self._reported_ms = max(at_ms, self._reported_ms + 1)  # Keep timestamps distinct.
         counted = (self._requests, self._errors, self._late, self._busy_ms)
-        self._see(LinkObservation(self._told_ms, USERS, self._service, *counted, reason=reason))
+        self._see(LinkObservation(self._reported_ms, USERS, self._service, *counted, reason=reason))
 
     async def _failing(self, session: aiohttp.ClientSession) -> int:
         """Query Prometheus for the error ratio, and return it as a number of failed requests out of 20.
@@ -227,11 +235,11 @@ class SyntheticProbe:
         Raises:
             Malformed: The query fails or does not return one ratio between 0 and 1.
         """
-        server, query = self._asked.server, self._asked.query
+        server, query = self._probe_source.server, self._probe_source.query
         assert server is not None
         try:
-            asked = f"{server.url.rstrip('/')}/api/v1/query"
-            async with session.post(asked, data={"query": query}) as response:
+            query_url = f"{server.url.rstrip('/')}/api/v1/query"
+            async with session.post(query_url, data={"query": query}) as response:
                 body = await read_limited_body(response, MAX_ANSWER_BYTES)
             answer = bounded_json.read(body, _Answer, MAX_VALUES)
         except (aiohttp.ClientError, TimeoutError, OSError, Malformed) as error:

@@ -44,7 +44,7 @@ class Callees:
             of_kind = self._of_kind.setdefault((call.caller, kinds[call.callee]), [])
             of_kind.append(call.callee)
         self._only_caller = {name: _only(found) for name, found in callers.items()}
-        self._outside_caller = {
+        self._external_caller = {
             name: _only([caller for caller in found if caller not in services])
             for name, found in callers.items()
         }
@@ -92,9 +92,9 @@ class Callees:
         of_kind = self._of_kind.get((caller, kind), [])
         return of_kind[0] if len(of_kind) == 1 else None
 
-    def caller_from_outside(self, callee: str) -> str:
+    def infer_caller(self, callee: str) -> str:
         """Return the likely caller of a call without a client span, or "" if the manifest is ambiguous."""
-        return self._outside_caller.get(callee, "") or self.only_caller(callee)
+        return self._external_caller.get(callee, "") or self.only_caller(callee)
 
     def only_caller(self, callee: str) -> str:
         """Return the only caller of ``callee`` in the manifest, or "" unless there is exactly one."""

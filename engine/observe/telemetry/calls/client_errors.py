@@ -48,5 +48,5 @@ def is_client_error_message(message: str) -> bool:
     kind, sign, _ = message[:MAX_MESSAGE_CHARACTERS].partition(": ")
     if sign and " " not in kind and is_client_error(kind):
         return True
-    said = message[:MAX_MESSAGE_CHARACTERS].strip().lower()
-    return _SENTENCE.search(said) is not None and _TIMED_OUT.search(said) is None
+    lowered = message[:MAX_MESSAGE_CHARACTERS].strip().lower()
+    return _SENTENCE.search(lowered) is not None and _TIMED_OUT.search(lowered) is None

@@ -39,12 +39,12 @@ MAX_SLACK_MS = 2_000
 class MetricSampleClock(SourceLiveness):
     """The sampling schedule of one metric of one process, whose series are sampled together."""
 
-    __slots__ = ("begin_ms", "end_ms", "heard_ms", "newest_ms", "period_ms", "reaches")
+    __slots__ = ("begin_ms", "end_ms", "last_seen_ms", "newest_ms", "period_ms", "reaches")
 
     def __init__(self, at_ms: int, now_ms: int) -> None:
         super().__init__()
         self.newest_ms = at_ms
-        self.heard_ms = now_ms
+        self.last_seen_ms = now_ms
         self.period_ms = 0
         """Interval between samples, or 0 before the second sample."""
         self.begin_ms = self.end_ms = now_ms
@@ -59,12 +59,12 @@ class MetricSampleClock(SourceLiveness):
         passed_ms = max(MIN_PERIOD_MS, at_ms - self.newest_ms)
         if not self.period_ms or passed_ms <= SILENT_PERIODS * self.period_ms:
             self.period_ms = passed_ms
-            if now_ms != self.heard_ms:
+            if now_ms != self.last_seen_ms:
                 self.reaches.append(now_ms - self.newest_ms)
                 self._follow()
         self.begin_ms = max(now_ms, self.end_ms)
         self.end_ms = max(self.begin_ms + MIN_PERIOD_MS, at_ms + self.lag_ms)
-        self.newest_ms, self.heard_ms = at_ms, now_ms
+        self.newest_ms, self.last_seen_ms = at_ms, now_ms
         self.until_ms = now_ms + SILENT_PERIODS * self.period_ms
 
     def _follow(self) -> None:
@@ -78,7 +78,7 @@ class MetricSampleClock(SourceLiveness):
 class _Series(NamedTuple):
     """The parsed meaning of one request metric series."""
 
-    told: CallSeries
+    call_series: CallSeries
     failed: bool | None
     bound_ms: float
     """For a histogram bucket, its upper bound on the duration."""
@@ -88,7 +88,7 @@ class _Series(NamedTuple):
     @property
     def is_whole(self) -> bool:
         """Whether this is the ``+Inf`` bucket, which counts every call."""
-        return self.told.part is CallMetricPart.BUCKET and self.bound_ms == inf
+        return self.call_series.part is CallMetricPart.BUCKET and self.bound_ms == inf
 
 
 class MetricCalls:
@@ -125,7 +125,7 @@ class MetricCalls:
         known = [(point, series) for point in points if (series := self._series(point))]
         for point, series in known:
             if self._latency_ms <= series.bound_ms < inf:
-                key = (point.service, series.told.name)
+                key = (point.service, series.call_series.name)
                 self._bounds[key] = min(series.bound_ms, self._bounds.get(key, inf))
         for point, series in known:
             self._sample(point, series, now_ms)
@@ -137,18 +137,18 @@ class MetricCalls:
         if point.metric not in self._read:
             if len(self._read) >= MAX_CACHED_SERIES:
                 self._read.clear()
-            told = metric_dialects.read(point.metric)
+            call_series = metric_dialects.read(point.metric)
             self._read[point.metric] = (
-                None if told is None else _describe_series(point.metric, told)
+                None if call_series is None else _describe_series(point.metric, call_series)
             )
         return self._read[point.metric]
 
     def _sample(self, point: MetricPoint, series: _Series, now_ms: int) -> None:
-        told = series.told
-        bound_ms = self._bounds.get((point.service, told.name))
-        if told.part is CallMetricPart.BUCKET and series.bound_ms not in (bound_ms, inf):
+        call_series = series.call_series
+        bound_ms = self._bounds.get((point.service, call_series.name))
+        if call_series.part is CallMetricPart.BUCKET and series.bound_ms not in (bound_ms, inf):
             return
-        link = self._ends(point, told, now_ms)
+        link = self._ends(point, call_series, now_ms)
         if link is None:
             self.unknown += 1
             return
@@ -157,16 +157,18 @@ class MetricCalls:
         if source is None or more is None:
             return
         counters, begin_ms, end_ms = self._link(*link), source.begin_ms, source.end_ms
-        if told.part is CallMetricPart.CALLS or series.is_whole:
+        if call_series.part is CallMetricPart.CALLS or series.is_whole:
             # Prefer series with a status label to those that only count calls.
-            who = (told.side, series.failed is None, told.place, series.is_whole)
+            who = (call_series.side, series.failed is None, call_series.priority, series.is_whole)
             bad = more if series.failed else 0.0
             counters.outcomes.track(who, source).grow(more, bad, begin_ms, end_ms)
-        if told.part is CallMetricPart.CALLS or (series.is_whole and bound_ms is None):
+        if call_series.part is CallMetricPart.CALLS or (series.is_whole and bound_ms is None):
             return
-        late = 0.0 if told.part is CallMetricPart.TIME else more if series.is_whole else -more
-        busy_ms = more * told.to_ms if told.part is CallMetricPart.TIME else 0.0
-        track = counters.times.track((told.side, told.place), source)
+        late = (
+            0.0 if call_series.part is CallMetricPart.TIME else more if series.is_whole else -more
+        )
+        busy_ms = more * call_series.to_ms if call_series.part is CallMetricPart.TIME else 0.0
+        track = counters.times.track((call_series.side, call_series.priority), source)
         track.grow(late, busy_ms, begin_ms, end_ms)
 
     def _source(self, point: MetricPoint, series: _Series, now_ms: int) -> MetricSampleClock | None:
@@ -213,27 +215,27 @@ class MetricCalls:
         over_ms = now_ms - ENDED_MS
         for key in [key for key, last in self._last.items() if last[1] < over_ms]:
             del self._last[key]
-        for name in [name for name, each in self._sources.items() if each.heard_ms < over_ms]:
+        for name in [name for name, each in self._sources.items() if each.last_seen_ms < over_ms]:
             del self._sources[name]
         self.dropped += len(kept) >= MAX_SERIES
         return len(kept) < MAX_SERIES
 
     def _ends(
-        self, point: MetricPoint, told: CallSeries, now_ms: int
+        self, point: MetricPoint, call_series: CallSeries, now_ms: int
     ) -> tuple[str, ServiceName] | None:
         """Return a series' caller and callee, or None if the callee is not in the manifest."""
-        labels, service = told.labels, self._names.match(point.service)
-        if told.name.startswith("istio_"):
+        labels, service = call_series.labels, self._names.match(point.service)
+        if call_series.name.startswith("istio_"):
             callee = (
                 self._names.match_host(first_label(labels, metric_dialects.DESTINATIONS)) or service
             )
             caller = self._names.match_host(first_label(labels, metric_dialects.SOURCES))
             if callee is None or callee == caller:
                 return None
-            return caller or self._callees.caller_from_outside(callee), callee
+            return caller or self._callees.infer_caller(callee), callee
         if service is None:
             return None
-        if told.side is ReportingSide.CALLEE:
+        if call_series.side is ReportingSide.CALLEE:
             return self._callees.only_caller(service), service
         host, port = (
             first_label(labels, metric_dialects.HOSTS),
@@ -245,12 +247,18 @@ class MetricCalls:
         return None if callee is None else (service, callee)
 
 
-def _describe_series(text: str, told: CallSeries) -> _Series:
-    bound = told.labels.get("le", "")
+def _describe_series(text: str, call_series: CallSeries) -> _Series:
+    bound = call_series.labels.get("le", "")
     try:
-        bound_ms = float(bound) * told.to_ms if told.part is CallMetricPart.BUCKET else inf
+        bound_ms = (
+            float(bound) * call_series.to_ms if call_series.part is CallMetricPart.BUCKET else inf
+        )
     except ValueError:
         bound_ms = -1.0
-    replica = [told.labels[key] for key in metric_dialects.REPLICAS if key in told.labels]
+    replica = [
+        call_series.labels[key] for key in metric_dialects.REPLICAS if key in call_series.labels
+    ]
     # The parts of a metric may be queried separately, at different times.
-    return _Series(told, failed(told.labels), bound_ms, (text.partition("{")[0], *replica))
+    return _Series(
+        call_series, failed(call_series.labels), bound_ms, (text.partition("{")[0], *replica)
+    )

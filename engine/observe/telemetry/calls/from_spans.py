@@ -33,7 +33,7 @@ class TracedCall(NamedTuple):
     callee: ServiceName
     failed: bool
     duration_ms: float
-    is_told_by_caller: bool
+    is_reported_by_caller: bool
 
 
 class _BufferedSpan:
@@ -85,7 +85,7 @@ class SpanCalls:
             self._count += 1
             # Clamp the end time, so that a fast sender clock does not delay the span.
             end_ms = min(round(span.end_s * 1_000), now_ms)
-            self.lateness.hear(now_ms - end_ms)
+            self.lateness.record(now_ms - end_ms)
             heapq.heappush(self._ended, (end_ms, self._count, kept))
 
     def due(self, now_ms: int) -> Iterator[TracedCall]:
@@ -118,7 +118,7 @@ class SpanCalls:
             kept.is_lost = True
             self.unknown += 1
             return None
-        return _call(caller, callee, span, is_told_by_caller=True)
+        return _call(caller, callee, span, is_reported_by_caller=True)
 
     def _answered(self, kept: _BufferedSpan) -> TracedCall | None:
         """Return the call that a server span represents, unless a client span already counts it."""
@@ -127,17 +127,17 @@ class SpanCalls:
         if parent is None:
             if span.parent_id and span.kind not in _SERVER_KINDS:
                 return None  # Most likely internal work of the same service.
-            caller = self._callees.caller_from_outside(callee)
-            return _call(caller, callee, span, is_told_by_caller=False)
+            caller = self._callees.infer_caller(callee)
+            return _call(caller, callee, span, is_reported_by_caller=False)
         if parent.service == callee:
             return None
         if parent.span.kind not in _CLIENT_KINDS:
-            return _call(parent.service, callee, span, is_told_by_caller=False)
+            return _call(parent.service, callee, span, is_reported_by_caller=False)
         if not parent.is_lost:
             return None
         parent.is_lost = False
         self.unknown -= 1
-        return _call(parent.service, callee, parent.span, is_told_by_caller=True)
+        return _call(parent.service, callee, parent.span, is_reported_by_caller=True)
 
     def _forget(self, now_ms: int) -> None:
         while self._kept:
@@ -151,7 +151,7 @@ class SpanCalls:
 
 
 def _call(
-    caller: str, callee: ServiceName, span: TraceSpan, *, is_told_by_caller: bool
+    caller: str, callee: ServiceName, span: TraceSpan, *, is_reported_by_caller: bool
 ) -> TracedCall:
     failed = span.error if span.failed is None else span.failed
-    return TracedCall(caller, callee, failed, span.duration_ms, is_told_by_caller)
+    return TracedCall(caller, callee, failed, span.duration_ms, is_reported_by_caller)

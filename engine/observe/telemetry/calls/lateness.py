@@ -26,8 +26,8 @@ class SpanWaitTime:
     def __init__(self) -> None:
         self._wait_ms = float(MIN_WAIT_MS)
         self._needed: deque[int] = deque([MIN_WAIT_MS], maxlen=INTERVALS_KEPT)
-        self._heard = self._late = self._worst_ms = 0
-        self._looked_ms: int | None = None
+        self._received = self._late = self._worst_ms = 0
+        self._checked_ms: int | None = None
         self._now_ms = 0
 
     @property
@@ -35,22 +35,22 @@ class SpanWaitTime:
         """Time after a span's end by which its parent and children should have arrived."""
         return round(self._wait_ms)
 
-    def hear(self, late_ms: int) -> None:
+    def record(self, late_ms: int) -> None:
         """Record how many milliseconds after its end a span arrived, to adapt the wait for late spans."""
-        self._heard += 1
+        self._received += 1
         if MIN_WAIT_MS < late_ms <= MAX_WAIT_MS - SLACK_MS:
             self._late += 1
             self._worst_ms = max(self._worst_ms, late_ms)
 
     def pass_to(self, now_ms: int) -> None:
         """Advance the clock to ``now_ms``, and adapt the wait for late spans to their recent delays."""
-        if self._looked_ms is None:
-            self._looked_ms = self._now_ms = now_ms
-        if now_ms - self._looked_ms >= INTERVAL_MS:
-            is_usual = self._late > LATE_SHARE * self._heard
+        if self._checked_ms is None:
+            self._checked_ms = self._now_ms = now_ms
+        if now_ms - self._checked_ms >= INTERVAL_MS:
+            is_usual = self._late > LATE_SHARE * self._received
             self._needed.append(self._worst_ms + SLACK_MS if is_usual else MIN_WAIT_MS)
-            self._heard = self._late = self._worst_ms = 0
-            self._looked_ms = now_ms
-        most = PACE * max(0, now_ms - self._now_ms)
-        self._wait_ms += max(-most, min(most, max(self._needed) - self._wait_ms))
+            self._received = self._late = self._worst_ms = 0
+            self._checked_ms = now_ms
+        max_step_ms = PACE * max(0, now_ms - self._now_ms)
+        self._wait_ms += max(-max_step_ms, min(max_step_ms, max(self._needed) - self._wait_ms))
         self._now_ms = now_ms

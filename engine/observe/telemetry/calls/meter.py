@@ -34,7 +34,7 @@ class CallMeter:
     def __init__(self, manifest: Manifest, names: ServiceNames | None = None) -> None:
         names = names or ServiceNames.of(manifest.service)
         callees = Callees(manifest, names)
-        self._latency_ms = manifest.objective.latency_ms
+        self._latency_ms = manifest.slo.latency_ms
         self._links: dict[tuple[str, ServiceName], LinkCounters] = {}
         self._spans = SpanCalls(names, callees)
         self._metrics = MetricCalls(names, callees, self._latency_ms, self._link)
@@ -96,7 +96,7 @@ class CallMeter:
 
     def _count(self, call: TracedCall) -> None:
         link = self._link(call.caller, call.callee)
-        who = (CALLER_SPANS if call.is_told_by_caller else CALLEE_SPANS,)
+        who = (CALLER_SPANS if call.is_reported_by_caller else CALLEE_SPANS,)
         link.outcomes.track(who, self._pulse).add(1, call.failed)
         is_late = call.duration_ms > self._latency_ms
         link.times.track(who, self._pulse).add(is_late, call.duration_ms)

@@ -63,7 +63,7 @@ DIALECTS = {
     "http_request_duration": Dialect(ReportingSide.CALLEE),
 }
 """Known request metrics. If a service reports several for one side, the earliest entry is used."""
-_PRIORITIES = {name: place for place, name in enumerate(DIALECTS)}
+_PRIORITIES = {name: index for index, name in enumerate(DIALECTS)}
 
 SOURCES = ("source_canonical_service", "source_workload", "source_app", "source_service")
 DESTINATIONS = (
@@ -95,7 +95,7 @@ class CallSeries(NamedTuple):
     """The metric's key in ``DIALECTS``."""
     part: CallMetricPart
     side: ReportingSide
-    place: int
+    priority: int
     to_ms: float
     labels: dict[str, str]
 

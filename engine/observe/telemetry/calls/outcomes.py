@@ -91,26 +91,26 @@ KEYS = frozenset(
 """All keys that ``failed`` reads."""
 
 
-def failed(told: Mapping[str, str]) -> bool | None:
+def failed(attributes: Mapping[str, str]) -> bool | None:
     """Return whether a call failed, based on its span attributes or metric labels.
 
     Return None if they contain no outcome.
     """
-    if told.get(PROXY_FLAGS) in _CLIENT_DISCONNECT_FLAGS:
+    if attributes.get(PROXY_FLAGS) in _CLIENT_DISCONNECT_FLAGS:
         return False
-    cause = told.get("error_type", "")
+    cause = attributes.get("error_type", "")
     for key in RPC_STATUS:
-        if told.get(key):
+        if attributes.get(key):
             is_json = (
-                "jsonrpc" in {_normalize_word(told.get(it, "")) for it in SYSTEMS}
+                "jsonrpc" in {_normalize_word(attributes.get(it, "")) for it in SYSTEMS}
                 or "jsonrpc" in key
             )
-            return _has_rpc_failed(_normalize_word(told[key]), cause, is_json=is_json)
-    is_own = is_client_error(cause) or is_client_error(told.get(STORE_STATUS, ""))
+            return _has_rpc_failed(_normalize_word(attributes[key]), cause, is_json=is_json)
+    is_own = is_client_error(cause) or is_client_error(attributes.get(STORE_STATUS, ""))
     is_status = len(cause) == 3 and cause.isdigit()
     has_broken = bool(cause) and not (is_own or is_status)
     for key in HTTP_STATUS:
-        status = told.get(key, "")
+        status = attributes.get(key, "")
         if len(status) == 3 and status[0] in "12345":  # "503", or "5xx" from some exporters.
             # A response that broke off is a failure. A 4xx is not, although it has an error type.
             return status[0] == "5" or (status[0] in "123" and has_broken)
@@ -119,7 +119,7 @@ def failed(told: Mapping[str, str]) -> bool | None:
         word = _normalize_word(status)
         if word in _FAILURES or word in _SUCCESSES or word == _REFUSAL:
             return word not in _SUCCESSES
-    outcome = _normalize_word(told.get("outcome", ""))
+    outcome = _normalize_word(attributes.get("outcome", ""))
     if outcome in _FAILURES or outcome in _SUCCESSES or outcome == _REFUSAL:
         return outcome in _FAILURES
     if is_own or is_status:

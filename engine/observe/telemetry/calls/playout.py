@@ -124,7 +124,7 @@ class LinkCounters:
         """Counters of all calls and of failed calls."""
         self.times = PreferredCounters()
         """Counters of slow calls and of total milliseconds."""
-        self._told = (0, 0, 0, 0)
+        self._totals = (0, 0, 0, 0)
 
     @property
     def is_counted_by_metrics(self) -> bool:
@@ -141,23 +141,25 @@ class LinkCounters:
             return None
         timed = self.times.at(now_ms)
         late, busy_ms = timed[:2] if timed is not None else (0.0, 0.0)
-        self._told = _next(self._told, (counted[0], counted[1], late, busy_ms))
+        self._totals = _next(self._totals, (counted[0], counted[1], late, busy_ms))
         return LinkObservation(
-            now_ms, self.caller, self.callee, *self._told, lag_ms=counted[2].lag_ms
+            now_ms, self.caller, self.callee, *self._totals, lag_ms=counted[2].lag_ms
         )
 
 
-def _next(told: tuple[int, int, int, int], counted: Sequence[float]) -> tuple[int, int, int, int]:
+def _next(
+    reported: tuple[int, int, int, int], counted: Sequence[float]
+) -> tuple[int, int, int, int]:
     """Round the smoothed call counts to integers that follow on from the previously reported counts.
 
     The counts never decrease, and errors and slow calls grow by no more than requests do. Rounding
     down could make an error appear before its request, so such an error is deferred.
     """
     requests, errors, late, busy_ms = (floor(value + ROUNDING) for value in counted)
-    more = max(0, requests - told[0])
+    more = max(0, requests - reported[0])
     return (
-        told[0] + more,
-        told[1] + min(more, max(0, errors - told[1])),
-        told[2] + min(more, max(0, late - told[2])),
-        max(told[3], busy_ms),
+        reported[0] + more,
+        reported[1] + min(more, max(0, errors - reported[1])),
+        reported[2] + min(more, max(0, late - reported[2])),
+        max(reported[3], busy_ms),
     )

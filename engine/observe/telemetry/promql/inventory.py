@@ -69,12 +69,12 @@ async def list_metrics(api: PrometheusApi, from_s: int, to_s: int) -> Inventory:
     Raises:
         Malformed: The server cannot be used.
     """
-    within = {"start": from_s, "end": to_s}
+    time_range = {"start": from_s, "end": to_s}
     try:
-        body = await api.ask("label/__name__/values", within)
+        body = await api.ask("label/__name__/values", time_range)
     except QueryTooLargeError:
-        within["start"] = max(from_s, to_s - DAY_S)
-        body = await api.ask("label/__name__/values", within)
+        time_range["start"] = max(from_s, to_s - DAY_S)
+        body = await api.ask("label/__name__/values", time_range)
     try:
         names = names_in(body)
     except Malformed:
@@ -86,21 +86,23 @@ async def list_metrics(api: PrometheusApi, from_s: int, to_s: int) -> Inventory:
         )
     _note_partial(found, body)
     if names:
-        found.syntax = await _label_syntax(api, within)
+        found.syntax = await _label_syntax(api, time_range)
     return found
 
 
-async def _label_syntax(api: PrometheusApi, within: Mapping[str, int]) -> LabelSyntax:
+async def _label_syntax(api: PrometheusApi, time_range: Mapping[str, int]) -> LabelSyntax:
     """Find the dotted labels, which Prometheus 3 needs in quotes and older VictoriaMetrics without."""
     try:
-        labels = names_in(await api.ask("labels", within))
+        labels = names_in(await api.ask("labels", time_range))
     except QueryRejectedError, QueryTooLargeError:
         return LabelSyntax()
     dotted = [it for it in labels if "." in it and is_usable_name(it)]
     quote = '"'
     if dotted:
         try:
-            await api.ask("query", {"query": 'sum by ("a.b") (vector(1))', "time": within["end"]})
+            await api.ask(
+                "query", {"query": 'sum by ("a.b") (vector(1))', "time": time_range["end"]}
+            )
         except QueryRejectedError, QueryTooLargeError:
             quote = ""
     return LabelSyntax({it.replace(".", "_"): f"{quote}{it}{quote}" for it in dotted})
@@ -112,7 +114,7 @@ async def inspect_labels(
     names: Sequence[str],
     labels: Sequence[str],
     times_s: Sequence[int],
-    look_back_s: int,
+    lookback_s: int,
 ) -> None:
     """Add the combinations of ``labels`` that the named metrics had shortly before each of ``times_s``."""
     by = inventory.syntax.listed(("__name__", *labels))
@@ -121,7 +123,7 @@ async def inspect_labels(
     pending, too_large = [(names, it) for it in reversed(times_s) if names], set[str]()
     while pending:
         part, at_s = pending.pop()
-        promql = f"count by {by} (last_over_time({any_of(part)}[{look_back_s}s]))"
+        promql = f"count by {by} (last_over_time({any_of(part)}[{lookback_s}s]))"
         try:
             body = await api.ask("query", {"query": promql, "time": at_s})
             found = samples_in(body)

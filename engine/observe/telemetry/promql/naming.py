@@ -74,8 +74,8 @@ def short_host(address: str) -> str:
 
 def is_non_production(row: Labels) -> bool:
     """Check whether the environment label or the namespace of a series has a name such as staging."""
-    places = (row, {"env": first_value(row, labels.NAMESPACE)})
-    return any(_NON_PRODUCTION.warning("", it) for it in places)
+    label_sets = (row, {"env": first_value(row, labels.NAMESPACE)})
+    return any(_NON_PRODUCTION.warning("", it) for it in label_sets)
 
 
 def store_kind(text: str) -> str:
@@ -267,14 +267,14 @@ class ServiceNamer:
         found = self._existing(guesses)
         if is_qualified and bare != name:
             rest = found or self._without_namespace(bare)
-            place = name.partition(rest)[0].strip("-_./") if rest in name else ""
-            return self.scoped(rest, {**row, "exported_namespace": place} if place else row)
+            namespace = name.partition(rest)[0].strip("-_./") if rest in name else ""
+            return self.scoped(rest, {**row, "exported_namespace": namespace} if namespace else row)
         return self.scoped(found or name, row)
 
     def _without_namespace(self, name: str) -> str:
-        places = (it for it in self.namespaces if re.match(f"{re.escape(it)}[-_./].", name))
-        place = max(places, key=len, default="")
-        return name[len(place) + 1 :] if place else next(_endings(name), name)
+        namespaces = (it for it in self.namespaces if re.match(f"{re.escape(it)}[-_./].", name))
+        namespace = max(namespaces, key=len, default="")
+        return name[len(namespace) + 1 :] if namespace else next(_endings(name), name)
 
     def peer(self, row: Labels, keys: Sequence[str]) -> str:
         """Return the service that a client's series calls, or else the callee's host name."""
@@ -305,11 +305,11 @@ class ServiceNamer:
             given = [it for it in given if it not in ("", "metrics", "exporter", "exporters")]
             given = [it for it in given if not _FORWARDER.search(it)]
             pod = _EXPORTER_WORDS.sub("", _POD_SUFFIX.sub("", first_value(row, labels.POD)))
-            places = [it for it in (*_store_hosts(row), pod) if it]
+            host_names = [it for it in (*_store_hosts(row), pod) if it]
             # An exporter may carry the labels of the application that owns the store.
-            free = [it for it in (*given, *places) if self._is_free(it, kind)]
+            free = [it for it in (*given, *host_names) if self._is_free(it, kind)]
             is_vague = len(hosts) > 1 and free and _STORE_WORDS[kind].fullmatch(free[0])
-            ranked = [*(it for it in places if is_vague and it in free), *free, kind]
+            ranked = [*(it for it in host_names if is_vague and it in free), *free, kind]
             name = next(filter(None, map(self._match, ranked)), ranked[0])
             if self.scoped(name, row):
                 self._stores[kind, row.get("instance", "")] = name

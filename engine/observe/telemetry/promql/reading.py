@@ -71,7 +71,7 @@ _DETAIL_LABELS = (
 )  # fmt: skip
 
 
-def telling_metrics(names: frozenset[str]) -> list[str]:
+def diagnostic_metrics(names: frozenset[str]) -> list[str]:
     """Return the metrics that can show a failure of a service or a machine, those with few series first."""
     found = families.find_families(names)
     anchors = (name for kind in EXPORTERS for name in kind.anchors)
@@ -84,7 +84,7 @@ async def read_server(
     inventory: Inventory,
     namer: ServiceNamer,
     times_s: Sequence[int],
-    look_back_s: int = 3_600,
+    lookback_s: int = 3_600,
 ) -> ServerReading:
     """Inspect the series that a server had shortly before each of ``times_s``, and plan the queries.
 
@@ -105,7 +105,7 @@ async def read_server(
         ([it for it in dict.fromkeys(details) if it in names], _DETAIL_LABELS, times_s),
         (others, labels.PEER, times_s[-1:]),
     ):
-        await inspect_labels(api, inventory, metrics, (*common, *keys), at_s, look_back_s)
+        await inspect_labels(api, inventory, metrics, (*common, *keys), at_s, lookback_s)
     sampled = [*counters, *(inventory.first(*it.anchors) for it in EXPORTERS), "up"]
     sampled += (inventory.first(*it.sampled_metrics) for it in EXPORTERS if it.sampled_metrics)
     await measure_intervals(api, inventory, filter(inventory.rows.get, sampled), times_s[-1])
@@ -224,8 +224,8 @@ class ServerReading:
         containers = inventory.rows_of(_WORKLOAD_METRICS)
         for row in containers:
             # Without applications, any namespace may have the services.
-            place = first_value(row, labels.NAMESPACE)
-            if not own or not place or not namer.namespaces or place in namer.namespaces:
+            namespace = first_value(row, labels.NAMESPACE)
+            if not own or not namespace or not namer.namespaces or namespace in namer.namespaces:
                 namer.add(namer.workload(row), row if own else {})
         for family in (it for it in self.families if it.subject):
             for service, row in family_services(family, inventory, namer):
@@ -357,7 +357,7 @@ class ServerReading:
         silent = [it for it in self.services if it not in counted and it not in namer.kinds]
         self._omit(silent, "no known request metric was found", "Requests and errors of ")
         pods = inventory.rows_of(_WORKLOAD_METRICS)
-        places = {first_value(it, labels.NAMESPACE) for it in pods}
+        pod_namespaces = {first_value(it, labels.NAMESPACE) for it in pods}
         used = {
             first_value(it, labels.NAMESPACE)
             for it in pods
@@ -365,9 +365,9 @@ class ServerReading:
         }
         objections = {first_value(it, labels.NAMESPACE): namer.objection(it) for it in pods}
         skipped = defaultdict[str, list[str]](list)
-        for place in sorted(places - used - {""}):
-            skipped[objections[place] or "none of them belongs to a monitored service"].append(
-                place
+        for namespace in sorted(pod_namespaces - used - {""}):
+            skipped[objections[namespace] or "none of them belongs to a monitored service"].append(
+                namespace
             )
         for reason, found in skipped.items():
             self._omit(found, reason, f"Pods in the namespace{'s' * (len(found) > 1)} ")

@@ -167,7 +167,7 @@ def other_metrics(names: Iterable[str], families: Sequence[RequestFamily]) -> li
     counters = {it.counter for it in families}
 
     def rank(name: str) -> tuple[int, str]:
-        found = (place for place, form in enumerate(_IMPORTANCE) if form.search(name.lower()))
+        found = (position for position, form in enumerate(_IMPORTANCE) if form.search(name.lower()))
         return next(found, len(_IMPORTANCE)), name
 
     free = (it for it in names if it not in counters and not it.startswith(bases))

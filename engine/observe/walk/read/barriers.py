@@ -64,13 +64,13 @@ def _allows(user: User, path: Path, mode: int) -> bool:
 
 
 def _barrier(user: User, path: Path) -> Barrier:
-    status, entries, has_acls, rights = path.stat(), list[tuple[int, ...]](), True, 0
+    status, entries, has_acls, permissions = path.stat(), list[tuple[int, ...]](), True, 0
     try:
         entries += struct.iter_unpack("<HHI", os.getxattr(path, ACL_ATTRIBUTE)[4:])
     except OSError as error:
         has_acls = error.errno == errno.ENODATA
     for tag, bits, number in entries:
-        rights |= bits if tag in _MASKED_TAGS and (tag, number) != (_ACL_USER, user.uid) else 0
+        permissions |= bits if tag in _MASKED_TAGS and (tag, number) != (_ACL_USER, user.uid) else 0
     return Barrier(
         str(path),
         status.st_mode,
@@ -79,7 +79,7 @@ def _barrier(user: User, path: Path) -> Barrier:
         is_owner=status.st_uid == user.uid,
         is_member=status.st_gid in (user.gid, *user.groups),
         has_acl=bool(entries),
-        masked_rights=rights & ~(status.st_mode >> 3),
+        masked_permissions=permissions & ~(status.st_mode >> 3),
         can_read=_allows(user, path, os.R_OK),
         can_set_acl=has_acls and shutil.which("setfacl", path=SYSTEM_PATH) is not None,
         is_replaceable=controller_of([path.parent]) is not None,

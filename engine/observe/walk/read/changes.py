@@ -148,10 +148,10 @@ def _recent_entries(pending: list[str], since_s: float) -> dict[str, os.stat_res
     """Return the recent files, and the directories that changed later than all their entries."""
     found: dict[str, os.stat_result] = {}
     seen, count, deadline_s = set(pending), 0, time.monotonic() + SEARCH_S
-    for folder in pending:
+    for directory in pending:
         if count > MAX_ENTRIES or time.monotonic() > deadline_s:
             break
-        with suppress(OSError), os.scandir(folder) as entries:
+        with suppress(OSError), os.scandir(directory) as entries:
             newest_s = 0.0
             for entry in entries:
                 if (count := count + 1) > MAX_ENTRIES:
@@ -164,8 +164,8 @@ def _recent_entries(pending: list[str], since_s: float) -> dict[str, os.stat_res
                         pending.append(entry.path)
                 elif status.st_ctime > since_s and not _is_own_writing(entry.path, status):
                     found[entry.path] = status
-            if (own := Path(folder).lstat()).st_ctime > max(since_s, newest_s + 1):
-                found[folder] = own
+            if (own := Path(directory).lstat()).st_ctime > max(since_s, newest_s + 1):
+                found[directory] = own
     return found
 
 

@@ -43,7 +43,7 @@ RECOGNISE_MS = 60_000
 """How long a service's command is reused while its main processes stay the same."""
 MAX_WRAPPERS = 4
 """The processes of a service among which its worker is searched, as behind a shell."""
-LOG_PAUSE_MS, LOG_SPAN_MS = 10_000, 3_600_000
+LOG_READ_INTERVAL_MS, LOG_SPAN_MS = 10_000, 3_600_000
 """Each reading of a log may cost a program's start."""
 _WORKER_WORDS = ("worker", "consumer")
 
@@ -51,9 +51,9 @@ _WORKER_WORDS = ("worker", "consumer")
 class QueueWatch:
     """Turns the readings of one broker's queues into a collector's result."""
 
-    def __init__(self, pause_s: float) -> None:
-        """Prepare to compare readings. A single run takes two, ``pause_s`` apart."""
-        self._pause_s = pause_s
+    def __init__(self, interval_s: float) -> None:
+        """Prepare to compare readings. A single run takes two, ``interval_s`` apart."""
+        self._interval_s = interval_s
         self._history, self._activity = QueueHistory(), WorkerActivity()
 
     def result(
@@ -71,8 +71,8 @@ class QueueWatch:
             return CollectorResult(tuple(self._history.findings(store, queues, now_ms)))
         if context.once and any(it.length for it in queues):
             self._history.findings(store, queues, now_ms)
-            clock.sleep(self._pause_s)
-            queues, now_ms, once = survey(measure()), now_ms + round(1_000 * self._pause_s), True
+            clock.sleep(self._interval_s)
+            queues, now_ms, once = survey(measure()), now_ms + round(1_000 * self._interval_s), True
         findings = self._history.findings(store, queues, now_ms, once=once)
         if not context.once:
             # A worker that is known to hold no job is not busy with one, whatever else it does.
@@ -172,7 +172,7 @@ class ConsumerReader:
         """Return the queues with the state of their consumers."""
         queues = self._with_scheduled_jobs(queues)
         names = {name for it in queues for name in it.consumers}
-        delayed = {name for it in queues if self._stands_still(it) for name in it.consumers}
+        delayed = {name for it in queues if self._is_stalled(it) for name in it.consumers}
         self._seen = {key: it for key, it in self._seen.items() if key in names}
         self._earlier = {(it.system, it.name): it for it in queues}
         workers = {
@@ -211,7 +211,7 @@ class ConsumerReader:
         mapped = (it.callee for it in self._context.system_map.connections if it.caller == name)
         return service is not None and self._broker in (*service.calls, *mapped)
 
-    def _stands_still(self, queue: QueueReading) -> bool:
+    def _is_stalled(self, queue: QueueReading) -> bool:
         earlier = self._earlier.get((queue.system, queue.name), queue)
         return queue.length > 0 and earlier.position == queue.position
 
@@ -252,7 +252,11 @@ class ConsumerReader:
         is_due = seen.is_log_due or bool(seen.pids - current or seen.log.poison)
         is_due |= is_busy and seen.was_busy
         log, log_ms = seen.log if is_busy else seen.log._replace(unfinished=()), seen.log_ms
-        if is_due and worker.system in (CELERY, RQ, HUEY) and abs(now_ms - log_ms) >= LOG_PAUSE_MS:
+        if (
+            is_due
+            and worker.system in (CELERY, RQ, HUEY)
+            and abs(now_ms - log_ms) >= LOG_READ_INTERVAL_MS
+        ):
             read_ms = round(1_000 * clock.time_s())
             logs = ServiceLogs({service.name: service})
             lines = logs.latest(service.name, (read_ms - LOG_SPAN_MS) / 1_000)

@@ -63,7 +63,7 @@ class JobFiles:
         self.worker = next((found for found in workers if found and not found.is_scheduler), None)
         """The worker of a job queue that the job starts."""
 
-    def _may(self, path: str, mode: int = os.R_OK) -> bool:
+    def _can_access(self, path: str, mode: int = os.R_OK) -> bool:
         with suppress(OSError, ValueError):
             return self._user is not None and has_access(self._user, path, mode)
         return False
@@ -72,7 +72,7 @@ class JobFiles:
         with suppress(OSError):
             if (
                 path
-                and self._may(path)
+                and self._can_access(path)
                 and b"\0" not in (data := read_log(path, MAX_SCRIPT_BYTES, 0))
             ):
                 return data.decode(errors="replace")
@@ -117,7 +117,11 @@ class JobFiles:
         found = list[WrittenFile]()
         for directory in list(parents)[:MAX_DIRECTORIES]:
             fixed = posixpath.dirname(f"{directory}/".partition("*")[0])
-            if fixed != "/" and directory.count("*") < 2 and self._may(fixed, os.R_OK | os.W_OK):
+            if (
+                fixed != "/"
+                and directory.count("*") < 2
+                and self._can_access(fixed, os.R_OK | os.W_OK)
+            ):
                 if len(listed := list(self._matching(f"{directory}/*"))) >= MAX_ENTRIES // 2:
                     return None
                 found += (it for it in listed if self.mentions.names_file(it.path))
@@ -125,7 +129,7 @@ class JobFiles:
 
     def _newest_log(self, pattern: str) -> WrittenFile | None:
         log = max(self._matching(pattern), default=None) if pattern.count("*") < 3 else None
-        return log if log is not None and self._may(log.path) else None
+        return log if log is not None and self._can_access(log.path) else None
 
     def logged_ms(self, pattern: str) -> int:
         """Return when a log was last written, or 0 if its last lines report no finished work."""
@@ -159,7 +163,7 @@ class JobFiles:
         """Return the job's lock, if a process holds it or if it has been left behind."""
         for path in self.mentions.locks:
             found = files.status_or_none(path, follow=False)
-            if found is None or not self._may(path, os.F_OK):
+            if found is None or not self._can_access(path, os.F_OK):
                 continue
             since_ms = found.st_mtime_ns // 1_000_000
             if pid := self._owner(path, found.st_ino, since_ms):

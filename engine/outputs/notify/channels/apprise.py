@@ -68,7 +68,7 @@ class AppriseChannel:
         self._secrets = secrets
         self._zone = zone
 
-    async def send(self, letter: Notification) -> dict[str, str]:
+    async def send(self, notification: Notification) -> dict[str, str]:
         """Send a notification to all configured Apprise services.
 
         Raises:
@@ -76,14 +76,14 @@ class AppriseChannel:
             Malformed: The package or the secret is missing.
         """
         package = import_apprise()
-        teller = package.Apprise()
+        notifier = package.Apprise()
         urls = self._secrets.need("apprise-urls").splitlines()
-        if not all(teller.add(url.strip()) for url in urls if url.strip()):
+        if not all(notifier.add(url.strip()) for url in urls if url.strip()):
             raise Malformed("apprise-urls: one of the lines is not a valid Apprise URL")
-        message = letter.message
+        message = notification.message
         kinds = package.NotifyType
         open_kind = kinds.WARNING if message.warnings else kinds.FAILURE
-        kind = kinds.SUCCESS if letter.act is DeliveryAction.CLOSE else open_kind
+        kind = kinds.SUCCESS if notification.act is DeliveryAction.CLOSE else open_kind
         has_texts = bool(message.finding or message.what_changed or message.is_storm)
         text = "\n".join(
             _inert(
@@ -94,7 +94,7 @@ class AppriseChannel:
         )
         headline = _inert(message.headline(), is_untrusted=has_texts)
         taken = await asyncio.to_thread(
-            teller.notify,
+            notifier.notify,
             body=text or headline,
             title=headline,
             notify_type=kind,

@@ -8,7 +8,7 @@ ACKNOWLEDGE, NOTE = "acknowledge", "note"
 STAGE_EMOJIS = {
     NotificationStage.OVER: "✅",
     NotificationStage.WARNING: "⚠️",
-    NotificationStage.MENDING: "🔧",
+    NotificationStage.FIXING: "🔧",
     NotificationStage.ASKS: "✋",
     NotificationStage.PEOPLE: "🚨",
 }

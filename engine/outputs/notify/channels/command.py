@@ -17,12 +17,12 @@ from engine.outputs.notify.secrets import without_secrets
 COMMAND_TIMEOUT_S = 30.0
 
 
-async def run_with_stdin(argv: Sequence[str], message: bytes, within_s: float) -> str:
+async def run_with_stdin(argv: Sequence[str], message: bytes, timeout_s: float) -> str:
     """Run ``argv`` with ``message`` on stdin. Return an error text, or "" on success.
 
     Raises:
         OSError: The program cannot be started.
-        TimeoutError: It ran longer than ``within_s`` and was killed together with its children.
+        TimeoutError: It ran longer than ``timeout_s`` and was killed together with its children.
     """
     process = await asyncio.create_subprocess_exec(
         *argv,
@@ -34,7 +34,7 @@ async def run_with_stdin(argv: Sequence[str], message: bytes, within_s: float) -
         start_new_session=True,
     )
     try:
-        async with asyncio.timeout(within_s):
+        async with asyncio.timeout(timeout_s):
             await process.communicate(message + b"\n")
     finally:
         if process.returncode is None:
@@ -45,16 +45,16 @@ async def run_with_stdin(argv: Sequence[str], message: bytes, within_s: float) -
     return f"{argv[0]} exited with status {process.returncode}" if process.returncode else ""
 
 
-async def deliver_to_command(argv: Sequence[str], within_s: float, body: bytes) -> None:
+async def deliver_to_command(argv: Sequence[str], timeout_s: float, body: bytes) -> None:
     """Deliver ``body`` by running ``argv`` with it on stdin.
 
     Raises:
         DeliveryError: The command failed. It may have acted on the notification before failing.
     """
     try:
-        why = await run_with_stdin(argv, body, within_s)
+        why = await run_with_stdin(argv, body, timeout_s)
     except TimeoutError:
-        why = f"{argv[0]} timed out after {within_s:g} s"
+        why = f"{argv[0]} timed out after {timeout_s:g} s"
     except OSError as error:
         raise DeliveryError(f"{argv[0]}: {error.strerror}") from None
     if why:
@@ -69,9 +69,9 @@ class CommandChannel:
         self._argv = argv
         self._clock = clock
 
-    async def send(self, letter: Notification) -> dict[str, str]:
+    async def send(self, notification: Notification) -> dict[str, str]:
         """Run the command with the notification as JSON on stdin. Raise ``DeliveryError`` if it fails."""
         await deliver_to_command(
-            self._argv, COMMAND_TIMEOUT_S, body_of(letter, self._clock.unix_ms())
+            self._argv, COMMAND_TIMEOUT_S, body_of(notification, self._clock.unix_ms())
         )
         return {}

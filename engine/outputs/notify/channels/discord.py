@@ -95,54 +95,54 @@ class DiscordChannel:
 
     def __init__(
         self,
-        tell: NotifyConfig,
+        notify: NotifyConfig,
         secrets: Secrets,
         session: aiohttp.ClientSession,
         zone: tzinfo | None = None,
     ) -> None:
         """Prepare to post to the Discord channel named in the notification settings."""
-        self._api = tell.addresses.discord.rstrip("/")
-        self.channel = str(tell.discord)
-        self._mention = str(tell.discord_mention)
+        self._api = notify.addresses.discord.rstrip("/")
+        self.channel = str(notify.discord)
+        self._mention = str(notify.discord_mention)
         self.warning = ""
         """Why the last page did not notify the configured mention; empty if it did."""
         self._secrets = secrets
         self._session = session
         self._zone = zone
 
-    async def send(self, letter: Notification) -> dict[str, str]:
+    async def send(self, notification: Notification) -> dict[str, str]:
         """Post or edit the Discord message for a notification, and return the message's ids.
 
         Raises:
             DeliveryError: The delivery failed or its outcome is unknown.
             Malformed: The token is missing.
         """
-        message, place = letter.message, letter.receipt.get("ts", "")
-        if letter.act is DeliveryAction.REPLY:
+        message, message_id = notification.message, notification.receipt.get("ts", "")
+        if notification.act is DeliveryAction.REPLY:
             below: dict[str, object] = {
                 "content": _headline_text(message, bold=False),
                 "allowed_mentions": {"parse": []},
-                "message_reference": {"message_id": place, "fail_if_not_exists": False},
+                "message_reference": {"message_id": message_id, "fail_if_not_exists": False},
             }
             if message.is_open_page:
-                return await self._page(letter.id, below)
-            return await self._post(letter.id, below, silent=True)
+                return await self._page(notification.id, below)
+            return await self._post(notification.id, below, silent=True)
         body = render_discord_message(message, self._zone)
-        if letter.repeats and not place:
-            place = await self._find(message.name)
-        if place:
-            channel = letter.receipt.get("channel", self.channel)
+        if notification.repeats and not message_id:
+            message_id = await self._find(message.name)
+        if message_id:
+            channel = notification.receipt.get("channel", self.channel)
             try:
-                return await self._change(channel, place, body)
+                return await self._change(channel, message_id, body)
             except DiscordApiError as error:
                 # The bot may have lost access to a previously configured channel.
                 is_gone = error.code == UNKNOWN_MESSAGE or channel != self.channel
                 if error.may_have_arrived or not is_gone:
                     raise
         # Use a different nonce when reposting a message that someone deleted.
-        posted = await self._post(f"{message.name} {place}", body, silent=True)
+        posted = await self._post(f"{message.name} {message_id}", body, silent=True)
         # If a receipt was lost, Discord may return the earlier message with its old content.
-        if letter.repeats:
+        if notification.repeats:
             return await self._change(self.channel, posted["ts"], body)
         return posted
 
@@ -189,9 +189,11 @@ class DiscordChannel:
         given = {**body, "flags": flags, "nonce": nonce, "enforce_nonce": True}
         return await self.call("POST", f"channels/{self.channel}/messages", given)
 
-    async def _change(self, channel: str, place: str, body: dict[str, object]) -> dict[str, str]:
-        await self.call("PATCH", f"channels/{channel}/messages/{place}", body)
-        return {"channel": channel, "ts": place}
+    async def _change(
+        self, channel: str, message_id: str, body: dict[str, object]
+    ) -> dict[str, str]:
+        await self.call("PATCH", f"channels/{channel}/messages/{message_id}", body)
+        return {"channel": channel, "ts": message_id}
 
     async def _find(self, name: str) -> str:
         """Return the Discord id of the message already posted for the notification ``name``, or "".
@@ -224,10 +226,10 @@ class DiscordChannel:
         url = f"{self._api}/{path}"
         answer = await send_http_request(self._session, method, url, headers=headers, body=data)
         try:
-            said = bounded_json.read(answer.body, object, MAX_VALUES)
+            payload = bounded_json.read(answer.body, object, MAX_VALUES)
         except Malformed:
-            said = {}  # A successful request may have an empty body.
-        found: dict[str, Any] = said if isinstance(said, dict) else {"list": said}
+            payload = {}  # A successful request may have an empty body.
+        found: dict[str, Any] = payload if isinstance(payload, dict) else {"list": payload}
         if 200 <= answer.status < 300:
             return found
         if answer.status == 429:

@@ -62,31 +62,31 @@ class DiscordClicks(ChatResponseListener):
         async with self._session.ws_connect(
             url, max_msg_size=MAX_MESSAGE_BYTES, proxy=proxy_of(url)
         ) as socket:
-            await self._attend(socket)
+            await self._listen(socket)
 
-    async def _attend(self, socket: aiohttp.ClientWebSocketResponse) -> None:
+    async def _listen(self, socket: aiohttp.ClientWebSocketResponse) -> None:
         now = asyncio.get_running_loop().time
-        every_s, beat_at, newest, heard = 45.0, now() + 45.0, None, True
+        every_s, beat_at, newest, is_heartbeat_acked = 45.0, now() + 45.0, None, True
         while True:
             try:
                 envelope = await socket.receive(max(0.01, beat_at - now()))
             except TimeoutError:
-                if not heard:
+                if not is_heartbeat_acked:
                     raise DeliveryError("the connection timed out") from None
                 await socket.send_json({"op": OP_HEARTBEAT, "d": newest})
-                beat_at, heard = now() + every_s, False
+                beat_at, is_heartbeat_acked = now() + every_s, False
                 continue
             if envelope.type is not aiohttp.WSMsgType.TEXT:
                 raise _close_error(socket.close_code)
-            said = bounded_json.read(envelope.data, dict[str, Any], MAX_VALUES)
-            newest = said.get("s") or newest
-            match said.get("op"), said.get("t"):
+            payload = bounded_json.read(envelope.data, dict[str, Any], MAX_VALUES)
+            newest = payload.get("s") or newest
+            match payload.get("op"), payload.get("t"):
                 case 10, _:  # Hello
-                    every_s = said["d"]["heartbeat_interval"] / 1_000
+                    every_s = payload["d"]["heartbeat_interval"] / 1_000
                     beat_at = now() + every_s * random.random()
                     await socket.send_json({"op": OP_IDENTIFY, "d": self._who()})
                 case 11, _:  # Heartbeat acknowledged
-                    heard = True
+                    is_heartbeat_acked = True
                 case 1, _:  # Heartbeat requested
                     beat_at = now()
                 case 7, _:  # Reconnect
@@ -96,7 +96,7 @@ class DiscordClicks(ChatResponseListener):
                 case 0, "READY":
                     self.why = ""
                 case 0, "INTERACTION_CREATE":
-                    await self._heard(said["d"])
+                    await self._handle_interaction(payload["d"])
                 case _:
                     pass
 
@@ -105,7 +105,7 @@ class DiscordClicks(ChatResponseListener):
         names = {"os": "linux", "browser": "incident-commander", "device": "incident-commander"}
         return {"token": self._secrets.need("discord-bot-token"), "intents": 0, "properties": names}
 
-    async def _heard(self, it: dict[str, Any]) -> None:
+    async def _handle_interaction(self, it: dict[str, Any]) -> None:
         try:
             action, _, message = str(it["data"]["custom_id"]).partition(":")
             # Anyone who can see the channel may respond; the channel's permissions control access.

@@ -23,14 +23,14 @@ ABOUT = "about"
 
 def handover_channels(handover: EscalationConfig, clock: Clock) -> dict[str, Channel]:
     """Return the notification channels that the escalation settings (``[handover]``) configure, by name."""
-    within_s, ways = handover.within_ms / 1_000, dict[str, Channel]()
+    timeout_s, channels = handover.within_ms / 1_000, dict[str, Channel]()
     if handover.command:
-        ways[COMMAND] = _HandoverChannel(
-            partial(deliver_to_command, handover.command, within_s), clock
+        channels[COMMAND] = _HandoverChannel(
+            partial(deliver_to_command, handover.command, timeout_s), clock
         )
     if handover.webhook:
-        ways[WEBHOOK] = _HandoverChannel(partial(_post, handover.webhook, within_s), clock)
-    return ways
+        channels[WEBHOOK] = _HandoverChannel(partial(_post, handover.webhook, timeout_s), clock)
+    return channels
 
 
 class _HandoverChannel:
@@ -38,8 +38,8 @@ class _HandoverChannel:
         self._deliver = deliver
         self._clock = clock
 
-    async def send(self, letter: Notification) -> dict[str, str]:
-        message, alarm = letter.message, letter.message.alarm
+    async def send(self, notification: Notification) -> dict[str, str]:
+        message, alarm = notification.message, notification.message.alarm
         assert alarm is not None, "this channel receives only alarms"
         whose = {"fleet": message.fleet, "cluster": message.cluster[:12]}
         fields = msgspec.structs.asdict(alarm)
@@ -53,12 +53,12 @@ class _HandoverChannel:
         return {ABOUT: alarm.incident or alarm.id}
 
 
-async def _post(url: str, within_s: float, body: bytes) -> None:
+async def _post(url: str, timeout_s: float, body: bytes) -> None:
     headers = {"Content-Type": "application/json"}
     # Use a new session each time, so that no cookies or connections are reused.
     async with http_session() as session:
         post = partial(send_http_request, session, "POST", url, headers=headers, body=body)
-        answer = await post(within_s=within_s, status_only=True, as_written=True)
+        answer = await post(timeout_s=timeout_s, status_only=True, as_written=True)
     if not 200 <= answer.status < 300:
         raise DeliveryError(f"HTTP status {answer.status}")
 

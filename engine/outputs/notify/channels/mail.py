@@ -34,14 +34,14 @@ _FULL_NAME = re.compile(
 
 
 def build_email(
-    letter: Notification, sender: str, to: Sequence[str], zone: tzinfo | None
+    notification: Notification, sender: str, to: Sequence[str], zone: tzinfo | None
 ) -> EmailMessage:
     """Build the email for a notification: the lines that a phone shows, and then the others.
 
     Raises:
         Malformed: An email address is invalid.
     """
-    message, mail = letter.message, EmailMessage()
+    message, mail = notification.message, EmailMessage()
     try:
         mail["From"] = Address("Incident Commander", addr_spec=sender)
         mail["To"] = [Address(addr_spec=it) for it in to]
@@ -51,11 +51,11 @@ def build_email(
         ) from None
     domain = sender.rpartition("@")[2]
     # Some mail clients build threads from the headers, others from the subject.
-    continues = not _starts_thread(letter)
-    first = letter.receipt.get("subject") if continues else None
+    continues = not _starts_thread(notification)
+    first = notification.receipt.get("subject") if continues else None
     mail["Subject"] = f"Re: {first}" if first else message.subject()
-    mail["Message-ID"] = f"<{letter.id}@{domain}>"
-    thread = letter.receipt.get("thread")
+    mail["Message-ID"] = f"<{notification.id}@{domain}>"
+    thread = notification.receipt.get("thread")
     if continues and thread:
         # Every reply refers to the first email, because some clients would otherwise nest them.
         mail["In-Reply-To"] = mail["References"] = f"<{thread}@{domain}>"
@@ -63,7 +63,7 @@ def build_email(
     mail["Auto-Submitted"] = "auto-generated"
     page = phone_lines(message, zone)
     lines = [as_text(it) for it in page]
-    if letter.repeats:
+    if notification.repeats:
         lines.append(
             "(This may be a duplicate: the mail server did not confirm the first attempt.)"
         )
@@ -73,11 +73,13 @@ def build_email(
     return mail
 
 
-def _starts_thread(letter: Notification) -> bool:
+def _starts_thread(notification: Notification) -> bool:
     """Check whether the email starts a new thread, as a new incident or cause needs its own subject."""
-    message = letter.message
-    is_revised = letter.receipt.get("revision", str(message.revision)) != str(message.revision)
-    return letter.act is DeliveryAction.OPEN or (
+    message = notification.message
+    is_revised = notification.receipt.get("revision", str(message.revision)) != str(
+        message.revision
+    )
+    return notification.act is DeliveryAction.OPEN or (
         is_revised and not message.is_storm and not message.is_over
     )
 
@@ -112,20 +114,20 @@ class EmailChannel:
         self._secrets = secrets
         self._zone = zone
 
-    async def send(self, letter: Notification) -> dict[str, str]:
+    async def send(self, notification: Notification) -> dict[str, str]:
         """Send a notification as an email, and return the ids of its email thread.
 
         Raises:
             DeliveryError: The server accepted it for no recipient, or the outcome is unknown.
             Malformed: A secret or an address is invalid.
         """
-        mail = build_email(letter, self._smtp.sender or self._to[0], self._to, self._zone)
+        mail = build_email(notification, self._smtp.sender or self._to[0], self._to, self._zone)
         refused = await asyncio.to_thread(self._send_now, mail)
-        begins = _starts_thread(letter) or "thread" not in letter.receipt
-        thread = {"thread": letter.id, "subject": letter.message.subject()}
+        begins = _starts_thread(notification) or "thread" not in notification.receipt
+        thread = {"thread": notification.id, "subject": notification.message.subject()}
         if not begins:
-            thread = {name: letter.receipt[name] for name in ("thread", "subject")}
-        thread["revision"] = str(letter.message.revision)
+            thread = {name: notification.receipt[name] for name in ("thread", "subject")}
+        thread["revision"] = str(notification.message.revision)
         return {**thread, **({"refused": refused} if refused else {})}
 
     def _send_now(self, mail: EmailMessage) -> str:

@@ -93,7 +93,7 @@ class NtfyChannel:
         self._session = session
         self._zone = zone
 
-    async def send(self, letter: Notification) -> dict[str, str]:
+    async def send(self, notification: Notification) -> dict[str, str]:
         """Publish a notification to every topic, even if an earlier topic fails.
 
         Raises:
@@ -111,7 +111,9 @@ class NtfyChannel:
             headers["Authorization"] = f"Bearer {token}"
         topics, errors = self._topics or (own_topic,), list[DeliveryError]()
         for topic in topics:
-            body = render_ntfy_message(letter.message, topic, self._zone, again=letter.repeats)
+            body = render_ntfy_message(
+                notification.message, topic, self._zone, again=notification.repeats
+            )
             try:
                 _require_published(
                     await send_http_request(

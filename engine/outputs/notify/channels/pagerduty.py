@@ -23,25 +23,25 @@ SEVERITIES = {1: "critical", 2: "error", 3: "warning", 4: "info"}
 ACTIONS = {DeliveryAction.ACKNOWLEDGE: "acknowledge", DeliveryAction.CLOSE: "resolve"}
 
 
-def dedup_key_of(letter: Notification) -> str:
+def dedup_key_of(notification: Notification) -> str:
     """Return the PagerDuty dedup key to use for a notification."""
-    key = letter.receipt.get("key", letter.message.name)
-    if letter.act is not DeliveryAction.AGAIN:
+    key = notification.receipt.get("key", notification.message.name)
+    if notification.act is not DeliveryAction.AGAIN:
         return key
     # An acknowledged alert does not page again, so derive a new key. It is the same on every retry.
     name, _, times = key.partition("/")
     return f"{name}/{int(times or 1) + 1}"
 
 
-def event_of(letter: Notification, zone: tzinfo | None) -> dict[str, object]:
+def event_of(notification: Notification, zone: tzinfo | None) -> dict[str, object]:
     """Build the PagerDuty event for a notification, without the routing key."""
-    message = letter.message
+    message = notification.message
     event: dict[str, object] = {
-        "event_action": ACTIONS.get(letter.act, "trigger"),
+        "event_action": ACTIONS.get(notification.act, "trigger"),
         # An event with the same key joins the open alert, so a retry pages nobody twice.
-        "dedup_key": dedup_key_of(letter),
+        "dedup_key": dedup_key_of(notification),
     }
-    if letter.act in ACTIONS:
+    if notification.act in ACTIONS:
         return event
     facts = {fact.label: fact.words for fact in lines_of(message, zone)}
     severity = "warning" if message.warnings else SEVERITIES.get(message.severity, "critical")
@@ -63,30 +63,30 @@ class PagerDutyChannel:
 
     def __init__(
         self,
-        tell: NotifyConfig,
+        notify: NotifyConfig,
         secrets: Secrets,
         session: aiohttp.ClientSession,
         zone: tzinfo | None = None,
     ) -> None:
         """Prepare to send to the PagerDuty region or URL named in the notification settings."""
-        self._url = tell.addresses.pagerduty or EVENTS[tell.region]
+        self._url = notify.addresses.pagerduty or EVENTS[notify.region]
         self._secrets = secrets
         self._session = session
         self._zone = zone
 
-    async def send(self, letter: Notification) -> dict[str, str]:
+    async def send(self, notification: Notification) -> dict[str, str]:
         """Send a notification as a PagerDuty event, and return the event's dedup key.
 
         Raises:
             DeliveryError: The delivery failed or its outcome is unknown.
             Malformed: The routing key is missing.
         """
-        await self._send(event_of(letter, self._zone))
-        if letter.act is DeliveryAction.AGAIN:
+        await self._send(event_of(notification, self._zone))
+        if notification.act is DeliveryAction.AGAIN:
             # Resolve the replaced alert, so that the incident has only one open alert.
-            before = letter.receipt.get("key", letter.message.name)
+            before = notification.receipt.get("key", notification.message.name)
             await self._send({"event_action": "resolve", "dedup_key": before})
-        return {"key": dedup_key_of(letter)}
+        return {"key": dedup_key_of(notification)}
 
     async def _send(self, event: dict[str, object]) -> None:
         event = {"routing_key": self._secrets.need("pagerduty-routing-key"), **event}

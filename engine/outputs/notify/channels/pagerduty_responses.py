@@ -71,10 +71,10 @@ class PagerDutyResponsePoller:
 
     def __init__(
         self,
-        tell: NotifyConfig,
+        notify: NotifyConfig,
         secrets: Secrets,
         session: aiohttp.ClientSession,
-        standing: Callable[[], Mapping[str, str]],
+        open_alert_keys: Callable[[], Mapping[str, str]],
         take: Callable[[NotificationResponse], None],
     ) -> None:
         """Set up polling of the open PagerDuty alerts for acknowledgements and notes.
@@ -82,10 +82,10 @@ class PagerDutyResponsePoller:
         One given function returns the dedup key of each open alert, by notification name. The other
         receives each acknowledgement or note.
         """
-        self._api = (tell.addresses.pagerduty_api or APIS[tell.region]).rstrip("/")
+        self._api = (notify.addresses.pagerduty_api or APIS[notify.region]).rstrip("/")
         self._secrets = secrets
         self._session = session
-        self._standing = standing
+        self._open_alert_keys = open_alert_keys
         self._take = take
         self.why = ""
         """The reason why responses cannot be received, or empty if they can."""
@@ -94,7 +94,7 @@ class PagerDutyResponsePoller:
         """Poll until cancelled."""
         while True:
             try:
-                for message, key in sorted(self._standing().items()):
+                for message, key in sorted(self._open_alert_keys().items()):
                     await self.ask_about(message, key)
                 self.why = ""
             except (DeliveryError, Malformed) as error:
@@ -126,10 +126,10 @@ class PagerDutyResponsePoller:
             notes = await self._get(f"/incidents/{incident.id}/notes", {})
             for note in bounded_json.read(notes, _Notes, MAX_VALUES).notes:
                 if note.content:
-                    said_by = note.user.summary if note.user is not None else ""
+                    author = note.user.summary if note.user is not None else ""
                     name = f"pd note {note.id}"
                     self._take(
-                        NotificationResponse(name, message, said_by, "pagerduty", note.content)
+                        NotificationResponse(name, message, author, "pagerduty", note.content)
                     )
 
     async def _get(self, path: str, query: dict[str, str]) -> bytes:

@@ -10,7 +10,7 @@ from engine.core.codec import Malformed
 from engine.outputs.notify.channel import DeliveryError
 from engine.outputs.notify.http import parse_retry_after
 
-MAX_PAUSE_S = 90.0
+MAX_BACKOFF_S = 90.0
 """Maximum delay before reconnecting. The chat services allow at most 1,000 connections a day."""
 MIN_CONNECTION_S = 60.0
 """A connection that ends sooner than this counts as a failure, unless the service asked to reconnect."""
@@ -63,8 +63,8 @@ class ChatResponseListener:
             if self.why:
                 failures = 1 if now() - began >= MIN_CONNECTION_S else failures + 1
                 log.warning("answers_not_heard", way=self.name, why=self.why)
-                pause_s = min(MAX_PAUSE_S, 2.0 ** min(failures, 10))
+                backoff_s = min(MAX_BACKOFF_S, 2.0 ** min(failures, 10))
                 # Add jitter, because other clients may have been rejected at the same time.
-                await asyncio.sleep(max(again_s, pause_s * (1 + random.random()) / 2))
+                await asyncio.sleep(max(again_s, backoff_s * (1 + random.random()) / 2))
             else:
                 await asyncio.sleep(max(0.0, began + MIN_RECONNECT_GAP_S - now()))

@@ -108,8 +108,8 @@ def _button(action: str, words: str, value: str) -> dict[str, object]:
     return {"type": "button", "action_id": action, "text": text, "value": value}
 
 
-def _cut(text: str, most: int) -> str:
-    return text if len(text) <= most else f"{text[: most - 1]}…"
+def _cut(text: str, limit: int) -> str:
+    return text if len(text) <= limit else f"{text[: limit - 1]}…"
 
 
 class SlackChannel:
@@ -117,7 +117,7 @@ class SlackChannel:
 
     def __init__(
         self,
-        tell: NotifyConfig,
+        notify: NotifyConfig,
         secrets: Secrets,
         session: aiohttp.ClientSession,
         zone: tzinfo | None = None,
@@ -127,81 +127,81 @@ class SlackChannel:
 
         ``channel_id`` is that channel's id, if known.
         """
-        self._api = tell.addresses.slack
-        self._channel = tell.slack
+        self._api = notify.addresses.slack
+        self._channel = notify.slack
         self._id = channel_id
         self._secrets = secrets
         self._session = session
         self._zone = zone
 
-    async def send(self, letter: Notification) -> dict[str, str]:
+    async def send(self, notification: Notification) -> dict[str, str]:
         """Post or edit the Slack message for a notification, and return the message's ids.
 
         Raises:
             DeliveryError: The delivery failed or its outcome is unknown.
             Malformed: The token is missing.
         """
-        if letter.act is DeliveryAction.REPLY:
-            return await self._reply(letter)
+        if notification.act is DeliveryAction.REPLY:
+            return await self._reply(notification)
         body = render_slack_message(
-            letter.message, self._zone, buttons=self._secrets.is_configured("slack-app-token")
+            notification.message, self._zone, buttons=self._secrets.is_configured("slack-app-token")
         )
-        place = letter.receipt
-        if letter.repeats and not place:
-            place = await self._find(letter.message.name, "")
-        if place:
-            where = {name: place[name] for name in ("channel", "ts")}
+        receipt = notification.receipt
+        if notification.repeats and not receipt:
+            receipt = await self._find(notification.message.name, "")
+        if receipt:
+            where = {name: receipt[name] for name in ("channel", "ts")}
             try:
                 await self.call(
-                    "chat.update", {**where, **body, **_message_metadata(letter.message.name)}
+                    "chat.update", {**where, **body, **_message_metadata(notification.message.name)}
                 )
             except _SlackApiError as error:
                 if error.code in CLOSED:
-                    return await self._below(letter, place)
-                if error.code != "message_not_found" and not self._has_left(place, error):
+                    return await self._below(notification, receipt)
+                if error.code != "message_not_found" and not self._has_left(receipt, error):
                     raise
             else:
-                return place
-        return await self._post(letter.message.name, body)
+                return receipt
+        return await self._post(notification.message.name, body)
 
-    async def _reply(self, letter: Notification) -> dict[str, str]:
+    async def _reply(self, notification: Notification) -> dict[str, str]:
         """Post an update as a reply in the incident's Slack thread.
 
         Unless the incident is over, the reply is also shown in the channel.
         """
-        if letter.repeats:
-            found = await self._find(letter.id, letter.receipt["ts"])
+        if notification.repeats:
+            found = await self._find(notification.id, notification.receipt["ts"])
             if found:
                 return found
-        return await self._below(letter, letter.receipt)
+        return await self._below(notification, notification.receipt)
 
-    async def _below(self, letter: Notification, place: dict[str, str]) -> dict[str, str]:
-        message = letter.message
+    async def _below(self, notification: Notification, receipt: dict[str, str]) -> dict[str, str]:
+        message = notification.message
         text: dict[str, object] = {
             "text": escape(f"{STAGE_EMOJIS[message.stage]} {message.headline()}")
         }
         # The thread may be in a previously configured channel.
         thread = {
-            "channel": place["channel"],
-            "thread_ts": place["ts"],
+            "channel": receipt["channel"],
+            "thread_ts": receipt["ts"],
             "reply_broadcast": not message.is_over
-            if letter.act is DeliveryAction.REPLY
+            if notification.act is DeliveryAction.REPLY
             else message.is_open_page,
         }
         try:
-            said = await self._post(letter.id, {**text, **thread})
+            reply_receipt = await self._post(notification.id, {**text, **thread})
         except _SlackApiError as error:
-            if not self._has_left(place, error):
+            if not self._has_left(receipt, error):
                 raise
-            said = await self._post(letter.id, text)
-        return said if letter.act is DeliveryAction.REPLY else place
+            reply_receipt = await self._post(notification.id, text)
+        return reply_receipt if notification.act is DeliveryAction.REPLY else receipt
 
-    def _has_left(self, place: dict[str, str], error: _SlackApiError) -> bool:
+    def _has_left(self, receipt: dict[str, str], error: _SlackApiError) -> bool:
         """Check whether a Slack error concerns a channel that the settings no longer name.
 
         The app may have lost access to that channel.
         """
-        is_former = place.get("named", self._channel) != self._channel
+        is_former = receipt.get("named", self._channel) != self._channel
         return is_former and not error.may_have_arrived
 
     async def _post(self, name: str, body: dict[str, object]) -> dict[str, str]:
@@ -221,11 +221,11 @@ class SlackChannel:
         method = "conversations.replies" if thread else "conversations.history"
         try:
             channel = await self.channel_id()
-            asked = {"channel": channel, "limit": str(PAGE_SIZE), "include_all_metadata": "true"}
+            params = {"channel": channel, "limit": str(PAGE_SIZE), "include_all_metadata": "true"}
             cursor = ""
             for _ in range(MAX_PAGES):
                 more = {"ts": thread, "cursor": cursor}
-                answer = await self.call(method, {**asked, **more}, ask_only=True)
+                answer = await self.call(method, {**params, **more}, ask_only=True)
                 page = msgspec.convert(answer, _Page)
                 if found := next((it.ts for it in page.messages if it.name == name), ""):
                     return {"channel": channel, "ts": found, "named": self._channel}
@@ -249,13 +249,13 @@ class SlackChannel:
         for kind in ("public_channel", "private_channel"):
             cursor = ""
             while True:
-                asked = {
+                params = {
                     "types": kind,
                     "limit": "1000",
                     "exclude_archived": "true",
                     "cursor": cursor,
                 }
-                answer = await self.call("conversations.list", asked, ask_only=True)
+                answer = await self.call("conversations.list", params, ask_only=True)
                 listed = msgspec.convert(answer, _Channels)
                 for channel in listed.channels:
                     if channel.name == self._channel.lstrip("#"):
@@ -274,9 +274,9 @@ class SlackChannel:
         Raises:
             DeliveryError: The message could not be found.
         """
-        place = await self.channel_id()
-        asked = {"channel": place, "limit": "10", "include_all_metadata": "true"}
-        answer = await self.call("conversations.history", asked, ask_only=True)
+        channel_id = await self.channel_id()
+        params = {"channel": channel_id, "limit": "10", "include_all_metadata": "true"}
+        answer = await self.call("conversations.history", params, ask_only=True)
         if name not in {
             it.name for it in msgspec.convert(answer.get("messages", []), list[_Posted])
         }:

@@ -61,12 +61,12 @@ class SlackClicks(ChatResponseListener):
         opened = await self._slack.call("apps.connections.open", {}, by="slack-app-token")
         now = asyncio.get_running_loop().time
         began = now()
-        ended = await self._attend(str(opened.get("url", "")))
+        ended = await self._listen(str(opened.get("url", "")))
         if ended not in RECONNECT_REASONS and (ended or now() - began < MIN_CONNECTION_S):
             why = f"Slack closed the connection ({ended or 'no reason given'})"
             raise DeliveryError(why, DISCONNECT_REMEDIES.get(ended, ""))
 
-    async def _attend(self, url: str) -> str:
+    async def _listen(self, url: str) -> str:
         """Handle events until the socket closes.
 
         Return Slack's disconnect reason, or "" if none.
@@ -83,21 +83,21 @@ class SlackClicks(ChatResponseListener):
                 envelope = await socket.receive(SILENT_S)
                 if envelope.type is not aiohttp.WSMsgType.TEXT:
                     return ""
-                said = bounded_json.read(envelope.data, dict[str, Any], MAX_VALUES)
-                if said.get("type") == "disconnect":
-                    return to_plain_line(str(said.get("reason", "")), 40)
+                frame = bounded_json.read(envelope.data, dict[str, Any], MAX_VALUES)
+                if frame.get("type") == "disconnect":
+                    return to_plain_line(str(frame.get("reason", "")), 40)
                 self.why = ""
-                if id_ := said.get("envelope_id"):
+                if id_ := frame.get("envelope_id"):
                     # Acknowledge within three seconds, or Slack resends the event and shows the
                     # user an error.
                     await socket.send_json({"envelope_id": id_})
-                    payload = said.get("payload") or {}
-                    if said.get("type") == "events_api":
+                    payload = frame.get("payload") or {}
+                    if frame.get("type") == "events_api":
                         self._ask(payload)
                     else:
-                        await self._heard(str(id_), payload)
+                        await self._handle_interaction(str(id_), payload)
 
-    async def _heard(self, id_: str, payload: dict[str, Any]) -> None:
+    async def _handle_interaction(self, id_: str, payload: dict[str, Any]) -> None:
         try:
             user = payload["user"]
             person = str(user.get("username") or user.get("name") or user["id"])

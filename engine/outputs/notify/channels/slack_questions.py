@@ -50,7 +50,7 @@ class SlackQuestion(msgspec.Struct, frozen=True):
     text: str
     thread: str
     """The thread to answer in: the one containing the question, or else the question's own message."""
-    is_stranger: bool = False
+    is_external_user: bool = msgspec.field(name="is_stranger", default=False)
     """Whether the user belongs to another organization in a shared channel."""
 
 
@@ -115,23 +115,23 @@ class SlackQuestionHandler:
         self._has_model = has_model
         self._clock = clock
         self._waiting: asyncio.Queue[SlackQuestion] = asyncio.Queue(MAX_QUEUED_QUESTIONS)
-        self._heard: deque[str] = deque(maxlen=256)
+        self._seen_ids: deque[str] = deque(maxlen=256)
         self._counted: dict[str, deque[int]] = {}
         self._members: frozenset[str] = frozenset()
-        self._looked_ms = 0
+        self._checked_ms = 0
         self.why = ""
         """The reason why questions cannot be answered, or empty if they can."""
 
     def take(self, payload: dict[str, Any]) -> None:
         """Queue the question in a Slack event, ignoring duplicates and those over the limits."""
-        asked = parse_slack_question(payload)
-        if asked is None or asked.id in self._heard:
+        question = parse_slack_question(payload)
+        if question is None or question.id in self._seen_ids:
             return
-        self._heard.append(asked.id)
-        if self._waiting.full() or self._is_too_much(asked.person):
-            log.warning("question_left_out", person=asked.person)
+        self._seen_ids.append(question.id)
+        if self._waiting.full() or self._is_too_much(question.person):
+            log.warning("question_left_out", person=question.person)
             return
-        self._waiting.put_nowait(asked)
+        self._waiting.put_nowait(question)
 
     def _is_too_much(self, person: str) -> bool:
         now_ms = self._now_ms()
@@ -152,27 +152,31 @@ class SlackQuestionHandler:
     async def run(self) -> None:
         """Answer queued questions until cancelled."""
         while True:
-            asked = await self._waiting.get()
+            question = await self._waiting.get()
             try:
-                await self._attend(asked)
+                await self._handle_question(question)
                 self.why = ""
             except (DeliveryError, Malformed) as error:
                 self.why = to_plain_line(str(error))
                 log.warning("question_not_answered", why=self.why)
 
-    async def _attend(self, asked: SlackQuestion) -> None:
-        if asked.is_stranger or not await self._is_member(asked):
-            log.warning("stranger_asks", person=asked.person, channel=asked.channel)
+    async def _handle_question(self, question: SlackQuestion) -> None:
+        if question.is_external_user or not await self._is_member(question):
+            log.warning("stranger_asks", person=question.person, channel=question.channel)
             return
-        number = self._incident_at(asked.thread)
-        text = f"{asked.text} (incident {number})" if number else asked.text
-        place = {"channel": asked.channel, "thread_ts": asked.thread}
+        number = self._incident_at(question.thread)
+        text = f"{question.text} (incident {number})" if number else question.text
+        thread_ref = {"channel": question.channel, "thread_ts": question.thread}
         try:
             reply = await self._answer(text)
         except Malformed as error:
-            await self._slack.call("chat.postMessage", {**place, **render_answer_error(str(error))})
+            await self._slack.call(
+                "chat.postMessage", {**thread_ref, **render_answer_error(str(error))}
+            )
             return
-        posted = await self._slack.call("chat.postMessage", {**place, **render_slack_answer(reply)})
+        posted = await self._slack.call(
+            "chat.postMessage", {**thread_ref, **render_slack_answer(reply)}
+        )
         if not self._has_model():
             return
         try:
@@ -181,28 +185,28 @@ class SlackQuestionHandler:
             log.warning("no_better_words", why=to_plain_line(str(error)))
             return
         if written.written_by:
-            stands = {"channel": asked.channel, "ts": str(posted.get("ts", ""))}
-            await self._slack.call("chat.update", {**stands, **render_slack_answer(written)})
+            message_ref = {"channel": question.channel, "ts": str(posted.get("ts", ""))}
+            await self._slack.call("chat.update", {**message_ref, **render_slack_answer(written)})
 
     # --- access control ---------------------------------------------------------------------------
 
-    async def _is_member(self, asked: SlackQuestion) -> bool:
+    async def _is_member(self, question: SlackQuestion) -> bool:
         """Check whether the question was asked in the incident channel by one of its members."""
         channel = await self._slack.channel_id()
-        if asked.channel != channel:
+        if question.channel != channel:
             return False
-        since_ms = self._now_ms() - self._looked_ms
-        patience_ms = MEMBER_CACHE_TTL_MS if asked.person in self._members else MEMBER_RECHECK_MS
-        if not self._members or since_ms > patience_ms:
+        since_ms = self._now_ms() - self._checked_ms
+        max_age_ms = MEMBER_CACHE_TTL_MS if question.person in self._members else MEMBER_RECHECK_MS
+        if not self._members or since_ms > max_age_ms:
             self._members = await self._listed(channel)
-            self._looked_ms = self._now_ms()
-        return asked.person in self._members
+            self._checked_ms = self._now_ms()
+        return question.person in self._members
 
     async def _listed(self, channel: str) -> frozenset[str]:
         found, cursor = set[str](), ""
         for _ in range(MAX_PAGES):
-            asked = {"channel": channel, "limit": "900", "cursor": cursor}
-            answer = await self._slack.call("conversations.members", asked, ask_only=True)
+            params = {"channel": channel, "limit": "900", "cursor": cursor}
+            answer = await self._slack.call("conversations.members", params, ask_only=True)
             page = msgspec.convert(answer, _Members)
             found.update(page.members)
             cursor = page.response_metadata.next_cursor

@@ -26,15 +26,15 @@ def render_slack_answer(reply: AskOutput) -> dict[str, object]:
     lead = [_text(f"▲ {_safe(mark)}\n") for mark in reply.marks]
     if reply.understood:
         lead.insert(0, _text(f"{_safe(reply.understood)}\n", italic=True))
-    for said in reply.lead:
-        lead += _render_statement(said, room)
+    for statement in reply.lead:
+        lead += _render_statement(statement, room)
         lead.append(_text(" "))
     elements, left_out = [_section(lead)], 0
     for part in reply.parts:
         fitting = [
             it
-            for said in _without_repeated_evidence(part.statements)
-            if (it := _render_statement(said, room))
+            for statement in _without_repeated_evidence(part.statements)
+            if (it := _render_statement(statement, room))
         ]
         left_out += len(part.statements) - len(fitting)
         if fitting and part.heading:
@@ -77,13 +77,13 @@ def _without_repeated_evidence(statements: Iterable[AskStatement]) -> Iterator[A
         before = it.evidence
 
 
-def _render_statement(said: AskStatement, room: list[int]) -> list[Element]:
+def _render_statement(statement: AskStatement, room: list[int]) -> list[Element]:
     """Render one statement of an answer, with its evidence ids, as Slack rich text.
 
     The statement's length is deducted from the characters left in the message (``room[0]``). Return
     nothing if the statement does not fit.
     """
-    text, names = _safe(said.text), ", ".join(map(_safe, said.evidence))
+    text, names = _safe(statement.text), ", ".join(map(_safe, statement.evidence))
     room[0] -= len(text) + len(names)
     if room[0] < 0:
         return []

@@ -91,13 +91,13 @@ class SnsChannel:
         self._profile = profile
         self._client: Any = None
 
-    async def send(self, letter: Notification) -> dict[str, str]:
+    async def send(self, notification: Notification) -> dict[str, str]:
         """Publish a notification.
 
         Raises:
             DeliveryError: The delivery failed or its outcome is unknown, or the topic has no subscriber.
         """
-        await asyncio.to_thread(self._publish, render_sns_message(letter, self._zone))
+        await asyncio.to_thread(self._publish, render_sns_message(notification, self._zone))
         return await asyncio.to_thread(self._receipt)
 
     def _receipt(self) -> dict[str, str]:

@@ -77,7 +77,7 @@ class TeamsChannel:
         self._session = session
         self._zone = zone
 
-    async def send(self, letter: Notification) -> dict[str, str]:
+    async def send(self, notification: Notification) -> dict[str, str]:
         """Post a notification to the Teams workflow's webhook.
 
         Success means only that Teams accepted it. A later step of the workflow may still fail.
@@ -91,7 +91,7 @@ class TeamsChannel:
             check_url("teams-webhook-url", url)
         except ValueError as error:
             raise Malformed(str(error)) from None
-        body = render_teams_card(letter.message, self._zone, again=letter.repeats)
+        body = render_teams_card(notification.message, self._zone, again=notification.repeats)
         headers = {"Content-Type": "application/json"}
         answer = await send_http_request(self._session, "POST", url, headers=headers, body=body)
         if 200 <= answer.status < 300:

@@ -94,8 +94,8 @@ def _text_and_entities(
         for words, style in line:
             kind = "code" if style != LINK and _AUTO_LINKED.search(words) else style
             if kind not in ("", LINK):
-                place = {"offset": _utf16_length(text), "length": _utf16_length(words)}
-                entities.append({"type": kind, **place})
+                span = {"offset": _utf16_length(text), "length": _utf16_length(words)}
+                entities.append({"type": kind, **span})
             text += words
     return text, entities
 
@@ -115,14 +115,14 @@ def _keyboard(message: NotificationMessage) -> dict[str, object]:
 class TelegramApiError(DeliveryError):
     """An error response from the Telegram Bot API, with Telegram's description."""
 
-    def __init__(self, status: int, said: str) -> None:
+    def __init__(self, status: int, description: str) -> None:
         """Build the error message, with a suggested fix for known errors."""
-        words = said.lower()
+        words = description.lower()
         remedy = next((it for sign, it in _REMEDIES if sign in words), "")
         unknown = status >= 500
         super().__init__(
-            f"Telegram returned an error: {to_plain_line(said, 120)}"
-            if said
+            f"Telegram returned an error: {to_plain_line(description, 120)}"
+            if description
             else f"HTTP status {status}",
             remedy,
             may_have_arrived=unknown,
@@ -136,59 +136,59 @@ class TelegramChannel:
 
     def __init__(
         self,
-        tell: NotifyConfig,
+        notify: NotifyConfig,
         secrets: Secrets,
         session: aiohttp.ClientSession,
         zone: tzinfo | None = None,
     ) -> None:
         """Prepare to post to the Telegram chat named in the notification settings."""
-        self._api = tell.addresses.telegram.rstrip("/")
-        self.chat = str(tell.telegram)
+        self._api = notify.addresses.telegram.rstrip("/")
+        self.chat = str(notify.telegram)
         self._secrets = secrets
         self._session = session
         self._zone = zone
 
-    async def send(self, letter: Notification) -> dict[str, str]:
+    async def send(self, notification: Notification) -> dict[str, str]:
         """Post or edit the Telegram message for a notification, and return the message's ids.
 
         Raises:
             DeliveryError: The delivery failed or its outcome is unknown.
             Malformed: The token is missing.
         """
-        message = letter.message
-        if letter.act is DeliveryAction.REPLY:
+        message = notification.message
+        if notification.act is DeliveryAction.REPLY:
             line = [(f"{STAGE_EMOJIS[message.stage]} ", ""), (message.headline(), "")]
             text, entities = _text_and_entities([line])
             below: dict[str, object] = {"text": text, "entities": entities}
             # If the configured chat has changed, the same id belongs to a different message there.
-            if letter.receipt["channel"] in (self.chat, _as_supergroup(self.chat)):
-                root = int(letter.receipt["ts"])
+            if notification.receipt["channel"] in (self.chat, _as_supergroup(self.chat)):
+                root = int(notification.receipt["ts"])
                 below["reply_parameters"] = {
                     "message_id": root,
                     "allow_sending_without_reply": True,
                 }
             return await self._post(below, silent=not message.is_open_page)
         # Telegram bots cannot search for a message whose receipt was lost.
-        again = letter.repeats and not letter.receipt
+        again = notification.repeats and not notification.receipt
         body = render_telegram_message(message, self._zone, again=again)
-        if letter.receipt:
-            place = {
-                "chat_id": letter.receipt["channel"],
-                "message_id": int(letter.receipt["ts"]),
+        if notification.receipt:
+            message_ref = {
+                "chat_id": notification.receipt["channel"],
+                "message_id": int(notification.receipt["ts"]),
             }
             try:
-                await self.call("editMessageText", {**place, **body, **_NO_PREVIEW})
+                await self.call("editMessageText", {**message_ref, **body, **_NO_PREVIEW})
             except TelegramApiError as error:
                 if "message is not modified" in error.words:
-                    return letter.receipt
+                    return notification.receipt
                 # The bot may have lost access to a previously configured chat.
                 is_gone = any(it in error.words for it in _GONE) or not self.is_configured(
-                    {"id": place["chat_id"]}
+                    {"id": message_ref["chat_id"]}
                 )
                 if error.may_have_arrived or not is_gone:
                     raise
             else:
-                return letter.receipt
+                return notification.receipt
         # Post silently; the reply to this message alerts people.
         return await self._post(body, silent=True)
 
@@ -220,7 +220,7 @@ class TelegramChannel:
         return {"channel": self.chat, "ts": str(posted["message_id"])}
 
     async def call(
-        self, method: str, body: dict[str, object], within_s: float = REQUEST_TIMEOUT_S
+        self, method: str, body: dict[str, object], timeout_s: float = REQUEST_TIMEOUT_S
     ) -> dict[str, Any]:
         """Call a Telegram Bot API method and return its result as a dict.
 
@@ -242,30 +242,37 @@ class TelegramChannel:
             f"{self._api}/bot{token}/{method}",
             headers={"Content-Type": "application/json"},
             body=msgspec.json.encode(body),
-            within_s=within_s,
+            timeout_s=timeout_s,
         )
         try:
-            said = bounded_json.read(answer.body, _ApiResponse, MAX_VALUES)
+            api_response = bounded_json.read(answer.body, _ApiResponse, MAX_VALUES)
         except Malformed:
-            said = _ApiResponse()
-        if said.ok:
-            return said.result if isinstance(said.result, dict) else {"result": said.result}
+            api_response = _ApiResponse()
+        if api_response.ok:
+            return (
+                api_response.result
+                if isinstance(api_response.result, dict)
+                else {"result": api_response.result}
+            )
         if answer.status == 429:
-            again_s = min(float(said.parameters.retry_after), 600.0) or answer.again_s
+            again_s = min(float(api_response.parameters.retry_after), 600.0) or answer.again_s
             raise DeliveryError("rate limited", again_s=again_s)
-        moved = str(said.parameters.migrate_to_chat_id or "")
-        if "chat not found" in said.description.lower() and body.get("chat_id") == self.chat:
+        moved = str(api_response.parameters.migrate_to_chat_id or "")
+        if (
+            "chat not found" in api_response.description.lower()
+            and body.get("chat_id") == self.chat
+        ):
             # Telegram Web K shows the id of a supergroup or channel without the prefix -100.
             full_id = _as_supergroup(self.chat)
             if full_id != self.chat:
-                found = await self.call(method, {**body, "chat_id": full_id}, within_s)
+                found = await self.call(method, {**body, "chat_id": full_id}, timeout_s)
                 self.chat = full_id
                 return found
         if moved and "chat_id" in body and moved != body["chat_id"]:
             # A group that was upgraded to a supergroup has a new id.
             self.chat = moved if body["chat_id"] == self.chat else self.chat
-            return await self.call(method, {**body, "chat_id": moved}, within_s)
-        raise TelegramApiError(answer.status, said.description)
+            return await self.call(method, {**body, "chat_id": moved}, timeout_s)
+        raise TelegramApiError(answer.status, api_response.description)
 
 
 def _as_supergroup(chat: str) -> str:

@@ -15,7 +15,7 @@ from engine.outputs.notify.responses import NotificationResponse
 
 LONG_POLL_TIMEOUT_S = 25
 """How long Telegram holds a poll request open while there are no updates."""
-RETRIES, RETRY_PAUSE_S, LOOKUP_TIMEOUT_S = 2, 0.5, 3.0
+RETRIES, RETRY_DELAY_S, LOOKUP_TIMEOUT_S = 2, 0.5, 3.0
 """Retry limits for a membership lookup.
 
 They are short because the user is waiting for the button to respond.
@@ -53,12 +53,12 @@ class TelegramResponseListener(ChatResponseListener):
 
     async def listen(self) -> None:
         """Fetch and handle the updates since the last poll."""
-        asked = {
+        params = {
             "offset": self._next,
             "timeout": LONG_POLL_TIMEOUT_S,
             "allowed_updates": UPDATE_TYPES,
         }
-        found = await self._telegram.call("getUpdates", asked, LONG_POLL_TIMEOUT_S + 10.0)
+        found = await self._telegram.call("getUpdates", params, LONG_POLL_TIMEOUT_S + 10.0)
         self.why = ""
         for update in found["result"]:
             # Advance the offset first, so that an invalid update is not fetched forever.
@@ -66,55 +66,57 @@ class TelegramResponseListener(ChatResponseListener):
             try:
                 if click := update.get("callback_query"):
                     await self._clicked(click)
-                elif said := update.get("message") or update.get("channel_post"):
-                    await self._replied(said)
+                elif reply := update.get("message") or update.get("channel_post"):
+                    await self._replied(reply)
             except LookupError, TypeError, AttributeError:
                 log.info("answer_not_understood", way=self.name)
 
     async def _clicked(self, click: dict[str, Any]) -> None:
         action, _, message = str(click["data"]).partition(":")
-        may = await self._may(click["from"], click["message"]["chat"])
-        if may is None:
-            said = (
+        is_allowed = await self._may_respond(click["from"], click["message"]["chat"])
+        if is_allowed is None:
+            feedback = (
                 f"Not recorded: Telegram did not confirm your membership. Try again. {MAKE_ADMIN}"
             )
-        elif not may:
-            said = "Only members of the incident chat may respond."
+        elif not is_allowed:
+            feedback = "Only members of the incident chat may respond."
         elif action == ACKNOWLEDGE:
             self._take(
                 NotificationResponse(f"tg {click['id']}", message, _name(click["from"]), "telegram")
             )
-            said = "Acknowledged."
+            feedback = "Acknowledged."
         elif action == NOTE:
-            said = "To add a note, reply to the message."
+            feedback = "To add a note, reply to the message."
         else:
-            said = ""
+            feedback = ""
         try:
-            is_alert = action == NOTE or may is None
-            answer = {"callback_query_id": click["id"], "text": said, "show_alert": is_alert}
+            is_alert = action == NOTE or is_allowed is None
+            answer = {"callback_query_id": click["id"], "text": feedback, "show_alert": is_alert}
             await self._telegram.call("answerCallbackQuery", answer)
         except TelegramApiError:
             log.info(
                 "click_too_old"
             )  # The click was made while the notifier was offline, and still counts.
 
-    async def _replied(self, said: dict[str, Any]) -> None:
-        message = self._message_at(str(said["reply_to_message"]["message_id"]))
-        text, chat = str(said.get("text", "")), said["chat"]
+    async def _replied(self, reply: dict[str, Any]) -> None:
+        message = self._message_at(str(reply["reply_to_message"]["message_id"]))
+        text, chat = str(reply.get("text", "")), reply["chat"]
         if not message or not text or not self._telegram.is_configured(chat):
             return
         # Only administrators can post in a channel, or in the name of a group. Such a post has no user.
-        if chat["type"] == "channel" or said.get("sender_chat", {}).get("id") == chat["id"]:
-            person = str(said.get("author_signature") or "an administrator")
-        elif await self._may(said["from"], chat):
-            person = _name(said["from"])
+        if chat["type"] == "channel" or reply.get("sender_chat", {}).get("id") == chat["id"]:
+            person = str(reply.get("author_signature") or "an administrator")
+        elif await self._may_respond(reply["from"], chat):
+            person = _name(reply["from"])
         else:
             return
         self._take(
-            NotificationResponse(f"tg note {said['message_id']}", message, person, "telegram", text)
+            NotificationResponse(
+                f"tg note {reply['message_id']}", message, person, "telegram", text
+            )
         )
 
-    async def _may(self, who: dict[str, Any], chat: dict[str, Any]) -> bool | None:
+    async def _may_respond(self, who: dict[str, Any], chat: dict[str, Any]) -> bool | None:
         """Check whether the user may respond in the configured chat.
 
         Return None if that is unknown.
@@ -162,7 +164,7 @@ class TelegramResponseListener(ChatResponseListener):
             except DeliveryError as error:
                 if isinstance(error, TelegramApiError) and not error.may_have_arrived:
                     raise
-            await asyncio.sleep(RETRY_PAUSE_S)
+            await asyncio.sleep(RETRY_DELAY_S)
         return await self._telegram.call(method, body, LOOKUP_TIMEOUT_S)
 
 

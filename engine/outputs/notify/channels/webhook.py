@@ -52,7 +52,7 @@ class WebhookChannel:
         self._session = session
         self._clock = clock
 
-    async def send(self, letter: Notification) -> dict[str, str]:
+    async def send(self, notification: Notification) -> dict[str, str]:
         """Post a notification as JSON, signed if a webhook secret is set.
 
         Raises:
@@ -65,14 +65,16 @@ class WebhookChannel:
         except ValueError as error:
             raise Malformed(str(error)) from None
         now_ms = self._clock.unix_ms()
-        body = body_of(letter, now_ms)
+        body = body_of(notification, now_ms)
         headers = {
             "Content-Type": "application/json",
-            "webhook-id": letter.id,
+            "webhook-id": notification.id,
             "webhook-timestamp": str(now_ms // 1_000),
         }
         if secret := self._secrets.find("webhook-secret"):
-            headers["webhook-signature"] = signature_of(secret, letter.id, now_ms // 1_000, body)
+            headers["webhook-signature"] = signature_of(
+                secret, notification.id, now_ms // 1_000, body
+            )
         answer = await send_http_request(
             self._session, "POST", url, headers=headers, body=body, status_only=True
         )

@@ -52,8 +52,8 @@ def format_answer(answer: CitedAnswer, width: int) -> str:
         blocks.insert(0, textwrap.fill(plain(answer.understood), width, break_on_hyphens=False))
     for part in answer.parts:
         items = (
-            textwrap.fill(f"- {said}", width, subsequent_indent="  ", break_on_hyphens=False)
-            for said in _format_statements(part.statements)
+            textwrap.fill(f"- {statement}", width, subsequent_indent="  ", break_on_hyphens=False)
+            for statement in _format_statements(part.statements)
         )
         blocks.append("\n".join([plain(part.heading).upper(), *items]))
     if answer.written_by:

@@ -76,7 +76,7 @@ def build_llm_request(
     *,
     given: str = "",
     ours: str = "",
-    strong: bool = False,
+    use_fallback: bool = False,
 ) -> LlmRequest:
     """Build the request that asks the LLM worker to answer a user's question.
 
@@ -84,8 +84,8 @@ def build_llm_request(
     answer, which is shown above the LLM's text. External text, such as runbooks, is kept separate
     from the evidence.
     """
-    told = known.told
-    suspect = told.cause.suspect if told is not None else None
+    postmortem = known.postmortem
+    suspect = postmortem.cause.suspect if postmortem is not None else None
     return LlmRequest(
         task=task,
         pieces=tuple(_evidence_items(known, services)),
@@ -93,21 +93,23 @@ def build_llm_request(
         cause=ServiceFault(suspect.service, FaultKind(suspect.kind))
         if suspect is not None
         else None,
-        incident=f"{told.cluster[:12]} {told.incident}" if told is not None else "",
+        incident=f"{postmortem.cluster[:12]} {postmortem.incident}"
+        if postmortem is not None
+        else "",
         question=known.question.text,
         given=given,
         ours=ours,
         quotes=tuple(quote_runbooks(known.runbooks)) if task in TASKS_WITH_EXTERNAL_CONTEXT else (),
-        strong=strong,
+        use_fallback=use_fallback,
     )
 
 
 def _evidence_items(known: AnswerFacts, services: Collection[str]) -> Iterator[PromptEvidence]:
-    told = known.told
-    if told is not None:
-        yield from _incident_evidence(told, known.now_ms, services)
+    postmortem = known.postmortem
+    if postmortem is not None:
+        yield from _incident_evidence(postmortem, known.now_ms, services)
     ago = format_time_span(known.now_ms - known.seen_ms)
-    for it in (*known.odd[:MAX_OUTLIERS], *known.asked):
+    for it in (*known.odd[:MAX_OUTLIERS], *known.named_services):
         yield PromptEvidence(
             service_state_id(it.service, it.at_ms), f"observed {ago} ago: {it.text}"
         )
@@ -116,7 +118,7 @@ def _evidence_items(known: AnswerFacts, services: Collection[str]) -> Iterator[P
         ago = format_time_span(known.now_ms - row.opened_ms)
         broke = "no cause was found"
         if row.service:
-            broke = describe_failure(row.service, FaultKind(row.kind), row.told)
+            broke = describe_failure(row.service, FaultKind(row.kind), row.cause_id)
         yield PromptEvidence(
             row.number,
             f"{ago} ago: {broke}; {_describe_fix(row)}; status: {describe_status(row.shown_status)}",
@@ -125,87 +127,90 @@ def _evidence_items(known: AnswerFacts, services: Collection[str]) -> Iterator[P
 
 def _describe_fix(row: PastIncident) -> str:
     """Describe a past incident's fix with fixed phrases, because release names are untrusted."""
-    deeds = [_ACTION_TEXTS.get(it, f"the action {it} was run") for it in row.fix_kinds]
-    return " and ".join(deeds) or NOTHING_DONE
+    actions = [_ACTION_TEXTS.get(it, f"the action {it} was run") for it in row.fix_kinds]
+    return " and ".join(actions) or NOTHING_DONE
 
 
 def _incident_evidence(
-    told: Postmortem, now_ms: int, services: Collection[str]
+    postmortem: Postmortem, now_ms: int, services: Collection[str]
 ) -> Iterator[PromptEvidence]:
-    number = number_of(told.incident)
-    entries = {row.kind: row.sequence_number for row in told.record}
+    number = number_of(postmortem.incident)
+    entries = {row.kind: row.sequence_number for row in postmortem.record}
 
     def at(kind: str) -> str:
         return incident_id(number, entries.get(kind, 0))
 
-    if told.ended_ms:
-        ago = format_time_span(now_ms - told.ended_ms)
-        over = f"the incident ended {ago} ago; status: {describe_status(told.shown_status)}"
+    if postmortem.ended_ms:
+        ago = format_time_span(now_ms - postmortem.ended_ms)
+        over = f"the incident ended {ago} ago; status: {describe_status(postmortem.shown_status)}"
     else:
         over = (
-            f"the incident has been open for {format_time_span(now_ms - told.began_ms)}; "
-            f"status: {describe_status(told.shown_status)}"
+            f"the incident has been open for {format_time_span(now_ms - postmortem.began_ms)}; "
+            f"status: {describe_status(postmortem.shown_status)}"
         )
-    yield PromptEvidence(number, f"{over}. {_describe_impact(told)}")
-    if told.cause.suspect is None:
+    yield PromptEvidence(number, f"{over}. {_describe_impact(postmortem)}")
+    if postmortem.cause.suspect is None:
         yield PromptEvidence(number, "the agents have found no cause")
     else:
         yield PromptEvidence(
             at("diagnosed"),
-            f"{_describe_certainty(told)}: {_describe_suspect(told.cause.suspect, services)}",
+            f"{_describe_certainty(postmortem)}: {_describe_suspect(postmortem.cause.suspect, services)}",
         )
-    for finding in told.account.findings if told.account is not None else ():
+    for finding in (
+        postmortem.incident_summary.findings if postmortem.incident_summary is not None else ()
+    ):
         if check := CHECKS.get(finding.check):
             yield PromptEvidence(number, f"the check {check.id} found: {check.title}. {check.why}")
-    for sign in told.impact.signs:
+    for sign in postmortem.impact.signs:
         yield PromptEvidence(at("opened"), f"the agents observed: {sign}")
-    for proof in told.certificates:
-        deeds = ", then ".join(_describe_action(it) for it in proof.certificate.plan.actions)
-        tried = next((it for it in told.tries if it.certificate == proof.digest), None)
+    for proof in postmortem.certificates:
+        actions_text = ", then ".join(_describe_action(it) for it in proof.certificate.plan.actions)
+        tried = next((it for it in postmortem.tries if it.certificate == proof.digest), None)
         outcome = tried.outcome if tried is not None and tried.outcome in _OUTCOMES else ""
         agreed = f"{len(tried.accepted_by)} agents voted for it" if tried is not None else ""
         came = f"; {outcome}" if outcome else ""
         yield PromptEvidence(
-            incident_id(number, proof.entry), f"the agents decided to {deeds}; {agreed}{came}"
+            incident_id(number, proof.entry),
+            f"the agents decided to {actions_text}; {agreed}{came}",
         )
-    for other in told.cause.less_likely[:MAX_SUSPECTS]:
+    for other in postmortem.cause.less_likely[:MAX_SUSPECTS]:
         yield PromptEvidence(
             at("diagnosed"), f"less likely cause: {_describe_suspect(other, services)}"
         )
-    times = told.times
+    times = postmortem.times
     for what, ms in (
         ("until the failure was detected", times.notice_ms),
         ("from detection until the agents agreed on a fix", times.decide_ms),
-        ("from that decision until user requests succeeded again", times.mend_ms),
+        ("from that decision until user requests succeeded again", times.fix_ms),
         ("from the first symptom to the end", times.total_ms),
     ):
         if ms is not None:
             yield PromptEvidence(number, f"it took {format_time_span(ms)} {what}")
 
 
-def _describe_certainty(told: Postmortem) -> str:
-    if told.cause.is_confirmed:
+def _describe_certainty(postmortem: Postmortem) -> str:
+    if postmortem.cause.is_confirmed:
         return "the confirmed cause"
-    if told.cause.is_sure:
+    if postmortem.cause.is_sure:
         return "the suspected cause, which no check confirms"
     return "the cause is not confirmed; the agents' top suspect"
 
 
-def _describe_impact(told: Postmortem) -> str:
-    felt = told.impact
-    if felt.site_outages and not felt.bad:
+def _describe_impact(postmortem: Postmortem) -> str:
+    impact = postmortem.impact
+    if impact.site_outages and not impact.bad:
         return "a site was down for its users"
-    if not felt.subject:
+    if not impact.subject:
         return "there is no data on user impact"
-    if not felt.bad:
-        return f"no user impact was measured: {felt.evidence}"
-    return f"{felt.subject} failed for users for {format_time_span(felt.bad_ms)}"
+    if not impact.bad:
+        return f"no user impact was measured: {impact.evidence}"
+    return f"{impact.subject} failed for users for {format_time_span(impact.bad_ms)}"
 
 
 def _describe_suspect(it: PostmortemSuspect, services: Collection[str]) -> str:
     reasons = [_mask_reason(reason.text, services) for reason in it.reasons if reason.weight >= 0]
     because = f", because {'; '.join(reasons[:MAX_REASONS])}" if reasons else ""
-    broke = describe_failure(it.service, FaultKind(it.kind), it.told)
+    broke = describe_failure(it.service, FaultKind(it.kind), it.cause_id)
     return f"{broke}{because}"
 
 
@@ -235,8 +240,8 @@ def _describe_action(action: Repair) -> str:
     match action:
         case RestartService(service):
             return f"restart {service}"
-        case RollBack(service, generation, to_release):
-            return f"roll {service} back from release {mask_release_name(generation.release)} to {mask_release_name(to_release)}"
+        case RollBack(service, process_instance, to_release):
+            return f"roll {service} back from release {mask_release_name(process_instance.release)} to {mask_release_name(to_release)}"
         case RedeployRelease(service, to_release):
             return f"deploy release {mask_release_name(to_release)} of {service}"
         case SetParameter(service, _, old, new):

@@ -53,8 +53,8 @@ from engine.reports.assistant.ask.understanding import (
     NOT_UNDERSTOOD,
     describe_scope,
     quote_words,
+    supported_questions,
     understood_line,
-    what_can_be_asked,
 )
 from engine.reports.assistant.ask.user_availability import UserAvailability
 from engine.reports.incidents.postmortem.first_page import times_note
@@ -107,7 +107,7 @@ class AnswerFacts(msgspec.Struct, frozen=True):
     now_ms: int
     incidents: tuple[PastIncident, ...] = ()
     """The incidents that the question may refer to: open ones first, then the newest."""
-    told: Postmortem | None = None
+    postmortem: Postmortem | None = None
     """The postmortem of the first incident in ``incidents``."""
     odd: tuple[ServiceObservation, ...] = ()
     """The services that currently behave abnormally."""
@@ -115,7 +115,7 @@ class AnswerFacts(msgspec.Struct, frozen=True):
     """Similar earlier incidents, most similar first."""
     runbooks: tuple[SearchMatch, ...] = ()
     """The user's runbooks that may help."""
-    asked: tuple[ServiceObservation, ...] = ()
+    named_services: tuple[ServiceObservation, ...] = ()
     """The current state of the services that the question names."""
     seen_ms: int = 0
     """Time of the engine's last state snapshot, or 0 if none is stored."""
@@ -172,8 +172,8 @@ class _AnswerBuilder:
         is_listed = known.question.aim in AGGREGATE_INTENTS or (
             known.question.is_of_a_time and is_over
         )
-        self._told = None if is_listed and others else known.told
-        self._id = number_of(known.told.incident) if known.told is not None else ""
+        self._postmortem = None if is_listed and others else known.postmortem
+        self._id = number_of(known.postmortem.incident) if known.postmortem is not None else ""
 
     @property
     def _is_ambiguous(self) -> bool:
@@ -183,7 +183,7 @@ class _AnswerBuilder:
     def incident(self) -> str:
         """The key of the incident that the direct answer is about. Empty if it covers several."""
         known, question = self._known, self._known.question
-        if self._told is None or self._is_ambiguous or self._of_change_log():
+        if self._postmortem is None or self._is_ambiguous or self._of_change_log():
             return ""
         covers_all = (
             question.aim in (QuestionIntent.REPAIRED, QuestionIntent.WORST)
@@ -192,7 +192,7 @@ class _AnswerBuilder:
         )
         if self._is_of_service or self._is_of_now or (covers_all and len(known.incidents) > 1):
             return ""
-        return self._told.incident
+        return self._postmortem.incident
 
     def _understood(self) -> str:
         known, question = self._known, self._known.question
@@ -227,7 +227,7 @@ class _AnswerBuilder:
     def answer(self) -> CitedAnswer:
         if self._known.question.is_foreign:
             reason = Statement(why_unanswerable(self._known.question, self._known.services))
-            return CitedAnswer((reason,), (what_can_be_asked(),), understood=NOT_UNDERSTOOD)
+            return CitedAnswer((reason,), (supported_questions(),), understood=NOT_UNDERSTOOD)
         if self._is_ambiguous:
             return self._candidates()
         parts = (
@@ -247,14 +247,16 @@ class _AnswerBuilder:
             Part("Your runbooks", tuple(self._runbooks())),
             Part(_HEADINGS[QuestionIntent.TO_DO], tuple(self._tasks())),
         )
-        asked = _HEADINGS.get(self._known.question.aim)
+        wanted_heading = _HEADINGS.get(self._known.question.aim)
         # Put the section that the question asks for first.
-        order = sorted(parts, key=lambda part: part.heading != asked)
+        sorted_parts = sorted(parts, key=lambda part: part.heading != wanted_heading)
         first, *more = self._lead()
         lead = [first]
         for it in more:
-            lead += filter(None, [_without_repeats(it, " ".join(said.text for said in lead))])
-        shown = tuple(part for part in order if part.statements)
+            lead += filter(
+                None, [_without_repeats(it, " ".join(statement.text for statement in lead))]
+            )
+        shown = tuple(part for part in sorted_parts if part.statements)
         return CitedAnswer(tuple(lead), shown, understood=self._understood())
 
     def _warnings(self) -> Iterator[Statement]:
@@ -284,16 +286,20 @@ class _AnswerBuilder:
 
     def _lead(self) -> Iterator[Statement]:
         """Yield the direct answer, followed by a summary of what happened."""
-        told, question = self._told, self._known.question
+        postmortem, question = self._postmortem, self._known.question
         if why_not := why_unanswerable(question, self._known.services):
             yield Statement(why_not)
             return
         if question.aim is QuestionIntent.FROZEN and self._known.seen_ms:
             yield Statement(self._frozen_or_not())
-            if told is not None and told.account is not None and told.account.frozen_ms:
+            if (
+                postmortem is not None
+                and postmortem.incident_summary is not None
+                and postmortem.incident_summary.frozen_ms
+            ):
                 held = (
-                    f"In {told.incident}, a freeze blocked the agents for "
-                    f"{format_time_span(told.account.frozen_ms)}."
+                    f"In {postmortem.incident}, a freeze blocked the agents for "
+                    f"{format_time_span(postmortem.incident_summary.frozen_ms)}."
                 )
                 yield Statement(held, (self._id,))
             return
@@ -301,25 +307,29 @@ class _AnswerBuilder:
             yield Statement(FROZEN)
         if self._known.has_halted and self._is_fresh and not question.since_ms:
             yield Statement(HALTED)
-        is_asked_now = (
+        is_about_now = (
             question.aim is QuestionIntent.STATE and self._is_fresh and not question.since_ms
         )
-        if is_asked_now and len(self._known.asked) == 1 and (told is None or told.ended_ms):
+        if (
+            is_about_now
+            and len(self._known.named_services) == 1
+            and (postmortem is None or postmortem.ended_ms)
+        ):
             yield from self._seen_now()
         elif changed := self._of_change_log():
             yield Statement(changed)
         else:
             yield from self._of_log()
-        if told is not None:
-            yield Statement(told.summary, (self._id,))
+        if postmortem is not None:
+            yield Statement(postmortem.summary, (self._id,))
             if self._known.question.aim in (QuestionIntent.LASTED, QuestionIntent.TIMES) and (
-                note := times_note(told)
+                note := times_note(postmortem)
             ):
                 yield Statement(note, (self._id,))
-            yield from self._suspects_change(told)
-        if not is_asked_now and self._is_fresh:
+            yield from self._suspects_change(postmortem)
+        if not is_about_now and self._is_fresh:
             yield from self._seen_now()
-        is_open = told is not None and not told.ended_ms
+        is_open = postmortem is not None and not postmortem.ended_ms
         if not self._known.odd and self._is_fresh and not (is_open or self._known.has_halted):
             yield Statement("The current telemetry shows nothing unusual.")
 
@@ -334,11 +344,11 @@ class _AnswerBuilder:
 
     def _of_log(self) -> Iterator[Statement]:
         """Yield the one-line answer to the user's question, based on the incidents in the ledger."""
-        told, question, rows = self._told, self._known.question, self._known.incidents
-        subject = join_with_and([*question.services, *filter(None, [question.promise])])
+        postmortem, question, rows = self._postmortem, self._known.question, self._known.incidents
+        subject = join_with_and([*question.services, *filter(None, [question.slo])])
         if question.is_of_users:
             subject = USER_IMPACT_SUBJECT
-        account = told.account if told is not None else None
+        summary = postmortem.incident_summary if postmortem is not None else None
         if self._is_of_service:
             served, now_ms = self._known.served, self._known.now_ms
             yield Statement(answer_downtime(question, served, rows, self._zone, now_ms))
@@ -351,43 +361,51 @@ class _AnswerBuilder:
                 answer_longest_incident(question, rows[0], self._known.now_ms, self._log_ends_ms)
             )
         elif self._is_of_now:
-            said = answer_current_state(
+            answer_text = answer_current_state(
                 subject, rows, self._zone, self._known.now_ms, self._log_ends_ms
             )
-            yield Statement(said)
+            yield Statement(answer_text)
         elif question.aim is QuestionIntent.REPAIRED or (
             question.aim is QuestionIntent.DONE and self._is_of_many
         ):
             done = tuple(it.number for it in rows if it.repair)[:MAX_EARLIER_INCIDENTS]
-            said = answer_remediations(question, subject, rows, self._zone, self._known.now_ms)
-            yield Statement(said, done)
+            answer_text = answer_remediations(
+                question, subject, rows, self._zone, self._known.now_ms
+            )
+            yield Statement(answer_text, done)
         elif question.aim is QuestionIntent.LASTED and len(rows) > 1 and question.since_ms:
             yield Statement(
                 answer_durations(question, subject, rows, self._known.now_ms, self._log_ends_ms)
             )
         elif self._is_of_many:
             yield Statement(answer_incident_count(question, subject, rows, self._log_ends_ms))
-        elif told is not None and account is not None:
-            one = IncidentAnswerer(told, account, self._known.now_ms, self._zone)
-            said = one.answer(question, self._known.before)
+        elif postmortem is not None and summary is not None:
+            one = IncidentAnswerer(postmortem, summary, self._known.now_ms, self._zone)
+            answer_text = one.answer(question, self._known.before)
             if not (self._log_ends_ms or self._known.is_of_one):
-                said = (
+                answer_text = (
                     disambiguation_prefix(question, subject, rows, self._zone, self._known.now_ms)
-                    + said
+                    + answer_text
                 )
             has_no_runbook = question.aim is QuestionIntent.RUNBOOK and not self._known.runbooks
-            yield Statement(f"{NO_RUNBOOK} {said}" if has_no_runbook else said, (self._id,))
+            yield Statement(
+                f"{NO_RUNBOOK} {answer_text}" if has_no_runbook else answer_text, (self._id,)
+            )
 
     @property
     def _is_of_service(self) -> bool:
         """Whether the question asks about user-facing downtime and that downtime was measured."""
-        question, told = self._known.question, self._known.told
+        question, postmortem = self._known.question, self._known.postmortem
         served, now_ms = self._known.served, self._known.now_ms
         if self._known.terms or not (question.is_of_users and served.measured):
             return False
         if not all(served.knows(it, now_ms) for it in self._known.incidents[:1]):
             return False
-        is_counted = told is not None and told.account is not None and told.account.felt.failed
+        is_counted = (
+            postmortem is not None
+            and postmortem.incident_summary is not None
+            and postmortem.incident_summary.user_impact.failed
+        )
         return question.aim in (QuestionIntent.LASTED, QuestionIntent.TIMES) or (
             question.aim is QuestionIntent.LOST and not is_counted and not question.is_of_money
         )
@@ -398,7 +416,7 @@ class _AnswerBuilder:
 
         Otherwise the value is 0.
         """
-        return self._known.told.log_ends_ms if self._known.told is not None else 0
+        return self._known.postmortem.log_ends_ms if self._known.postmortem is not None else 0
 
     @property
     def _is_of_now(self) -> bool:
@@ -453,18 +471,18 @@ class _AnswerBuilder:
         )
 
     def _seen_now(self) -> Iterator[Statement]:
-        for it in self._known.asked:
+        for it in self._known.named_services:
             yield Statement(f"{capitalize_first(it.in_words, [it.service])}.", (self._seen(it),))
 
-    def _suspects_change(self, told: Postmortem) -> Iterator[Statement]:
-        suspect = told.cause.suspect
-        is_blamed = told.what_changed is not None and told.what_changed.blamed
-        is_asked = self._known.question.aim is QuestionIntent.CHANGE
-        if is_asked and suspect is not None and not is_blamed:
+    def _suspects_change(self, postmortem: Postmortem) -> Iterator[Statement]:
+        suspect = postmortem.cause.suspect
+        is_blamed = postmortem.what_changed is not None and postmortem.what_changed.blamed
+        is_about_change = self._known.question.aim is QuestionIntent.CHANGE
+        if is_about_change and suspect is not None and not is_blamed:
             is_one = suspect.kind in CHANGE_FAULTS
-            said = "suspect" if is_one else "do not suspect"
+            verb = "suspect" if is_one else "do not suspect"
             yield Statement(
-                f"The agents {said} a release or a setting.", (self._entry("diagnosed"),)
+                f"The agents {verb} a release or a setting.", (self._entry("diagnosed"),)
             )
 
     def _open(self) -> Iterator[Statement]:
@@ -480,21 +498,24 @@ class _AnswerBuilder:
     # --- the selected incident --------------------------------------------------------------------
 
     def _why(self) -> Iterator[Statement]:
-        told = self._told
-        if told is None:
+        postmortem = self._postmortem
+        if postmortem is None:
             return
-        suspect, entry = told.cause.suspect, self._entry("diagnosed")
+        suspect, entry = postmortem.cause.suspect, self._entry("diagnosed")
         if suspect is None:
             yield Statement("The agents have not found the cause.", (self._id,))
-            for sign in told.impact.signs[:MAX_REASONS]:
+            for sign in postmortem.impact.signs[:MAX_REASONS]:
                 yield Statement(sign, (self._entry("opened"),))
             return
-        names = [*service_names(told.account), *(it.service for it in suspect.reasons)]
-        yield Statement(why(told.cause, names), (entry,))
+        names = [
+            *service_names(postmortem.incident_summary),
+            *(it.service for it in suspect.reasons),
+        ]
+        yield Statement(why(postmortem.cause, names), (entry,))
         for reason in _supporting_reasons(suspect)[:MAX_REASONS]:
             yield Statement(capitalize_first(reason, names), (entry,))
-        if told.cause.less_likely:
-            other = told.cause.less_likely[0]
+        if postmortem.cause.less_likely:
+            other = postmortem.cause.less_likely[0]
             yield Statement(f"Less likely: {other.text}", (entry,))
 
     def _entry(self, kind: str, attempt: int = 0) -> str:
@@ -503,25 +524,25 @@ class _AnswerBuilder:
         If the number of a fix attempt is given, later attempts are ignored. If there is no such
         entry, return the id of the whole incident.
         """
-        record = self._told.record if self._told is not None else ()
-        begins = [place for place, row in enumerate(record) if row.kind == "attempt"]
+        record = self._postmortem.record if self._postmortem is not None else ()
+        begins = [index for index, row in enumerate(record) if row.kind == "attempt"]
         if 0 < attempt <= len(begins):
             record = record[: begins[attempt - 1]]
         numbers = [row.sequence_number for row in record if row.kind == kind]
         return incident_id(self._id, numbers[-1] if numbers else 0)
 
     def _changed(self) -> Iterator[Statement]:
-        account = self._told.account if self._told is not None else None
-        for it in account.changes if account is not None else ():
+        summary = self._postmortem.incident_summary if self._postmortem is not None else None
+        for it in summary.changes if summary is not None else ():
             yield self._at(it.at_ms, f"{'blamed: ' * it.is_blamed}{describe_change(it)}")
-        if account is not None:
-            for sentence in describe_change_coverage(account):
+        if summary is not None:
+            for sentence in describe_change_coverage(summary):
                 yield Statement(sentence, (self._id,))
 
     def _recent_changes(self) -> Iterator[Statement]:
         """Yield the entries of the change log that the answer's incident does not list."""
-        account = self._told.account if self._told is not None else None
-        listed = {it.change for it in account.changes} if account is not None else set()
+        summary = self._postmortem.incident_summary if self._postmortem is not None else None
+        listed = {it.change for it in summary.changes} if summary is not None else set()
         for it in self._known.changes or ():
             if it.id not in listed:
                 at = format_short_time(it.at_ms, self._zone, self._known.now_ms)
@@ -529,9 +550,12 @@ class _AnswerBuilder:
 
     def _of_change_log(self) -> str:
         """Return the answer to "what changed?" if the question is about no particular incident."""
-        known, told, question = self._known, self._told, self._known.question
-        is_recent = told is not None and known.now_ms - (told.ended_ms or known.now_ms) < RELATED_MS
-        is_of_incident = told is not None and (
+        known, postmortem, question = self._known, self._postmortem, self._known.question
+        is_recent = (
+            postmortem is not None
+            and known.now_ms - (postmortem.ended_ms or known.now_ms) < RELATED_MS
+        )
+        is_of_incident = postmortem is not None and (
             question.incident
             or question.at_ms
             or question.is_of_failure
@@ -553,8 +577,8 @@ class _AnswerBuilder:
         return f"The newest {what}{about} {when} was {at}: {describe_shown_change(newest)}."
 
     def _called(self) -> Iterator[Statement]:
-        account = self._told.account if self._told is not None else None
-        for it in account.called if account is not None else ():
+        summary = self._postmortem.incident_summary if self._postmortem is not None else None
+        for it in summary.called if summary is not None else ():
             yield self._at(it.at_ms, describe_page(it))
 
     def _at(self, at_ms: int, text: str) -> Statement:
@@ -563,28 +587,28 @@ class _AnswerBuilder:
         )
 
     def _done(self) -> Iterator[Statement]:
-        told = self._told
-        for it in told.tries if told is not None else ():
+        postmortem = self._postmortem
+        for it in postmortem.tries if postmortem is not None else ():
             agreed = f"{len(it.accepted_by)} agents voted for it, {len(it.rejected_by)} against"
             kind = "certificate" if it.certificate else "proposed"
             plan = capitalize_first(it.plan)
             yield Statement(f"{plan}: {agreed}; {it.outcome}", (self._entry(kind, it.number),))
-        account = told.account if told is not None else None
-        for text in describe_external_actions(account) if account is not None else ():
+        summary = postmortem.incident_summary if postmortem is not None else None
+        for text in describe_external_actions(summary) if summary is not None else ():
             yield Statement(text, (self._id,))
 
     def _tasks(self) -> Iterator[Statement]:
-        told = self._told
-        if told is None:
+        postmortem = self._postmortem
+        if postmortem is None:
             return
-        is_old = told.ended_ms and self._known.now_ms - told.ended_ms > RELATED_MS
+        is_old = postmortem.ended_ms and self._known.now_ms - postmortem.ended_ms > RELATED_MS
         if is_old and self._known.question.aim is not QuestionIntent.TO_DO:
             return
-        if told.status == "awaiting approval" and not self._known.is_frozen:
+        if postmortem.status == "awaiting approval" and not self._known.is_frozen:
             yield Statement(
                 f"Approve or reject the plan: run {COMMAND} console, then press a or r", (self._id,)
             )
-        for task in told.tasks[:MAX_TASKS]:
+        for task in postmortem.tasks[:MAX_TASKS]:
             command = f" {task.command}" if task.command else ""
             yield Statement(f"{task.text}{command}", (self._id,))
 
@@ -604,14 +628,14 @@ class _AnswerBuilder:
         return f"At the engine's last update, {at}"
 
     def _odd(self) -> Iterator[Statement]:
-        calm = () if self._is_fresh else self._known.asked
+        calm = () if self._is_fresh else self._known.named_services
         for it in (*self._known.odd[:MAX_OUTLIERS], *calm):
             yield Statement(it.in_words, (self._seen(it),))
         if (more := len(self._known.odd) - MAX_OUTLIERS) > 0:
             yield Statement(f"{more} more services")
 
     def _before(self) -> Iterator[Statement]:
-        if self._told is not None:
+        if self._postmortem is not None:
             yield from map(self._in_short, self._known.before[:MAX_EARLIER_INCIDENTS])
 
     def _in_short(self, row: PastIncident) -> Statement:
@@ -630,7 +654,7 @@ def _without_repeats(it: Statement, before: str) -> Statement | None:
 
     Return None if no sentence remains.
     """
-    left = [said for said in _SENTENCE.split(it.text) if said not in before]
+    left = [sentence for sentence in _SENTENCE.split(it.text) if sentence not in before]
     return Statement(" ".join(left), it.evidence) if left else None
 
 

@@ -45,7 +45,7 @@ class Concept(StrEnum):
     LENGTH = "how long"
     LIE = "lied"
     LOSE = "lost"
-    MEND = "mended"
+    FIX = "mended"
     MONEY = "money"
     MOST = "the most"
     MOSTLY = "most often"
@@ -60,13 +60,13 @@ class Concept(StrEnum):
     RUNBOOK = "runbook"
     SITE = "site"
     """The user-facing product as a whole."""
-    STORY = "story"
+    SUMMARY = "story"
     SPAN = "minutes"
     SURE = "sure"
     THING = "thing"
     """A possible topic of an incident that is not a service name, such as "disk"."""
-    TROUBLE = "trouble"
-    WELL = "well"
+    FAILURE = "trouble"
+    HEALTHY = "well"
     WHEN = "when"
     WHO = "who"
     WHY = "why"
@@ -115,7 +115,7 @@ _WORDS = {
         "blast-radius blast error-rate lose how-bad how-serious wie-schlimm wie-schwer notice noticed bemerkt gemerkt lost losing loss losses verloren verlust* missed damage schaden impact affected betroffen hit hurt "
         "suffered dropped entgangen felt"
     ),
-    Concept.MEND: (
+    Concept.FIX: (
         "mitigat* mitigated remediat* remediated fix fixed fixes fixing repair repaired mend mended resolve* solve solved restored remedied remedy repariert "
         "behoben gelöst gefixt geheilt looked-after took-care gekümmert handled handle wiederhergestellt"
     ),
@@ -144,13 +144,13 @@ _WORDS = {
         "site website websites webshop webseite seite homepage startseite storefront shop store front-page home-page landing-page "
         "start-page main-page web-site web-page"
     ),
-    Concept.STORY: (
+    Concept.SUMMARY: (
         "sitrep sit-rep short-version long-version tl;dr tldr summary summarize summarise overview status situation story report recap details zusammenfassung überblick "
         "stand lage bericht postmortem timeline chronology handover übergabe verlauf chronik"
     ),
     Concept.SURE: "sure certain confident confidence sicher probability likely wahrscheinlich*",
     Concept.THING: "disk platte festplatte password passwort certificate zertifikat",
-    Concept.TROUBLE: (
+    Concept.FAILURE: (
         "flaky flapping fail* broke broken break breaks breaking down slow slower slowly crash* hang hangs hung hanging stuck died "
         "dead die dying trouble problem issue issues error errors wrong unavailable unreachable offline timeout* "
         "timing-out leak* unhealthy ill sick burning fire hiccup* blip* glitch* degraded bad kaputt langsam* "
@@ -158,7 +158,7 @@ _WORDS = {
         "passiert geschehen los going-on went-on gone red rot brennt defekt defect mess crisis spike overloaded "
         "full voll unwell throwing 500 500s 502 503 504 unerreichbar ging geht funktionier* streikt spinnt lahm"
     ),
-    Concept.WELL: "ok okay fine well good clear alright healthy up running working works work green alright gut gesund läuft grün ordnung normal stable stabil",
+    Concept.HEALTHY: "ok okay fine well good clear alright healthy up running working works work green alright gut gesund läuft grün ordnung normal stable stabil",
     Concept.WHEN: "when since-when what-time wann seit-wann uhrzeit begin* began start started beginn angefangen begonnen fing time date",
     Concept.WHO: "operator operators responder responders who whom wer wen wem anybody anyone somebody someone jemand",
     Concept.WHY: (
@@ -208,8 +208,8 @@ def normalize_word(word: str) -> str:
     folded = word.casefold()
     if folded.isascii():
         return folded  # Fast path: most incident text is ASCII.
-    for letter, letters in (("ä", "ae"), ("ö", "oe"), ("ü", "ue"), ("ß", "ss"), ("’", "'")):
-        folded = folded.replace(letter, letters)
+    for letter, replacement in (("ä", "ae"), ("ö", "oe"), ("ü", "ue"), ("ß", "ss"), ("’", "'")):
+        folded = folded.replace(letter, replacement)
     return "".join(
         it for it in unicodedata.normalize("NFKD", folded) if not unicodedata.combining(it)
     )

@@ -28,7 +28,7 @@ class EvidenceRef(msgspec.Struct, frozen=True):
     time: str = ""
     runbook: str = ""
     """Path of a runbook, relative to the runbook directory."""
-    told: str = ""
+    tool_result_id: str = ""
     """The complete id, if it refers to the result of an external tool."""
 
     @property

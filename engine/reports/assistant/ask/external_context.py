@@ -36,13 +36,13 @@ TOOL_TIMEOUT_S = 15.0
 
 
 def add_external_context(
-    ledger: Path, known: AnswerFacts, tell: Callable[[str], None], order: LlmRequest
+    ledger: Path, known: AnswerFacts, on_progress: Callable[[str], None], llm_request: LlmRequest
 ) -> LlmRequest:
     """Add results from external tools and from semantic runbook search to the given LLM request."""
-    if order.task not in TASKS_WITH_EXTERNAL_CONTEXT:
-        return order
-    books = semantic_runbook_quotes(ledger, known) or order.quotes
-    return replace(order, quotes=(*books, *query_external_tools(ledger, known, tell)))
+    if llm_request.task not in TASKS_WITH_EXTERNAL_CONTEXT:
+        return llm_request
+    books = semantic_runbook_quotes(ledger, known) or llm_request.quotes
+    return replace(llm_request, quotes=(*books, *query_external_tools(ledger, known, on_progress)))
 
 
 def semantic_runbook_quotes(ledger: Path, known: AnswerFacts) -> Sequence[ExternalQuote]:
@@ -50,7 +50,7 @@ def semantic_runbook_quotes(ledger: Path, known: AnswerFacts) -> Sequence[Extern
 
     Return nothing if semantic search is unavailable.
     """
-    row = known.incidents[0] if known.told is not None else None
+    row = known.incidents[0] if known.postmortem is not None else None
     sought = replace(search_query_for(known.question, row), source=SearchEntrySource.RUNBOOK)
     try:
         library = InstanceRunbookSearch(ledger)
@@ -80,13 +80,13 @@ def semantic_runbook_quotes(ledger: Path, known: AnswerFacts) -> Sequence[Extern
 
 
 def query_external_tools(
-    ledger: Path, known: AnswerFacts, tell: Callable[[str], None]
+    ledger: Path, known: AnswerFacts, on_progress: Callable[[str], None]
 ) -> Sequence[ExternalQuote]:
     """Query every configured MCP tool about the incident that a user asked about.
 
     Return excerpts of the results for the LLM. Progress and error messages go to the given callback.
     """
-    if known.told is None:
+    if known.postmortem is None:
         return ()
     from engine.config.loader import settings_of
     from engine.llm.mcp.external_tools import (  # Needed only if an LLM is configured.
@@ -97,7 +97,7 @@ def query_external_tools(
     try:
         settings = settings_of(DataPaths(data_dir_of_ledger(ledger)))
     except Malformed as error:
-        tell(str(error))
+        on_progress(str(error))
         return ()
     if settings is None or not settings.mcp:
         return ()
@@ -106,13 +106,13 @@ def query_external_tools(
         name: replace(it, timeout_s=min(it.timeout_s, TOOL_TIMEOUT_S))
         for name, it in settings.mcp.items()
     }
-    tell(f"querying {', '.join(servers)}")
+    on_progress(f"querying {', '.join(servers)}")
     answers = asyncio.run(
         call_configured_tools(servers, tool_context_for(known.incidents[0], known.now_ms))
     )
     for it in answers:
         if it.why_not:
-            tell(f"{it.server}, {it.tool}: no result: {it.why_not}")
+            on_progress(f"{it.server}, {it.tool}: no result: {it.why_not}")
     at_ms = SystemClock().unix_ms()
     cache_results(
         ledger,

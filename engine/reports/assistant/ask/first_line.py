@@ -117,8 +117,8 @@ def disambiguation_prefix(
         at = ""  # The answer already includes the time.
     elif aim is QuestionIntent.CHANGE:
         at = f"before the incident that began {at}"
-    place = capitalize_first(", ".join(filter(None, (at, of_all))))
-    return f"{calm}{place}: " if place else calm
+    prefix = capitalize_first(", ".join(filter(None, (at, of_all))))
+    return f"{calm}{prefix}: " if prefix else calm
 
 
 def answer_downtime(
@@ -133,7 +133,7 @@ def answer_downtime(
     def lasted_ms(bad: FailurePeriod) -> int:
         return (bad[1] or now_ms) - bad[0]
 
-    def told(bad: FailurePeriod) -> str:
+    def describe_period(bad: FailurePeriod) -> str:
         row = incident_behind_outage(bad, rows, now_ms)
         day = _other_day(bad[0], zone, now_ms)
         times = f"since {day and f'{day} '}{_clock(bad[0], zone)}"
@@ -168,19 +168,19 @@ def answer_downtime(
         calm = "No failure is measured now. "
     have = "failed" if last[1] else "have failed"
     if len(served.bad) == 1:
-        return f"{calm}User requests {have} for {told(last)}."
+        return f"{calm}User requests {have} for {describe_period(last)}."
     in_all = format_time_span(sum(map(lasted_ms, served.bad)))
     if question.since_ms:
         longest = max(served.bad, key=lasted_ms)
-        others = "" if longest == last else f"; the last: {told(last)}"
+        others = "" if longest == last else f"; the last: {describe_period(last)}"
         return (
             f"User requests failed {len(served.bad)} times{when}, {in_all} in total; the "
-            f"longest: {told(longest)}{others}."
+            f"longest: {describe_period(longest)}{others}."
         )
     first_day = _other_day(served.bad[0][0], zone, now_ms)
     began = f"{first_day and f'{first_day} at '}{_minute(served.bad[0][0], zone)}"
     return (
-        f"{calm}User requests {have} for {told(last)}. That {'was' if last[1] else 'is'} "
+        f"{calm}User requests {have} for {describe_period(last)}. That {'was' if last[1] else 'is'} "
         f"the latest of {len(served.bad)} outages since "
         f"{began}, {in_all} in total."
     )
@@ -238,8 +238,8 @@ def _list_newest(named: Sequence[str]) -> str:
     """
     once = list(dict.fromkeys(reversed(named)))[::-1]  # A repeated entry keeps its last position.
     times = Counter(named)
-    said = [f"{it} ({times[it]} times)" if times[it] > 1 else it for it in once[-MAX_LISTED:]]
-    return f"{':' if len(once) <= MAX_LISTED else '; the newest:'} {'; '.join(said)}"
+    items = [f"{it} ({times[it]} times)" if times[it] > 1 else it for it in once[-MAX_LISTED:]]
+    return f"{':' if len(once) <= MAX_LISTED else '; the newest:'} {'; '.join(items)}"
 
 
 def answer_no_match(question: ParsedQuestion, subject: str) -> str:
@@ -354,11 +354,11 @@ class IncidentAnswerer:
     """Builder of one-line answers to questions about a single incident."""
 
     def __init__(
-        self, told: Postmortem, account: IncidentSummary, now_ms: int, zone: tzinfo | None
+        self, postmortem: Postmortem, summary: IncidentSummary, now_ms: int, zone: tzinfo | None
     ) -> None:
         """Store the incident's postmortem as the source of answers, and the time zone for displayed times."""
-        self._told = told
-        self._account = account
+        self._postmortem = postmortem
+        self._summary = summary
         self._now_ms = now_ms
         self._zone = zone
 
@@ -388,47 +388,47 @@ class IncidentAnswerer:
 
     @property
     def _names(self) -> list[str]:
-        return service_names(self._account)
+        return service_names(self._summary)
 
     def _why(self) -> str:
-        cause = self._told.cause
+        cause = self._postmortem.cause
         if cause.suspect is None:
             return (
                 f"{NOT_RECORDED} the cause: the agents found none. "
-                f"{capitalize_first(describe_problem(self._account), self._names)}."
+                f"{capitalize_first(describe_problem(self._summary), self._names)}."
             )
-        best = self._account.cause
+        best = self._summary.cause
         if best is None:
             return f"{why(cause, self._names)}."
         line = f"; its log shows “{best.line}”" if best.line else ""
-        suspect = describe_suspect(best, over=self._account.is_over)
+        suspect = describe_suspect(best, over=self._summary.is_over)
         return f"{capitalize_first(suspect, self._names)}{line}."
 
     def _times(self) -> str:
-        told = self._told
-        end_ms = self._account.served_ms or told.ended_ms
-        lasted_ms = (end_ms or self._now_ms) - told.began_ms
-        broken = describe_problem(self._account)
-        if told.log_ends_ms:
-            ends = self._at(told.log_ends_ms)
+        postmortem = self._postmortem
+        end_ms = self._summary.served_ms or postmortem.ended_ms
+        lasted_ms = (end_ms or self._now_ms) - postmortem.began_ms
+        broken = describe_problem(self._summary)
+        if postmortem.log_ends_ms:
+            ends = self._at(postmortem.log_ends_ms)
             return (
-                f"The incident began {self._at(told.began_ms)} and was still open when the "
+                f"The incident began {self._at(postmortem.began_ms)} and was still open when the "
                 f"ledger ended, {ends}: {broken}."
             )
         if not end_ms:
             return (
-                f"The incident began {self._at(told.began_ms)} and is still open after "
+                f"The incident began {self._at(postmortem.began_ms)} and is still open after "
                 f"{format_time_span(lasted_ms)}: {broken}."
             )
-        felt = told.impact
-        how = "not served" if felt.subject == EXTERNAL_CALLER else f"without {felt.subject}"
-        users = f"; users were {how} for {format_time_span(felt.bad_ms)}" if felt.bad else ""
-        if self._account.frozen_ms:
+        impact = postmortem.impact
+        how = "not served" if impact.subject == EXTERNAL_CALLER else f"without {impact.subject}"
+        users = f"; users were {how} for {format_time_span(impact.bad_ms)}" if impact.bad else ""
+        if self._summary.frozen_ms:
             users += (
-                f"; a freeze blocked the agents for {format_time_span(self._account.frozen_ms)}"
+                f"; a freeze blocked the agents for {format_time_span(self._summary.frozen_ms)}"
             )
         began, end = (
-            datetime.fromtimestamp(it / 1_000, self._zone) for it in (told.began_ms, end_ms)
+            datetime.fromtimestamp(it / 1_000, self._zone) for it in (postmortem.began_ms, end_ms)
         )
         clock = "%H:%M:%S" if lasted_ms < EXACT_MS else "%H:%M"
         day = "" if end.date() == began.date() else f"{end:%Y-%m-%d} "
@@ -437,51 +437,51 @@ class IncidentAnswerer:
 
     def _lost(self, *, is_of_money: bool) -> str:
         money = f" {NOT_RECORDED} the financial cost." if is_of_money else ""
-        if counted := describe_losses(self._account):
+        if counted := describe_losses(self._summary):
             return f"{capitalize_first(counted, self._names)}.{money}"
-        if self._account.signs:
+        if self._summary.signs:
             return (
-                f"{capitalize_first(self._account.signs[0], self._names)}; the user impact was not "
+                f"{capitalize_first(self._summary.signs[0], self._names)}; the user impact was not "
                 f"measured.{money}"
             )
         return (
             f"{NOT_RECORDED} the user impact, which was not measured. "
-            f"{capitalize_first(describe_problem(self._account), self._names)}."
+            f"{capitalize_first(describe_problem(self._summary), self._names)}."
         )
 
     def _called(self) -> str:
-        calls = [f"{describe_page(it)} {self._at(it.at_ms)}" for it in self._account.called]
+        calls = [f"{describe_page(it)} {self._at(it.at_ms)}" for it in self._summary.called]
         if not calls:
-            if self._account.has_calls:
+            if self._summary.has_calls:
                 return f"{NOT_RECORDED} that anyone was paged."
             return f"{NOT_RECORDED} who was paged. To record pages, run {COMMAND} notify authorize."
         return f"{capitalize_first('; '.join(dict.fromkeys(calls)))}."
 
     def _approved(self) -> str:
-        if self._account.approved_by:
+        if self._summary.approved_by:
             return (
-                f"{capitalize_first(self._account.approved_by)} approved the fix: "
-                f"{self._deeds(self._own)}."
+                f"{capitalize_first(self._summary.approved_by)} approved the fix: "
+                f"{self._describe_actions(self._own)}."
             )
         if not self._own:
             return "No one: the agents did nothing that requires approval."
         return (
             "No approval was required: the policy allows this fix. The agents "
-            f"{self._deeds(self._own)}."
+            f"{self._describe_actions(self._own)}."
         )
 
     @property
     def _own(self) -> list[IncidentAction]:
-        return [it for it in self._account.deeds if it.by is ChangeInitiator.SWARM]
+        return [it for it in self._summary.actions if it.by is ChangeInitiator.SWARM]
 
-    def _deeds(self, deeds: list[IncidentAction]) -> str:
-        return join_with_and(list(dict.fromkeys(it.text for it in deeds)))
+    def _describe_actions(self, actions: list[IncidentAction]) -> str:
+        return join_with_and(list(dict.fromkeys(it.text for it in actions)))
 
     def _done(self) -> str:
-        account = self._account
-        people = list(account.looked_after_by)
-        if account.is_over or account.deeds or not people:
-            return describe_response(account)
+        summary = self._summary
+        people = list(summary.responders)
+        if summary.is_over or summary.actions or not people:
+            return describe_response(summary)
         return (
             f"{capitalize_first(join_with_and(people))} acknowledged the incident; the agents "
             "have run no fix."
@@ -489,7 +489,7 @@ class IncidentAnswerer:
 
     def _helped(self) -> str:
         if not self._own:
-            return f"The agents tried no fix. {describe_response(self._account)}"
+            return f"The agents tried no fix. {describe_response(self._summary)}"
         last = self._own[-1]
         because = f": {last.why}" if last.why else ""
         if last.was_refused:
@@ -500,26 +500,26 @@ class IncidentAnswerer:
         return f"{yes}: the agents {last.text}, and that {helped}{because}."
 
     def _changed(self) -> str:
-        blamed = [it for it in self._account.changes if it.is_blamed]
+        blamed = [it for it in self._summary.changes if it.is_blamed]
         changes = [
-            f"{self._at(it.at_ms)} {describe_change(it)}" for it in blamed or self._account.changes
+            f"{self._at(it.at_ms)} {describe_change(it)}" for it in blamed or self._summary.changes
         ]
         if blamed:
             return f"The agents blame {'a change' if len(blamed) == 1 else 'these changes'}: {join_with_and(changes)}."
-        suspect = self._told.cause.suspect
+        suspect = self._postmortem.cause.suspect
         if not changes and suspect is not None and suspect.kind in CHANGE_FAULTS:
             return (
-                f"The agents suspect a change whose time is not recorded: {describe_problem(self._account)}. "
-                f"{describe_response(self._account)}"
+                f"The agents suspect a change whose time is not recorded: {describe_problem(self._summary)}. "
+                f"{describe_response(self._summary)}"
             )
-        coverage = describe_change_coverage(self._account)
+        coverage = describe_change_coverage(self._summary)
         if changes or coverage:
             listed = [f"{capitalize_first(join_with_and(changes))}."] if changes else []
             if len(changes) > MAX_CHANGES_IN_SENTENCE:
-                newest = max(self._account.changes, key=lambda it: it.at_ms)
+                newest = max(self._summary.changes, key=lambda it: it.at_ms)
                 text = f"{self._at(newest.at_ms)} {describe_change(newest)}"
                 listed = [f"The newest of {len(changes)} recent changes was {text}."]
-            is_judged = any(it.change for it in self._account.changes)
+            is_judged = any(it.change for it in self._summary.changes)
             return " ".join([*(["No change is blamed."] * is_judged), *listed, *coverage])
         return (
             f"{NOT_RECORDED} any change in the {format_time_span(CHANGE_LOOKBACK_MS)} "
@@ -527,47 +527,49 @@ class IncidentAnswerer:
         )
 
     def _before(self, rows: tuple[PastIncident, ...]) -> str:
-        suspect = self._told.cause.suspect
+        suspect = self._postmortem.cause.suspect
         if rows:
             newest, *older = rows
             times = f"{len(rows)} times" if older else "once"
             return (
                 f"Yes, {times} before, most recently {self._at(newest.opened_ms)}: {newest.title}."
             )
-        name = suspect.service if suspect is not None else self._account.subject
+        name = suspect.service if suspect is not None else self._summary.subject
         return f"No: the ledger has no earlier incident about {name}."
 
     def _to_do(self) -> str:
-        if self._told.status == "awaiting approval":
+        if self._postmortem.status == "awaiting approval":
             return f"Approve or reject the plan: run {COMMAND} console, then press a or r."
-        finding = self._told.finding
-        if finding is not None and finding.next_command and not self._told.ended_ms:
+        finding = self._postmortem.finding
+        if finding is not None and finding.next_command and not self._postmortem.ended_ms:
             return f"Run: {finding.next_command}"
-        return next((it.text for it in self._told.tasks), "You do not need to do anything.")
+        return next((it.text for it in self._postmortem.tasks), "You do not need to do anything.")
 
     def _noted(self) -> str:
-        said = [f"{self._at(it.at_ms)} “{it.text}”" for it in self._account.said[-MAX_LISTED:]]
-        return f"Operators noted {join_with_and(said)}." if said else "The incident has no notes."
+        notes = [f"{self._at(it.at_ms)} “{it.text}”" for it in self._summary.notes[-MAX_LISTED:]]
+        return f"Operators noted {join_with_and(notes)}." if notes else "The incident has no notes."
 
     def _lied(self) -> str:
-        said = [f"{it.who}: {it.text}" for it in self._told.record if it.kind == "convicted"]
-        if said:
-            return f"{capitalize_first('; '.join(said))}."
+        quarantines = [
+            f"{it.who}: {it.text}" for it in self._postmortem.record if it.kind == "convicted"
+        ]
+        if quarantines:
+            return f"{capitalize_first('; '.join(quarantines))}."
         # The agent may have been quarantined before or after the incident, so check the follow-up
         # tasks.
-        faulty = [it.text for it in self._told.tasks if it.command.startswith(REPLACE)]
+        faulty = [it.text for it in self._postmortem.tasks if it.command.startswith(REPLACE)]
         return " ".join(faulty) or f"{NOT_RECORDED} any faulty agent."
 
     def _state(self) -> str:
-        told, headed = self._told, headline(self._account)
-        if told.log_ends_ms:
+        postmortem, headed = self._postmortem, headline(self._summary)
+        if postmortem.log_ends_ms:
             return (
                 f"{headed}. The incident was still open when the ledger ended, "
-                f"{self._at(told.log_ends_ms)}."
+                f"{self._at(postmortem.log_ends_ms)}."
             )
-        if not told.ended_ms:
+        if not postmortem.ended_ms:
             return (
                 f"{headed}. The incident is still open after "
-                f"{format_time_span(self._now_ms - told.began_ms)}."
+                f"{format_time_span(self._now_ms - postmortem.began_ms)}."
             )
-        return f"{headed}. The incident ended {self._at(told.ended_ms)}."
+        return f"{headed}. The incident ended {self._at(postmortem.ended_ms)}."

@@ -30,27 +30,27 @@ QuestionInvestigator = Callable[
 """The signature of ``engine.reports.assistant.investigations.questions.investigate_question``."""
 
 
-def llm_worker_socket(folder: Path | None) -> Path | None:
+def llm_worker_socket(directory: Path | None) -> Path | None:
     """Return the LLM worker's socket in the given data directory, or None if there is none."""
-    path = DataPaths(folder).scribe_socket if folder is not None else None
+    path = DataPaths(directory).llm_worker_socket if directory is not None else None
     return path if path is not None and path.exists() else None
 
 
 def request_llm_answer(
-    order: LlmRequest, scribe: Path, tell: AskProgressCallback
+    llm_request: LlmRequest, worker_socket: Path, on_progress: AskProgressCallback
 ) -> LlmAnswer | LlmFailure:
     """Send a request over the LLM worker's socket, and return the LLM's answer or the failure.
 
     Progress messages go to the given callback.
     """
     try:
-        return asyncio.run(request_llm_text(scribe, order, tell))
+        return asyncio.run(request_llm_text(worker_socket, llm_request, on_progress))
     except OSError:
         return LlmFailure("the LLM worker does not respond")
 
 
 def generate_answers(
-    place: Path, text: str, width: int, investigate: QuestionInvestigator | None = None
+    data_dir: Path, text: str, width: int, investigate: QuestionInvestigator | None = None
 ) -> Generator[str, None, AnswerFeedbackCallback | None]:
     """Yield successive answers to a user's question; each replaces the previous one.
 
@@ -62,40 +62,40 @@ def generate_answers(
         Malformed: The ledger is unusable or has no such incident.
     """
     named = parse_evidence_id(text)
-    with closing(EvidenceLookup(ledger_at(place))) as library:
+    with closing(EvidenceLookup(ledger_at(data_dir))) as library:
         if named is not None and not named.is_incident:
             yield "\n".join(map(plain, library.open(named)))
             return None
-        asked = f"incident {named.incident}" if named is not None else text
-        known = library.look_up(asked, datetime.now().astimezone(), lambda _: None)
+        query = f"incident {named.incident}" if named is not None else text
+        known = library.look_up(query, datetime.now().astimezone(), lambda _: None)
         services = tuple(it.name for it in library.fleet.service)
         ours = build_answer(library.for_people(known))
     task = LlmTask.ANSWER if text else LlmTask.EXPLAIN
-    order = build_llm_request(known, task, services, ours=first_line(build_answer(known)))
-    scribe = llm_worker_socket(place if place.is_dir() else None)
+    llm_request = build_llm_request(known, task, services, ours=first_line(build_answer(known)))
+    worker_socket = llm_worker_socket(data_dir if data_dir.is_dir() else None)
     words = format_answer(ours, width)
     if not text or named is not None:
         investigate = None
-    if scribe is None or not (order.pieces or investigate):
+    if worker_socket is None or not (llm_request.pieces or investigate):
         yield words
         return None
     yield f"{words}\nwaiting for the LLM …"
-    found = investigate(place, scribe, known, ours) if investigate is not None else None
+    found = investigate(data_dir, worker_socket, known, ours) if investigate is not None else None
     if isinstance(found, CitedAnswer):
         yield format_answer(found, width)
-        return partial(_record_feedback, place)
-    if found is not None or not order.pieces or known.is_ambiguous:
+        return partial(_record_feedback, data_dir)
+    if found is not None or not llm_request.pieces or known.is_ambiguous:
         yield words if found is None else f"{words}\nshowing the built-in answer: {found.why}"
         return None
-    order = add_external_context(library.ledger, known, lambda _: None, order)
-    written = request_llm_answer(order, scribe, lambda _: None)
+    llm_request = add_external_context(library.ledger, known, lambda _: None, llm_request)
+    written = request_llm_answer(llm_request, worker_socket, lambda _: None)
     if isinstance(written, LlmAnswer):
         yield format_answer(merge_llm_text(ours, written), width)
-        return partial(_record_feedback, place)
+        return partial(_record_feedback, data_dir)
     yield f"{words}\nshowing the built-in answer: {written.why}"
     return None
 
 
-def _record_feedback(place: Path, helped: bool) -> None:
-    with closing(LlmCostStore(cost_store_path(DataPaths(place)))) as accounts:
+def _record_feedback(data_dir: Path, helped: bool) -> None:
+    with closing(LlmCostStore(cost_store_path(DataPaths(data_dir)))) as accounts:
         accounts.judge(helped=helped)

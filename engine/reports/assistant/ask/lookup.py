@@ -90,7 +90,7 @@ class EvidenceLookup:
         """
         self.ledger = ledger
         self._past = IncidentHistory(ledger)
-        self._sightings = ledger.with_name(STATE_HISTORY_FILE_NAME)
+        self._state_history_path = ledger.with_name(STATE_HISTORY_FILE_NAME)
 
     def close(self) -> None:
         """Close the ledger."""
@@ -109,11 +109,11 @@ class EvidenceLookup:
         """
         rows = self._past.all(progress)
         described = self._past.with_finding_texts(rows)
-        told = {word for row in described for word in incident_keywords(row, row.repair)}
-        releases = releases_in(read_process_changes(self._sightings))
+        known_keywords = {word for row in described for word in incident_keywords(row, row.repair)}
+        releases = releases_in(read_process_changes(self._state_history_path))
         states = self._last()
         fleet = with_links(self.fleet, states[-1].links.values() if states else ())
-        question = parse_question(text, fleet, now, told, releases, self._groups())
+        question = parse_question(text, fleet, now, known_keywords, releases, self._groups())
         services = tuple(it.name for it in self.fleet.service)
         now_ms = round(1_000 * now.timestamp())
         if why_unanswerable(question, services):
@@ -125,14 +125,14 @@ class EvidenceLookup:
         last_ms = max([seen_ms, *(max(it.opened_ms, it.closed_ms) for it in rows)])
         until_ms = last_ms if self._past.is_copy else now_ms
         served = self._served(rows, until_ms) if question.is_of_users else UserAvailability()
-        felt = (
+        impacting_keys = (
             user_impacting_incidents(rows, served, fleet, until_ms)
             if question.is_of_users
             else None
         )
         words = {row.key: searchable_words(row) for row in described}
         selected = select_incidents(
-            question, matching_incidents(question, rows, until_ms, felt), words, until_ms
+            question, matching_incidents(question, rows, until_ms, impacting_keys), words, until_ms
         )
         found = selected.incidents
         if question.incident and not found:
@@ -146,15 +146,17 @@ class EvidenceLookup:
             question=question,
             now_ms=now_ms,
             incidents=tuple(found),
-            told=self._past.postmortem(found[0].key) if found else None,
+            postmortem=self._past.postmortem(found[0].key) if found else None,
             before=before,
             runbooks=runbooks,
             odd=tuple(find_outliers(states)),
-            asked=tuple(describe_services(states[-1], question.services)) if states else (),
+            named_services=tuple(describe_services(states[-1], question.services))
+            if states
+            else (),
             seen_ms=seen_ms,
             services=services,
             watched=(self._past.began_ms, last_ms),
-            served=served.within(question.since_ms, question.until_ms),
+            served=served.between(question.since_ms, question.until_ms),
             has_halted=bool(states and states[-1].swarm is not None and not states[-1].swarm.ready),
             is_frozen=bool(states and states[-1].swarm is not None and states[-1].swarm.frozen),
             is_of_one=self._past.is_copy and len(rows) == 1,
@@ -172,9 +174,13 @@ class EvidenceLookup:
             return None
         period = (question.since_ms or now_ms - LOOKBACK_MS, question.until_ms or LATEST_MS)
         logged = logged_changes(self.ledger, "", *period)
-        asked = (it for it in logged if not question.services or it.service in question.services)
+        relevant_changes = (
+            it for it in logged if not question.services or it.service in question.services
+        )
         newest = list(
-            islice(asked, MAX_SEARCHED_CHANGES if question.is_of_release else MAX_CHANGES)
+            islice(
+                relevant_changes, MAX_SEARCHED_CHANGES if question.is_of_release else MAX_CHANGES
+            )
         )
         releases = [it for it in newest if question.is_of_release and is_release(it)]
         found = tuple((releases or newest)[:MAX_CHANGES])
@@ -188,13 +194,15 @@ class EvidenceLookup:
         Raises:
             Malformed: The ledger is damaged.
         """
-        told = known.told
-        if told is not None and (told.finding is not None or told.what_changed is not None):
-            told = self._past.postmortem(told.incident, for_people=True)
+        postmortem = known.postmortem
+        if postmortem is not None and (
+            postmortem.finding is not None or postmortem.what_changed is not None
+        ):
+            postmortem = self._past.postmortem(postmortem.incident, for_people=True)
         return replace(
             known,
             incidents=tuple(self._past.with_finding_texts(known.incidents)),
-            told=told,
+            postmortem=postmortem,
             is_for_people=True,
             changes=self._changes(known.question, known.now_ms, for_people=True),
         )
@@ -214,7 +222,7 @@ class EvidenceLookup:
             )
         try:
             served = availability_from_states(
-                (it for _, it in read_state_history(self._sightings)), now_ms
+                (it for _, it in read_state_history(self._state_history_path)), now_ms
             )
         except Malformed:
             served = UserAvailability()
@@ -230,9 +238,9 @@ class EvidenceLookup:
         except Malformed, OSError:
             return found  # Answer without groups; `doctor` reports the settings error.
         for name, bound in (settings.resources if settings is not None else {}).items():
-            place = getattr(bound, "namespace", "") or getattr(bound, "project", "")
-            if place and place not in _GENERIC_NAMESPACES:
-                found.setdefault(normalize_word(place), set()).add(name)
+            namespace = getattr(bound, "namespace", "") or getattr(bound, "project", "")
+            if namespace and namespace not in _GENERIC_NAMESPACES:
+                found.setdefault(normalize_word(namespace), set()).add(name)
         return found
 
     def _read_up(
@@ -240,14 +248,16 @@ class EvidenceLookup:
     ) -> tuple[tuple[PastIncident, ...], tuple[SearchMatch, ...]]:
         """Return the earlier incidents that resemble the given incident, and the matching runbooks."""
         sought = search_query_for(question, row)
-        folder = runbook_directory(data_dir_of_ledger(self.ledger))
+        directory = runbook_directory(data_dir_of_ledger(self.ledger))
         # Use keyword search only, so the built-in answer never waits. ``engine.reports.assistant.ask.external_context``
         # adds semantic search.
-        library = open_runbook_search([it.name for it in self.fleet.service], folder, self.ledger)
+        library = open_runbook_search(
+            [it.name for it in self.fleet.service], directory, self.ledger
+        )
         try:
-            if folder is not None:
+            if directory is not None:
                 with suppress(Malformed):  # The directory is missing; the postmortem reports that.
-                    library.take_runbooks(folder)
+                    library.take_runbooks(directory)
             library.take_incidents(rows)
             by_words = library.find(
                 replace(sought, source=SearchEntrySource.INCIDENT), MAX_SEARCH_RESULTS
@@ -257,15 +267,17 @@ class EvidenceLookup:
             )
         finally:
             library.close()
-        said = f"{question.text} {keywords_for_fault(sought.kind)}"
+        search_text = f"{question.text} {keywords_for_fault(sought.kind)}"
         keys = [it.entry.key for it in by_words]
         before = precedents(question, row, similar_incidents_before(row, rows, keys))
-        return before, tuple(relevant_runbooks(runbooks, sought.service, said))
+        return before, tuple(relevant_runbooks(runbooks, sought.service, search_text))
 
     def _last(self) -> list[ScreenState]:
         try:
             return (
-                read_last(self._sightings, HISTORY_WINDOW_MS) if self._sightings.is_file() else []
+                read_last(self._state_history_path, HISTORY_WINDOW_MS)
+                if self._state_history_path.is_file()
+                else []
             )
         except Malformed:
             return []  # The state history is optional; the essential facts are in the ledger.
@@ -301,18 +313,18 @@ class EvidenceLookup:
         if named.runbook:
             yield from self._runbook(named.runbook)
             return
-        if named.told:
-            yield from cached_result(self.ledger, named.told).fenced.splitlines()
+        if named.tool_result_id:
+            yield from cached_result(self.ledger, named.tool_result_id).fenced.splitlines()
             return
-        told = self.postmortem(named.incident)
-        rows = [row for row in told.record if row.sequence_number == named.entry]
+        postmortem = self.postmortem(named.incident)
+        rows = [row for row in postmortem.record if row.sequence_number == named.entry]
         if not rows:
-            first, last = told.entries
+            first, last = postmortem.entries
             raise Malformed(
-                f"ledger entry {named.entry} is not about {told.incident}, which is in "
+                f"ledger entry {named.entry} is not about {postmortem.incident}, which is in "
                 f"entries {first} to {last}; run {COMMAND} incident show {named.incident}"
             )
-        yield f"entry {named.entry} of the ledger, about {told.incident} ({told.title})"
+        yield f"entry {named.entry} of the ledger, about {postmortem.incident} ({postmortem.title})"
         for row in rows:
             at = datetime.fromtimestamp(row.at_ms / 1_000, UTC).astimezone()
             yield f"{at:%Y-%m-%d %H:%M:%S}  {author_label(row.who)}  {event_label(row.kind)}: {row.text}"
@@ -322,28 +334,34 @@ class EvidenceLookup:
         if "://" in path:
             yield from cached_result(self.ledger, runbook_id(path)).fenced.splitlines()
             return
-        folder = runbook_directory(data_dir_of_ledger(self.ledger))
-        if folder is None:
+        directory = runbook_directory(data_dir_of_ledger(self.ledger))
+        if directory is None:
             raise Malformed(
                 "no runbook directory is configured; set folder under [runbooks] in the settings"
             )
         # A remote user must be able to read only files in the runbook directory.
-        stamp = list_runbook_files(folder).files.get(path)
+        stamp = list_runbook_files(directory).files.get(path)
         if stamp is None:
             raise Malformed(
-                f"{path}: no such runbook in {folder}; search with {COMMAND} incident runbook"
+                f"{path}: no such runbook in {directory}; search with {COMMAND} incident runbook"
             )
         try:
-            found = read_runbook(folder, path, stamp, ())
+            found = read_runbook(directory, path, stamp, ())
         except OSError as error:
-            raise Malformed(f"cannot read {folder / path}: {error.strerror}") from None
-        yield f"{folder / path}"
+            raise Malformed(f"cannot read {directory / path}: {error.strerror}") from None
+        yield f"{directory / path}"
         yield from map(redact, found.text.splitlines())
 
     def _seen(self, named: EvidenceRef) -> Iterator[str]:
-        newest = read_last(self._sightings, 0) if self._sightings.is_file() else []
+        newest = (
+            read_last(self._state_history_path, 0) if self._state_history_path.is_file() else []
+        )
         wanted_ms = latest_occurrence_ms(named.time, newest[-1].at_ms) if newest else 0
-        found = read_between(self._sightings, wanted_ms, wanted_ms + AROUND_MS) if newest else []
+        found = (
+            read_between(self._state_history_path, wanted_ms, wanted_ms + AROUND_MS)
+            if newest
+            else []
+        )
         row = found[0].services.get(named.service) if found else None
         if row is None:
             raise Malformed(f"the state history no longer has {named.service} at {named.time}")

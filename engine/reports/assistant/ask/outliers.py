@@ -53,7 +53,7 @@ def find_outliers(states: Sequence[ScreenState]) -> Iterator[ServiceObservation]
         ]
         if not signs and row.health is Health.BROKEN:
             signs = ["is broken"]
-        if not signs and row.place and row.health is Health.UNKNOWN:
+        if not signs and row.node_name and row.health is Health.UNKNOWN:
             signs = [f"is not monitored: {row.note}"]
         if signs:
             text = f"{row.name} {' and '.join(signs)}"
@@ -68,12 +68,12 @@ def describe_services(state: ScreenState, names: Iterable[str]) -> Iterator[Serv
         else:
             took = row.p95_ms or row.mean_ms
             # A database may have no request metrics; then only its health is known.
-            asked = (
+            traffic_text = (
                 f": {row.rate:.0f} requests/s, error rate {100 * row.errors:.0f}%, "
                 f"latency {took:.0f} ms"
             )
             how = "degraded" if row.health is Health.WARN else row.health
-            text = f"{row.name} is {how}{asked if row.rate >= 0.5 else ''}"
+            text = f"{row.name} is {how}{traffic_text if row.rate >= 0.5 else ''}"
         yield ServiceObservation(
             row.name, state.at_ms, text, "" if row.health is Health.OK else row.note
         )

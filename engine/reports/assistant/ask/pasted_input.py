@@ -31,12 +31,12 @@ _SETTINGS_KEYWORDS = (
 """Keywords for the most common mistakes in a release or its settings."""
 
 
-def explain_diff(change: str, told: Postmortem | None) -> CitedAnswer:
+def explain_diff(change: str, postmortem: Postmortem | None) -> CitedAnswer:
     """Return the added lines of a diff whose keywords best match the incident's cause.
 
     The result is a starting point for investigation, not proof.
     """
-    suspect = told.cause.suspect if told is not None else None
+    suspect = postmortem.cause.suspect if postmortem is not None else None
     kind = FaultKind(suspect.kind) if suspect is not None else None
     words = set((_KEYWORDS_BY_FAULT.get(kind, "") if kind is not None else "").split()) | set(
         _SETTINGS_KEYWORDS.split()

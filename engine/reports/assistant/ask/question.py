@@ -115,7 +115,7 @@ _INTENT_RULES: tuple[tuple[QuestionIntent, frozenset[Concept]], ...] = tuple(
         (QuestionIntent.LOST, Concept.LOSE),
         (QuestionIntent.APPROVED, Concept.APPROVE, Concept.WHO),
         (QuestionIntent.HELPED, Concept.HELP),
-        (QuestionIntent.HELPED, Concept.REPAIR, Concept.WELL),
+        (QuestionIntent.HELPED, Concept.REPAIR, Concept.HEALTHY),
         (QuestionIntent.APPROVED, Concept.APPROVE),
         (QuestionIntent.TO_DO, Concept.DO),
         (QuestionIntent.TO_DO, Concept.AVOID),
@@ -124,7 +124,7 @@ _INTENT_RULES: tuple[tuple[QuestionIntent, frozenset[Concept]], ...] = tuple(
         (QuestionIntent.BEFORE, Concept.EVER),
         (QuestionIntent.CALLED, Concept.CALL),
         (QuestionIntent.CALLED, Concept.ACK),
-        (QuestionIntent.DONE, Concept.ALTER, Concept.MEND),
+        (QuestionIntent.DONE, Concept.ALTER, Concept.FIX),
         (QuestionIntent.CHANGE, Concept.ALTER),
         (QuestionIntent.TIMES, Concept.WHEN),
         (QuestionIntent.WHY, Concept.WHY),
@@ -136,7 +136,7 @@ _INTENT_RULES: tuple[tuple[QuestionIntent, frozenset[Concept]], ...] = tuple(
         (QuestionIntent.REPAIRED, Concept.REPAIR),
         # Examples: "Is it down again?", "Does it work again?", "Can customers pay again?"
         (QuestionIntent.STATE, Concept.IS, Concept.BEFORE),
-        (QuestionIntent.STATE, Concept.WELL, Concept.BEFORE),
+        (QuestionIntent.STATE, Concept.HEALTHY, Concept.BEFORE),
         (QuestionIntent.STATE, Concept.PEOPLE, Concept.BEFORE),
         (QuestionIntent.BEFORE, Concept.BEFORE),
         (QuestionIntent.STATE, Concept.NOW),
@@ -144,9 +144,9 @@ _INTENT_RULES: tuple[tuple[QuestionIntent, frozenset[Concept]], ...] = tuple(
         (QuestionIntent.LIST, Concept.INCIDENTS),
         (QuestionIntent.LIST, Concept.EVERY, Concept.INCIDENT),
         (QuestionIntent.STATE, Concept.END),
-        (QuestionIntent.STATE, Concept.IS, Concept.MEND),
-        (QuestionIntent.DONE, Concept.MEND),
-        (QuestionIntent.STATE, Concept.WELL),
+        (QuestionIntent.STATE, Concept.IS, Concept.FIX),
+        (QuestionIntent.DONE, Concept.FIX),
+        (QuestionIntent.STATE, Concept.HEALTHY),
         (QuestionIntent.COUNT, Concept.COUNT),
         (QuestionIntent.STATE, Concept.IS),
     )
@@ -235,7 +235,7 @@ class ParsedQuestion(msgspec.Struct, frozen=True):
     text: str = ""
     services: tuple[str, ...] = ()
     """The services that the question names."""
-    promise: str = ""
+    slo: str = msgspec.field(name="promise", default="")
     """The subject of the fleet's SLO, if the question names it.
 
     A failure of any service may affect it.
@@ -285,7 +285,7 @@ class ParsedQuestion(msgspec.Struct, frozen=True):
     @property
     def is_of_a_time(self) -> bool:
         """Whether the question asks for everything that happened in a time range."""
-        named = self.services or self.promise or self.incident
+        named = self.services or self.slo or self.incident
         return bool(self.since_ms and not named and self.aim in OVERVIEW_INTENTS)
 
 
@@ -297,7 +297,7 @@ def parse_question(
     text: str,
     fleet: Manifest,
     now: datetime,
-    told: Collection[str] = frozenset(),
+    known_keywords: Collection[str] = frozenset(),
     releases: Mapping[str, LiveRelease] = _NONE,
     groups: Mapping[str, Collection[str]] = _NO_GROUPS,
 ) -> ParsedQuestion:
@@ -307,7 +307,7 @@ def parse_question(
         text: The question.
         fleet: The monitored services, whose names the question may use.
         now: The current time. Times in the question are read in its time zone.
-        told: The keywords of past incidents. A question that uses one may refer to such an incident.
+        known_keywords: The keywords of past incidents. A question that uses one may refer to such an incident.
         releases: The releases by name. A name refers to the services that ran that release, from
             the time it went live.
         groups: The services of each namespace or project. A name refers to those services, or to
@@ -322,47 +322,51 @@ def parse_question(
     span = parse_time_range(plain, now)
     if named and not span.since_ms:
         since_ms = min(releases[it].since_ms for it in named)
-        span = replace(span, since_ms=since_ms, said=f"since {named[0]} went live")
+        span = replace(span, since_ms=since_ms, description=f"since {named[0]} went live")
     words = _WORD.findall(span.rest)[:MAX_WORDS]
     names = _NameMatcher(fleet, groups)
     found = {service for it in named for service in releases[it].services}
     if len(found) == len(fleet.service):
         found.clear()  # A release shared by all services does not narrow the question.
-    read = _WordReader(names, told)
+    read = _WordReader(names, known_keywords)
     read.read_all(words)
-    ideas, unknown, heard, others = read.concepts, read.unknown, read.keywords, read.others
+    ideas, unknown, keywords, others = read.concepts, read.unknown, read.keywords, read.others
     found |= read.services
-    aim, asking = next((it for it in _INTENT_RULES if it[1] <= ideas), (None, frozenset[Concept]()))
-    if asking == frozenset({Concept.IS}) and (measure := _MEASURE.search(plain)):
+    aim, intent_concepts = next(
+        (it for it in _INTENT_RULES if it[1] <= ideas), (None, frozenset[Concept]())
+    )
+    if intent_concepts == frozenset({Concept.IS}) and (measure := _MEASURE.search(plain)):
         unknown.append(measure[1])
     if aim not in AGGREGATE_INTENTS:
         unknown += [it for it in others if it.isdigit()]
     elif negation := _NOT.search(text):
         unknown.append(negation[0])  # A list without the negation would be the opposite answer.
     is_of_now = not span.since_ms and _is_present_tense(words)
-    terms = [it for it in others if it in heard or _may_describe(it, aim, asking, is_of_now)]
-    promise = names.subject if names.subject in found and not names.is_service else ""
+    terms = [
+        it for it in others if it in keywords or _may_describe(it, aim, intent_concepts, is_of_now)
+    ]
+    slo_subject = names.subject if names.subject in found and not names.is_service else ""
     services = tuple(it.name for it in fleet.service if it.name in found)
     return ParsedQuestion(
         text,
         services,
-        promise,
+        slo_subject,
         number[1] if number else "",
         span.since_ms,
         aim,
         span.until_ms,
-        span.said,
+        span.description,
         tuple(unknown[:MAX_UNKNOWN_WORDS]),
         Concept.FUTURE in ideas and aim is not QuestionIntent.TO_DO,
         Concept.MONEY in ideas,
         bool(words)
         and _is_off_topic(
-            ideas, bool(found or number or heard), bool(span.since_ms), bool(unknown)
+            ideas, bool(found or number or keywords), bool(span.since_ms), bool(unknown)
         ),
-        tuple(heard),
+        tuple(keywords),
         aim is QuestionIntent.COUNT and not ideas.isdisjoint({Concept.OPEN, Concept.NOW}),
         span.at_ms,
-        _is_about_users(ideas, aim, services, promise, names.used),
+        _is_about_users(ideas, aim, services, slo_subject, names.used),
         is_of_now,
         tuple(sorted(transitive_dependencies(fleet, services) - set(services))),
         aim is QuestionIntent.WHY and Concept.EVER in ideas and "ever" not in words,
@@ -371,7 +375,7 @@ def parse_question(
         and not (_is_present_tense(words) or _NOT.search(text)),
         tuple(dict.fromkeys((*named, *terms))),
         not _NEWEST.isdisjoint(words[:-1]) and not span.since_ms,
-        not ideas.isdisjoint({Concept.TROUBLE, Concept.INCIDENT, Concept.WHY, Concept.BEFORE}),
+        not ideas.isdisjoint({Concept.FAILURE, Concept.INCIDENT, Concept.WHY, Concept.BEFORE}),
         any(is_same_word(it, other) for it in others for other in _RELEASE_WORDS),
         is_of_now and not _PRESENT.isdisjoint(words),
     )
@@ -392,16 +396,16 @@ class _WordReader:
 
     def read_all(self, words: list[str]) -> None:
         """Read ``words``, pairs first. A compound that contains a name is split in place."""
-        place = 0
-        while place < len(words):
-            word, before = words[place], words[place - 1] if place else ""
-            after = words[place + 1 : place + 3]
+        index = 0
+        while index < len(words):
+            word, before = words[index], words[index - 1] if index else ""
+            after = words[index + 1 : index + 3]
             if after and self._read_exact(f"{word}-{after[0]}", before, after[1:], is_pair=True):
-                place += 2
+                index += 2
             elif self._read_exact(word, before, after[:1]) or self._read_inexact(word, before):
-                place += 1
+                index += 1
             else:
-                words[place : place + 1] = re.split(r"[-_.]+", word)
+                words[index : index + 1] = re.split(r"[-_.]+", word)
 
     def _read_exact(
         self, word: str, before: str, after: Sequence[str], *, is_pair: bool = False
@@ -446,13 +450,13 @@ class _WordReader:
 
 
 def _may_describe(
-    word: str, aim: QuestionIntent | None, asking: Collection[Concept], is_of_now: bool
+    word: str, aim: QuestionIntent | None, intent_concepts: Collection[Concept], is_of_now: bool
 ) -> bool:
-    """Check whether a word can tell incidents apart. ``asking`` are the concepts of the intent."""
+    """Check whether a word can tell incidents apart. ``intent_concepts`` are the concepts of the intent."""
     concept = concept_of(word)
-    if concept in asking or is_filler(word) or word.isdigit():
+    if concept in intent_concepts or is_filler(word) or word.isdigit():
         return False
-    if concept is Concept.TROUBLE:
+    if concept is Concept.FAILURE:
         return not is_of_now and not word.startswith(_ANY_FAILURE)
     if concept in (Concept.ALTER, Concept.REPAIR):
         # These questions name a change or a fix that need not have happened.
@@ -464,7 +468,7 @@ def _is_about_users(
     ideas: set[Concept],
     aim: QuestionIntent | None,
     services: Collection[str],
-    promise: str,
+    slo_subject: str,
     used: set[str],
 ) -> bool:
     """Check whether the question is about user impact in general.
@@ -477,7 +481,7 @@ def _is_about_users(
             and Concept.REPAIR not in ideas
             and used.issuperset(services)
         )
-    return bool(promise) or not ideas.isdisjoint({Concept.SITE, Concept.PEOPLE})
+    return bool(slo_subject) or not ideas.isdisjoint({Concept.SITE, Concept.PEOPLE})
 
 
 def _is_present_tense(words: Sequence[str]) -> bool:
@@ -492,7 +496,7 @@ class _NameMatcher:
 
     def __init__(self, fleet: Manifest, groups: Mapping[str, Collection[str]]) -> None:
         known: dict[str, tuple[str, ...]] = {it.name: it.aliases for it in fleet.service}
-        self.subject = fleet.objective.subject
+        self.subject = fleet.slo.subject
         self.is_service = self.subject in known
         listed = [*known.items(), *([] if self.is_service else [(self.subject, ())])]
         self._spellings = ServiceNameMatcher(listed)
@@ -576,7 +580,7 @@ def matching_incidents(
     question: ParsedQuestion,
     rows: Iterable[PastIncident],
     now_ms: int = 0,
-    felt: Collection[str] | None = None,
+    impacting_keys: Collection[str] | None = None,
 ) -> list[PastIncident]:
     """Return the incidents that ``question`` may refer to, best match first.
 
@@ -588,16 +592,16 @@ def matching_incidents(
     If the keys of the incidents that affected users are given, a question about users matches only those.
     """
     if not question.is_of_users or question.incident:
-        felt = None
-    fitting = [row for row in rows if _matches_question(question, row, felt)]
-    named = question.services if felt is None else ()
+        impacting_keys = None
+    fitting = [row for row in rows if _matches_question(question, row, impacting_keys)]
+    named = question.services if impacting_keys is None else ()
     recent_ms = max((row.opened_ms for row in fitting), default=0) - RECENT_MS
 
-    def order(row: PastIncident) -> tuple[int, ...]:
+    def sort_key(row: PastIncident) -> tuple[int, ...]:
         lasted_ms = (
             (row.ended_ms or now_ms) - row.opened_ms if question.aim is QuestionIntent.WORST else 0
         )
-        said = incident_keywords(row) if question.words else ()
+        keywords = incident_keywords(row) if question.words else ()
         is_known = not row.is_vague and row.opened_ms >= recent_ms
         other = bool(named) and row.service not in named
         # "Did it help?" refers to the last incident in which an action was taken.
@@ -605,16 +609,16 @@ def matching_incidents(
         # "Why was it restarted?" refers to an incident with a restart, unless another one is open.
         was_not = question.is_of_repair and not _has_repaired(row, named)
         is_idle = is_idle or (question.aim is QuestionIntent.NOTED and not row.noted)
-        heard = sum(it in said for it in question.words)
+        keyword_hits = sum(it in keywords for it in question.words)
         at_ms = question.at_ms
         away_ms = max(row.opened_ms - at_ms, at_ms - (row.closed_ms or now_ms), 0) if at_ms else 0
         is_doubtful = not (row.closed_ms or row.is_sure)
         of_row = (is_idle, bool(row.closed_ms), was_not, other, not is_known, is_doubtful)
-        return -lasted_ms, away_ms // 60_000, -heard, *of_row, -row.opened_ms
+        return -lasted_ms, away_ms // 60_000, -keyword_hits, *of_row, -row.opened_ms
 
     if question.is_of_first:
         return sorted(fitting, key=lambda it: (it.service not in named, it.opened_ms))
-    return sorted(fitting, key=order)
+    return sorted(fitting, key=sort_key)
 
 
 def _has_repaired(row: PastIncident, services: Collection[str]) -> bool:
@@ -627,8 +631,8 @@ def _has_repaired(row: PastIncident, services: Collection[str]) -> bool:
 
 def incident_keywords(row: PastIncident, *more: str) -> set[str]:
     """Return the keywords of an incident's description and of ``more``, without stop words and short words."""
-    said = " ".join((row.title, *row.words, *more))
-    found = _WORD.findall(normalize_word(said))
+    text = " ".join((row.title, *row.words, *more))
+    found = _WORD.findall(normalize_word(text))
     return {it for it in found if len(it) > MAX_IGNORED_WORD_LETTERS and not is_filler(it)}
 
 
@@ -664,11 +668,11 @@ def precedents(
     """
     if row is None or question.aim is QuestionIntent.BEFORE:
         return tuple(before)
-    return tuple(it for it in before if (it.kind, it.told) == (row.kind, row.told))
+    return tuple(it for it in before if (it.kind, it.cause_id) == (row.kind, row.cause_id))
 
 
 def _matches_question(
-    question: ParsedQuestion, row: PastIncident, felt: Collection[str] | None = None
+    question: ParsedQuestion, row: PastIncident, impacting_keys: Collection[str] | None = None
 ) -> bool:
     if question.incident:
         return row.number == question.incident
@@ -678,8 +682,8 @@ def _matches_question(
         return False
     if question.until_ms and row.opened_ms >= question.until_ms:
         return False
-    if felt is not None:
-        return row.key in felt
+    if impacting_keys is not None:
+        return row.key in impacting_keys
     if question.is_of_now and not row.closed_ms and row.service in question.beneath:
         return True
     return not question.services or any(it in row.services for it in question.services)

@@ -29,14 +29,16 @@ def search_query_for(question: ParsedQuestion, row: PastIncident | None) -> Soug
     return Sought(question.text, next(iter(question.services), ""))
 
 
-def relevant_runbooks(found: Iterable[SearchMatch], service: str, said: str) -> list[SearchMatch]:
+def relevant_runbooks(
+    found: Iterable[SearchMatch], service: str, search_text: str
+) -> list[SearchMatch]:
     """Return the top runbooks among the search results that are clearly relevant.
 
     A runbook is relevant if it covers ``service``, or if its title shares a word with the service
     name or with the query. The filter is strict because a wrong runbook is worse than none during
     an incident.
     """
-    wanted = {*search_terms(said), *search_terms(service)}
+    wanted = {*search_terms(search_text), *search_terms(service)}
     chosen = (
         it
         for it in found

@@ -10,8 +10,8 @@ from engine.reports.incidents.postmortem.template import MARKDOWN
 def merge_llm_text(answer: CitedAnswer, written: LlmAnswer) -> CitedAnswer:
     """Insert the LLM's text after the first line of the rule-based answer."""
     ours = first_line(answer)
-    told = [Statement(it.text, it.evidence) for it in written.sentences]
-    lead = (*answer.lead[:1], *(it for it in told if it.text != ours))
+    statements = [Statement(it.text, it.evidence) for it in written.sentences]
+    lead = (*answer.lead[:1], *(it for it in statements if it.text != ours))
     parts = answer.parts
     if written.line:
         parts = (Part("Suspected line", (Statement(f"line {written.line}: {written.quote}"),)),)
@@ -29,18 +29,18 @@ def attribution_line(written: LlmAnswer) -> str:
     return f"written by {short_name(written.model)}, {cost}; use --no-llm for the built-in answer"
 
 
-def template_with_llm_story(written: LlmAnswer) -> str:
+def template_with_llm_narrative(written: LlmAnswer) -> str:
     """Return the Markdown postmortem template with the LLM's narrative below the summary."""
-    said = " ".join(f"{it.text} ({', '.join(it.evidence)})" for it in written.sentences)
+    cited_text = " ".join(f"{it.text} ({', '.join(it.evidence)})" for it in written.sentences)
     drafted = (
         f"Drafted by {short_name(written.model)} from the evidence in brackets; review it "
         "before you share it."
     )
-    story = "\n\n".join(
+    narrative = "\n\n".join(
         [
-            escape_markdown(said),
+            escape_markdown(cited_text),
             *map(escape_markdown, written.marks),
             f"*{escape_markdown(drafted)}*",
         ]
     )
-    return MARKDOWN.replace("$account", f"$account\n\n## Story\n\n{story.replace('$', '$$')}")
+    return MARKDOWN.replace("$account", f"$account\n\n## Story\n\n{narrative.replace('$', '$$')}")

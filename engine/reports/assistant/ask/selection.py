@@ -143,8 +143,8 @@ def _described(
         )
         for row in rows
     }
-    if most := max(map(len, found.values())):
-        best = [it for it in rows if len(found[it.key]) == most]
+    if max_matches := max(map(len, found.values())):
+        best = [it for it in rows if len(found[it.key]) == max_matches]
         return best, tuple(dict.fromkeys(term for it in best for term in found[it.key]))
     required = tuple(it for it in question.terms if _is_required(question, it))
     return ((), required) if required else (rows, ())

@@ -99,7 +99,7 @@ class QuestionTimeRange(msgspec.Struct, frozen=True):
     since_ms: int = 0
     until_ms: int = 0
     """End of the range, or 0 if it extends to the present."""
-    said: str = ""
+    description: str = ""
     """The range as worded in an answer, such as ``on Monday, 2026-03-09``."""
     rest: str = ""
     """The question with the time phrase removed."""
@@ -124,14 +124,14 @@ def parse_time_range(text: str, now: datetime) -> QuestionTimeRange:
     at = _resolve_time_of_day(day, now, _to_24_hour(hour, clock["half_of"]), minute)
     if not day.since_ms and _is_ambiguous_hour(hour, clock["half_of"]) and at + _HALF_DAY <= now:
         at += _HALF_DAY
-    said = f"{at:%H:%M} on {at:%A}, {at:%Y-%m-%d}"
+    label = f"{at:%H:%M} on {at:%A}, {at:%Y-%m-%d}"
     how = how or _relation_to(day.rest, clock)
     rest = _remove_time_phrase(day.rest, clock, how)
     if how:
-        moment = _apply_relation(how, QuestionTimeRange(_ms(at), _ms(at), said, rest))
+        moment = _apply_relation(how, QuestionTimeRange(_ms(at), _ms(at), label, rest))
         return replace(moment, since_ms=max(moment.since_ms, _ms(_midnight(at))))
     around = timedelta(minutes=AROUND_MIN if clock["minute"] else 2 * AROUND_MIN)
-    return QuestionTimeRange(_ms(at - around), _ms(at + around), f"around {said}", rest, _ms(at))
+    return QuestionTimeRange(_ms(at - around), _ms(at + around), f"around {label}", rest, _ms(at))
 
 
 def _narrow_to_part_of_day(
@@ -139,7 +139,7 @@ def _narrow_to_part_of_day(
 ) -> tuple[QuestionTimeRange, str]:
     """Narrow ``day`` to its morning, afternoon or evening if the question mentions one."""
     part = _PART_OF_DAY.search(day.rest)
-    is_one = day.said in ("today", "yesterday") or day.said.startswith("on ")
+    is_one = day.description in ("today", "yesterday") or day.description.startswith("on ")
     if part is None or not (is_one or part["this"]):
         return day, how
     midnight = _midnight(
@@ -148,10 +148,10 @@ def _narrow_to_part_of_day(
     begins, ends = _PARTS_OF_DAY[part["part"]]
     since, until = (midnight + timedelta(hours=it) for it in (begins, ends))
     until_ms = _ms(until) if until <= now else 0
-    said = f"on the {_PART_OF_DAY_NAMES[begins]} of {since:%A}, {since:%Y-%m-%d}"
+    label = f"on the {_PART_OF_DAY_NAMES[begins]} of {since:%A}, {since:%Y-%m-%d}"
     how = how or _relation_to(day.rest, part)
     return QuestionTimeRange(
-        _ms(since), until_ms, said, _remove_time_phrase(day.rest, part, how)
+        _ms(since), until_ms, label, _remove_time_phrase(day.rest, part, how)
     ), how
 
 
@@ -182,13 +182,15 @@ def _apply_relation(how: str, span: QuestionTimeRange) -> QuestionTimeRange:
 
     If the word is empty, the range is returned unchanged.
     """
-    named = re.sub("^(?:on|in|since) ", "", span.said)
+    named = re.sub("^(?:on|in|since) ", "", span.description)
     if how == "before":
-        return replace(span, since_ms=EARLIEST_MS, until_ms=span.since_ms, said=f"before {named}")
+        return replace(
+            span, since_ms=EARLIEST_MS, until_ms=span.since_ms, description=f"before {named}"
+        )
     if not how or not span.until_ms:
         return span
     since_ms = span.until_ms if how == "after" else span.since_ms
-    return replace(span, since_ms=since_ms, until_ms=0, said=f"{how} {named}")
+    return replace(span, since_ms=since_ms, until_ms=0, description=f"{how} {named}")
 
 
 def _parse_between(
@@ -208,8 +210,8 @@ def _parse_between(
     is_of_twelve = _is_ambiguous_hour(first, found["half"] or found["half_of"])
     if not day.since_ms and is_of_twelve and begins + _HALF_DAY <= now:
         begins, ends = begins + _HALF_DAY, ends + _HALF_DAY
-    said = f"between {begins:%H:%M} and {ends:%H:%M} on {begins:%A}, {begins:%Y-%m-%d}"
-    return QuestionTimeRange(_ms(begins), _ms(ends), said, _BETWEEN.sub(" ", day.rest))
+    label = f"between {begins:%H:%M} and {ends:%H:%M} on {begins:%A}, {begins:%Y-%m-%d}"
+    return QuestionTimeRange(_ms(begins), _ms(ends), label, _BETWEEN.sub(" ", day.rest))
 
 
 def _is_ambiguous_hour(hour: int, half: str | None) -> bool:
@@ -235,14 +237,14 @@ def _parse_days(text: str, now: datetime) -> tuple[QuestionTimeRange, str]:
     for pattern, read in _TIME_PATTERNS:
         for found in pattern.finditer(text):
             try:
-                since, days, said = read(found, now)
+                since, days, label = read(found, now)
                 until = since + timedelta(days=days)
             except ValueError, OverflowError:
                 continue  # An invalid date, such as February 31.
             how = _relation_to(text, found)
             until_ms = 0 if not days or until > now else _ms(until)
             return QuestionTimeRange(
-                _ms(since), until_ms, said, _remove_time_phrase(text, found, how)
+                _ms(since), until_ms, label, _remove_time_phrase(text, found, how)
             ), how
     return QuestionTimeRange(rest=text), ""
 
@@ -305,8 +307,8 @@ def _weekend(_: re.Match[str], now: datetime) -> DayRange:
     return saturday, 2, f"on the weekend of {saturday:%Y-%m-%d}"
 
 
-def _days(ago: int, length: int, said: str) -> Callable[[re.Match[str], datetime], DayRange]:
-    return lambda _, now: (_midnight(now, ago), length, said)
+def _days(ago: int, length: int, label: str) -> Callable[[re.Match[str], datetime], DayRange]:
+    return lambda _, now: (_midnight(now, ago), length, label)
 
 
 def _night(_: re.Match[str], now: datetime) -> DayRange:

@@ -47,7 +47,9 @@ _PARTS = (
     (r"noon|midday|mittag", "12:00"),
     (r"midnight|mitternacht", "0:00"),
 )
-_PARTS_OF_HOURS = tuple((re.compile(rf"(?<![\w-])(?:{it})(?![\w-])"), said) for it, said in _PARTS)
+_PARTS_OF_HOURS = tuple(
+    (re.compile(rf"(?<![\w-])(?:{it})(?![\w-])"), replacement) for it, replacement in _PARTS
+)
 _RELATIVE_TO_HOUR = re.compile(
     r"(?<![\w-])(?P<part>half|quarter|viertel|halb|\d\d?)\s(?P<how>past\s|to\s|nach\s|vor\s|)(?P<hour>\d\d?)(?![\w:.-])"
 )
@@ -56,8 +58,8 @@ _MINUTES = {"half": 30, "halb": 30, "quarter": 15, "viertel": 15}
 
 def times_to_digits(text: str) -> str:
     """Replace the spelled-out times in ``text`` (lower case, no accents) with digits."""
-    for pattern, said in _PARTS_OF_HOURS:
-        text = pattern.sub(said, text)
+    for pattern, replacement in _PARTS_OF_HOURS:
+        text = pattern.sub(replacement, text)
     text = _COUNTED.sub(_count, text)
     text = _AT.sub(lambda it: f"{it['before']}{_NUMBERS[it['number']]}", text)
     return _RELATIVE_TO_HOUR.sub(_clock, text)

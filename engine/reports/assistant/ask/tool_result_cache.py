@@ -25,7 +25,7 @@ class CachedToolResult(msgspec.Struct, frozen=True, array_like=True):
     """A cached tool result and its evidence id."""
 
     id: str
-    told: ExternalToolResult
+    result: ExternalToolResult = msgspec.field(name="told")
 
 
 def cache_results(ledger: Path, answers: Sequence[CachedToolResult]) -> None:
@@ -48,7 +48,7 @@ def cached_result(ledger: Path, name: str) -> ExternalToolResult:
     """
     for it in reversed(_read(result_cache_path(ledger))):
         if it.id == name:
-            return it.told
+            return it.result
     raise Malformed(
         f"{name} is no longer cached; query the tool again with {COMMAND} admin mcp ask"
     )

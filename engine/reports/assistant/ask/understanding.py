@@ -57,7 +57,7 @@ def quote_words(words: Sequence[str]) -> str:
     return join_with_and([f"“{it}”" for it in words])
 
 
-def what_can_be_asked() -> Part:
+def supported_questions() -> Part:
     """Return the section that follows the reply to a question that was not understood."""
     lines = (
         "About one incident: its status, cause, duration and user impact, and what changed",

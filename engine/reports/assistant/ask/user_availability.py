@@ -68,7 +68,7 @@ class UserAvailability(msgspec.Struct, frozen=True):
         """Return a copy of the availability data that includes outages which access logs show."""
         return UserAvailability(_merged((*self.bad, *outages)), _merged((*self.measured, *outages)))
 
-    def within(self, since_ms: int, until_ms: int) -> UserAvailability:
+    def between(self, since_ms: int, until_ms: int) -> UserAvailability:
         """Return a copy of the availability data limited to a time range. An end of 0 means no upper limit."""
         end_ms = until_ms or FOREVER_MS
 
@@ -130,8 +130,8 @@ def with_links(fleet: Manifest, links: Iterable[LinkRow]) -> Manifest:
 
 def user_facing_services(fleet: Manifest) -> set[str]:
     """Return the services that users call directly."""
-    asked = {it.callee for it in fleet.call if fleet.spec(it.caller) is None}
-    return asked | {it.service for it in fleet.promises if it.service}
+    probed_services = {it.callee for it in fleet.call if fleet.spec(it.caller) is None}
+    return probed_services | {it.service for it in fleet.slos if it.service}
 
 
 def transitive_dependencies(fleet: Manifest, services: Iterable[str]) -> set[str]:
@@ -150,17 +150,17 @@ def user_impacting_incidents(
         if first
         else {it.name for it in fleet.service}
     )
-    outside = {it.caller for it in fleet.call if fleet.spec(it.caller) is None}
+    external_callers = {it.caller for it in fleet.call if fleet.spec(it.caller) is None}
 
-    def felt(row: PastIncident) -> bool:
-        if not outside.isdisjoint(row.services):
+    def has_user_impact(row: PastIncident) -> bool:
+        if not external_callers.isdisjoint(row.services):
             return True  # The incident was detected on user requests.
         spec = fleet.spec(row.service)
         if spec is not None and (spec.job or row.service not in serving):
             return False
         return _overlaps_incident(served.bad, row, now_ms) or not served.knows(row, now_ms)
 
-    return frozenset(row.key for row in rows if felt(row))
+    return frozenset(row.key for row in rows if has_user_impact(row))
 
 
 def _overlaps_incident(spans: Iterable[FailurePeriod], row: PastIncident, now_ms: int) -> bool:

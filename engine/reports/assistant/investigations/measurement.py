@@ -36,7 +36,7 @@ class PreparedCase(NamedTuple):
     """A known incident whose recording has been found."""
 
     known: KnownIncident
-    place: Path
+    directory: Path
     incident: PastIncident
     diagnosis: str
     """The agents' final cause, with its evidence and the first listed change."""
@@ -61,15 +61,15 @@ def prepare_cases(
     Raises:
         Malformed: A recording is missing or damaged, or lacks the incident.
     """
-    places: dict[str, Path] = {}
+    data_dirs: dict[str, Path] = {}
     prepared = []
     for case in cases:
-        if case.recording not in places:
-            target = scratch / str(len(places))
-            places[case.recording] = unpack_recording(directory / case.recording, target)
-        place = places[case.recording]
+        if case.recording not in data_dirs:
+            target = scratch / str(len(data_dirs))
+            data_dirs[case.recording] = unpack_recording(directory / case.recording, target)
+        data_dir = data_dirs[case.recording]
         try:
-            with closing(IncidentHistory(ledger_at(place), for_people=True)) as history:
+            with closing(IncidentHistory(ledger_at(data_dir), for_people=True)) as history:
                 details = history.details(case.incident)
         except Malformed as error:
             raise Malformed(f"case {case.name}: {case.recording}: {error}") from None
@@ -77,7 +77,7 @@ def prepare_cases(
         diagnosis = " ".join(
             (brief.headline, brief.cause, *brief.evidence, *brief.what_changed[:1])
         )
-        prepared.append(PreparedCase(case, place, details.incident, diagnosis))
+        prepared.append(PreparedCase(case, data_dir, details.incident, diagnosis))
     return prepared
 
 
@@ -109,7 +109,7 @@ async def measure_case(
 def _open_case(case: PreparedCase, has_logs: bool) -> Toolbox:
     after_s = case.known.after_s
     at_ms = 0 if after_s is None else case.incident.opened_ms + 1_000 * after_s
-    tools = open_toolbox(case.place, log_lines=has_logs, at_ms=at_ms)
+    tools = open_toolbox(case.directory, log_lines=has_logs, at_ms=at_ms)
     return IncidentToolbox(tools, case.incident.key)
 
 

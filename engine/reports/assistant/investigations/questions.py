@@ -17,7 +17,7 @@ PASSED_ON = (
 
 
 def investigate_question(
-    place: Path,
+    data_dir: Path,
     worker: Path,
     known: AnswerFacts,
     builtin: CitedAnswer,
@@ -36,7 +36,7 @@ def investigate_question(
     question = known.question
     record = asyncio.run(
         answer_question(
-            *(place, worker, question.text, show),
+            *(data_dir, worker, question.text, show),
             # An incident that the rules only inferred would mislead the model if they are wrong.
             incident=answered_incident(known) if question.incident else "",
             fallback_only=fallback_only,

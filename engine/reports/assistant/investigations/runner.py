@@ -32,7 +32,7 @@ def new_investigation(
 
 async def run_investigation(
     record: Investigation,
-    place: Path,
+    data_dir: Path,
     worker: Path,
     on_update: UpdateCallback,
     *,
@@ -42,17 +42,17 @@ async def run_investigation(
 
     Args:
         record: The incident or the question.
-        place: The data directory, ledger or recording that the tools read.
+        data_dir: The data directory, ledger or recording that the tools read.
         worker: The LLM worker's socket.
         on_update: Receives the record after each step.
         may_propose: Whether the model may propose an action, if the user has authorized the loop.
     """
-    key = client_key_file(DataPaths(place), LOOP_CLIENT)
+    key = client_key_file(DataPaths(data_dir), LOOP_CLIENT)
     proposal_key = key if may_propose and key.is_file() else None
     gateway = WorkerGateway(worker)
 
     def tools(has_logs: bool) -> Toolbox:
-        opened = open_toolbox(place, log_lines=has_logs, proposal_key=proposal_key)
+        opened = open_toolbox(data_dir, log_lines=has_logs, proposal_key=proposal_key)
         return opened if record.question else IncidentToolbox(opened, record.incident)
 
     return await investigate(
@@ -61,7 +61,7 @@ async def run_investigation(
 
 
 async def answer_question(
-    place: Path,
+    data_dir: Path,
     worker: Path,
     question: str,
     on_update: UpdateCallback = lambda _: None,
@@ -76,4 +76,4 @@ async def answer_question(
     """
     question = one_line(question) or "What is going on?"
     record = new_investigation(incident, question, fallback_only=fallback_only)
-    return await run_investigation(record, place, worker, on_update)
+    return await run_investigation(record, data_dir, worker, on_update)

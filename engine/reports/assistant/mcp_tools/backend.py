@@ -76,31 +76,31 @@ class LedgerToolBackend:
                 return StructuredToolResult(
                     _sanitize_lines([it.text for it in found.lead]), _sanitize_struct(found)
                 )
-            asked = f"incident {named.incident}" if named is not None else question
+            query = f"incident {named.incident}" if named is not None else question
             now = SystemClock().unix_ms() / 1_000
-            known = library.look_up(asked, datetime.fromtimestamp(now).astimezone(), lambda _: None)
+            known = library.look_up(query, datetime.fromtimestamp(now).astimezone(), lambda _: None)
         found = build_answer(known)
         return StructuredToolResult(
             _sanitize_lines(format_answer(found, WIDTH).splitlines()), _sanitize_struct(found)
         )
 
-    def incidents(self, wanted: PastIncidentFilter, most: int) -> StructuredToolResult:
+    def incidents(self, wanted: PastIncidentFilter, limit: int) -> StructuredToolResult:
         """List the newest incidents that match the given filters, one per line."""
         with self._past() as past:
             wanted = msgspec.structs.replace(wanted, service=_known_service(past, wanted.service))
             rows = [it for it in self._confirmed(past) if wanted.fits(it)]
-        values = _sanitize_struct(incident_list_result(rows, most))
+        values = _sanitize_struct(incident_list_result(rows, limit))
         if not rows:
             return StructuredToolResult("no incident matches", values)
-        more = [f"and {len(rows) - most} older incidents"] if len(rows) > most else []
-        return StructuredToolResult(_sanitize_lines([*map(_line, rows[:most]), *more]), values)
+        more = [f"and {len(rows) - limit} older incidents"] if len(rows) > limit else []
+        return StructuredToolResult(_sanitize_lines([*map(_line, rows[:limit]), *more]), values)
 
-    def story(self, incident: str) -> str:
+    def postmortem_text(self, incident: str) -> str:
         """Return the full postmortem of an incident."""
         with self._past() as past:
-            told = past.postmortem(select_incident(past.all(), incident).key)
+            postmortem = past.postmortem(select_incident(past.all(), incident).key)
         return _sanitize_lines(
-            render_postmortem(told, DocumentFormat.TEXT, UTC, width=WIDTH).splitlines()
+            render_postmortem(postmortem, DocumentFormat.TEXT, UTC, width=WIDTH).splitlines()
         )
 
     def evidence(self, incident: str) -> str:
@@ -120,8 +120,10 @@ class LedgerToolBackend:
     def fleet(self) -> str:
         """Return the open incidents and the current state of every service."""
         now_ms = SystemClock().unix_ms()
-        sightings = self._ledger().with_name(STATE_HISTORY_FILE_NAME)
-        seen = read_between(sightings, now_ms - LIVE_MS, now_ms) if sightings.is_file() else []
+        state_history = self._ledger().with_name(STATE_HISTORY_FILE_NAME)
+        seen = (
+            read_between(state_history, now_ms - LIVE_MS, now_ms) if state_history.is_file() else []
+        )
         if not seen:
             raise Malformed(
                 "no engine is running, so the current state of the services is unknown; "
@@ -147,11 +149,11 @@ class LedgerToolBackend:
             lines: list[str] = []
             best = next((it for it in found if it.entry.source is SearchEntrySource.RUNBOOK), None)
             for it in found:
-                lines += [f"{it.entry.source}: {it.entry.title} ({library.place_of(it.entry)})"]
+                lines += [f"{it.entry.source}: {it.entry.title} ({library.location_of(it.entry)})"]
                 text = it.entry.text if it is best else it.excerpt
                 lines += [f"| {line}" for line in text.splitlines()]
             them = tuple(
-                runbook_search_item(it, library.place_of(it.entry), is_whole=it is best)
+                runbook_search_item(it, library.location_of(it.entry), is_whole=it is best)
                 for it in found
             )
             return StructuredToolResult(

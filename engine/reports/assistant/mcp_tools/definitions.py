@@ -32,11 +32,11 @@ class ToolBackend(Protocol):
         """
         ...
 
-    def incidents(self, wanted: PastIncidentFilter, most: int) -> StructuredToolResult:
+    def incidents(self, wanted: PastIncidentFilter, limit: int) -> StructuredToolResult:
         """List the newest incidents that match the given filters, one per line."""
         ...
 
-    def story(self, incident: str) -> str:
+    def postmortem_text(self, incident: str) -> str:
         """Return the full postmortem of an incident."""
         ...
 
@@ -78,7 +78,7 @@ class IncidentListArguments(msgspec.Struct, frozen=True, forbid_unknown_fields=T
     hours: Annotated[
         int, msgspec.Meta(ge=0, description="Include only the last N hours; 0 for all.")
     ] = 0
-    most: Annotated[int, msgspec.Meta(ge=1, le=200)] = 20
+    limit: Annotated[int, msgspec.Meta(ge=1, le=200)] = msgspec.field(name="most", default=20)
 
 
 class IncidentArguments(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -116,7 +116,7 @@ class NoArguments(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Arguments of a tool that takes none."""
 
 
-def tools(looking: ToolBackend, now_ms: Callable[[], int]) -> Sequence[McpTool[Any]]:
+def tools(backend: ToolBackend, now_ms: Callable[[], int]) -> Sequence[McpTool[Any]]:
     """Return the definitions of the MCP tools, which read their data from the given backend.
 
     ``now_ms`` returns the current time, for filters such as "the last 3 hours".
@@ -127,7 +127,7 @@ def tools(looking: ToolBackend, now_ms: Callable[[], int]) -> Sequence[McpTool[A
         wanted = PastIncidentFilter(
             tuple(it.words.split()), it.service, _validate_fault_kind(it.kind), since_ms
         )
-        return looking.incidents(wanted, it.most)
+        return backend.incidents(wanted, it.limit)
 
     return (
         McpTool(
@@ -136,7 +136,7 @@ def tools(looking: ToolBackend, now_ms: Callable[[], int]) -> Sequence[McpTool[A
             "the user impact and the actions taken. Each statement "
             "cites an evidence id; pass that id to this tool to open the evidence.",
             AskArguments,
-            lambda it: looking.ask(it.question),
+            lambda it: backend.ask(it.question),
             CitedAnswer,
         ),
         McpTool(
@@ -151,26 +151,26 @@ def tools(looking: ToolBackend, now_ms: Callable[[], int]) -> Sequence[McpTool[A
             "Get the full report of one incident: what changed, impact, cause, timeline, "
             "attempted fixes and action items. For an open incident, timeline is shorter.",
             IncidentArguments,
-            lambda it: looking.story(it.incident),
+            lambda it: backend.postmortem_text(it.incident),
         ),
         McpTool(
             "evidence",
             "Get the weighted evidence for an incident's suspected cause, and the causes "
             "that were ruled out.",
             IncidentArguments,
-            lambda it: looking.evidence(it.incident),
+            lambda it: backend.evidence(it.incident),
         ),
         McpTool(
             "fleet",
             "Get the current health of every service.",
             NoArguments,
-            lambda _: looking.fleet(),
+            lambda _: backend.fleet(),
         ),
         McpTool(
             "runbooks",
             "Search the team's runbooks, and the fixes that helped in similar past incidents.",
             RunbookSearchArguments,
-            lambda it: looking.runbooks(
+            lambda it: backend.runbooks(
                 RunbookQuery(it.text, it.service, _validate_fault_kind(it.kind))
             ),
             RunbookSearchResult,
@@ -180,20 +180,20 @@ def tools(looking: ToolBackend, now_ms: Callable[[], int]) -> Sequence[McpTool[A
             "List the commands that an operator could run for an incident. This tool "
             "runs none of them.",
             IncidentArguments,
-            lambda it: looking.commands(it.incident),
+            lambda it: backend.commands(it.incident),
         ),
     )
 
 
-def resources(looking: ToolBackend) -> Sequence[McpResource]:
+def resources(backend: ToolBackend) -> Sequence[McpResource]:
     """Return the newest incidents as MCP resources."""
     return [
         McpResource(f"{SCHEME}{it.key}", it.key, f"{it.title}, {describe_status(it.shown_status)}")
-        for it in looking.newest()[:MAX_RESOURCES]
+        for it in backend.newest()[:MAX_RESOURCES]
     ]
 
 
-def read(looking: ToolBackend, uri: str) -> str:
+def read(backend: ToolBackend, uri: str) -> str:
     """Return the postmortem of the incident at the resource URI ``uri``.
 
     Raises:
@@ -201,7 +201,7 @@ def read(looking: ToolBackend, uri: str) -> str:
     """
     if not uri.startswith(SCHEME):
         raise Malformed(f"{uri}: no such resource; incidents are at {SCHEME}KEY")
-    return looking.story(uri.removeprefix(SCHEME))
+    return backend.postmortem_text(uri.removeprefix(SCHEME))
 
 
 def _validate_fault_kind(kind: str) -> str:

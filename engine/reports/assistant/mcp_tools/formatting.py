@@ -22,23 +22,25 @@ _AUTOMATIC_STATUSES = frozenset(
 )
 
 
-def format_evidence(told: Postmortem) -> list[str]:
+def format_evidence(postmortem: Postmortem) -> list[str]:
     """Return lines that list an incident's suspected and ruled-out causes with their evidence."""
-    cause = told.cause
-    lines = [f"{told.incident}, {describe_status(told.shown_status)}: {told.summary}"]
+    cause = postmortem.cause
+    lines = [
+        f"{postmortem.incident}, {describe_status(postmortem.shown_status)}: {postmortem.summary}"
+    ]
     if cause.suspect is None:
         lines.append("The agents did not find the cause.")
     else:
-        lines += _suspect(cause.suspect, told.cause_status)
+        lines += _suspect(cause.suspect, postmortem.cause_status)
     for it in cause.less_likely:
         lines += _suspect(it, "less likely")
     for it in cause.ruled_out:
         lines += _suspect(it, "ruled out")
     lines += [
         f"earlier incident: {it.key}, {describe_status(it.shown_status)}: {it.repair or NOTHING_DONE}"
-        for it in told.alike
+        for it in postmortem.alike
     ]
-    first, last = told.entries
+    first, last = postmortem.entries
     lines.append(
         f"Signed in ledger entries {first} to {last}; check them with {COMMAND} admin "
         "verify LEDGER."
@@ -52,25 +54,25 @@ def _suspect(it: PostmortemSuspect, how: str) -> Iterator[str]:
         yield f"  {reason.weight:+.1f}  {reason.text}"
 
 
-def suggested_commands(told: Postmortem) -> list[str]:
+def suggested_commands(postmortem: Postmortem) -> list[str]:
     """Return the commands that an operator could run for an incident. Nothing is executed."""
     lines = [
         (
-            f"{told.incident}, {describe_status(told.shown_status)}. Only a person may run these "
+            f"{postmortem.incident}, {describe_status(postmortem.shown_status)}. Only a person may run these "
             "commands, after reading them:"
         )
     ]
-    plan = told.tries[-1] if told.tries else None
-    suspect = told.cause.suspect
-    if told.status == IncidentStatus.AWAITING_APPROVAL and plan is not None:
+    plan = postmortem.tries[-1] if postmortem.tries else None
+    suspect = postmortem.cause.suspect
+    if postmortem.status == IncidentStatus.AWAITING_APPROVAL and plan is not None:
         lines.append(
             f"approve or reject “{plan.plan}” ({plan.risk} risk): run {COMMAND} console, "
             "then press a or r"
         )
-    elif told.status in _AUTOMATIC_STATUSES:
+    elif postmortem.status in _AUTOMATIC_STATUSES:
         lines.append(f"the agents are working on the incident; to follow it: {COMMAND} console")
         lines.append(f"stop all automation: {COMMAND} freeze")
-    elif not told.ended_ms and suspect is not None:
+    elif not postmortem.ended_ms and suspect is not None:
         if plan is not None:
             lines.append(f"the agents proposed this fix but may not run it: {plan.plan}")
         lines.append(
@@ -79,9 +81,9 @@ def suggested_commands(told: Postmortem) -> list[str]:
         lines.append(
             f"suppress pages while you work: {COMMAND} maintenance start {suspect.service} --for 1h"
         )
-    if told.runbook:
-        lines.append(f"your runbook: {told.runbook}")
-    lines += [f"{it.text} {it.command}".rstrip() for it in told.tasks]
+    if postmortem.runbook:
+        lines.append(f"your runbook: {postmortem.runbook}")
+    lines += [f"{it.text} {it.command}".rstrip() for it in postmortem.tasks]
     return lines
 
 
@@ -90,8 +92,10 @@ def format_fleet_state(state: ScreenState) -> list[str]:
     lines = [f"notice: {it}" for it in state.notices]
     # A warning's summary has text from the monitored system, which an LLM must not receive.
     lines += [f"warning: {describe_without_text(it)}" for it in state.warnings.values()]
-    order = list(Health)
-    rows = sorted(state.services.values(), key=lambda row: (-order.index(row.health), row.name))
+    health_order = list(Health)
+    rows = sorted(
+        state.services.values(), key=lambda row: (-health_order.index(row.health), row.name)
+    )
     for row in rows:
         known = [str(row.health), row.note, f"release {row.release}" if row.release else ""]
         if row.rate:

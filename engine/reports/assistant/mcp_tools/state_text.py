@@ -131,7 +131,7 @@ def service_line(row: ServiceRow) -> str:
         row.worked_on,
         row.release and f"release {row.release}",
         _traffic(row) if is_counted else "requests are not measured",
-        row.place and f"on node {row.place}",
+        row.node_name and f"on node {row.node_name}",
     )
 
 
@@ -163,8 +163,8 @@ def topology(state: ScreenState, service: str) -> Diagnostics:
             f"{it.name}: "
             + joined(
                 it.health,
-                it.mended_by and f"run by {it.mended_by}",
-                it.place and f"on node {it.place}",
+                it.managed_by and f"run by {it.managed_by}",
+                it.node_name and f"on node {it.node_name}",
                 f"observed through: {it.seen_by}" if it.seen_by else "no telemetry",
             )
             for it in state.services.values()

@@ -52,7 +52,7 @@ class Helps(msgspec.Struct, frozen=True):
 
     source: str
     title: str
-    place: str
+    location: str = msgspec.field(name="place")
     """The path of the file, or the command that shows the entry."""
     text: str
     """The full text of the best runbook, or the matching excerpt of other results (untrusted text)."""
@@ -64,15 +64,15 @@ class RunbookSearchResult(msgspec.Struct, frozen=True):
     found: tuple[Helps, ...]
 
 
-def incident_list_result(rows: Sequence[PastIncident], most: int) -> IncidentListResult:
+def incident_list_result(rows: Sequence[PastIncident], limit: int) -> IncidentListResult:
     """Build the structured MCP result for a list of incidents, cut to the given maximum length."""
-    return IncidentListResult(tuple(map(_incident, rows[:most])), max(0, len(rows) - most))
+    return IncidentListResult(tuple(map(_incident, rows[:limit])), max(0, len(rows) - limit))
 
 
-def runbook_search_item(found: SearchMatch, place: str, *, is_whole: bool) -> Helps:
+def runbook_search_item(found: SearchMatch, location: str, *, is_whole: bool) -> Helps:
     """Build the structured MCP form of a runbook search result, optionally with its full text."""
     entry = found.entry
-    return Helps(entry.source, entry.title, place, entry.text if is_whole else found.excerpt)
+    return Helps(entry.source, entry.title, location, entry.text if is_whole else found.excerpt)
 
 
 def _incident(it: PastIncident) -> Incident:

@@ -229,12 +229,12 @@ def _allowed(field: Mapping[str, Any]) -> str:
 
 
 def open_toolbox(
-    place: Path, *, log_lines: bool, at_ms: int = 0, proposal_key: Path | None = None
+    data_dir: Path, *, log_lines: bool, at_ms: int = 0, proposal_key: Path | None = None
 ) -> InstanceToolbox:
     """Return the tools for a data directory, a recording's directory or a ledger file.
 
     See ``InstanceToolbox`` for the other arguments.
     """
     return InstanceToolbox(
-        lambda: ledger_at(place), log_lines=log_lines, at_ms=at_ms, proposal_key=proposal_key
+        lambda: ledger_at(data_dir), log_lines=log_lines, at_ms=at_ms, proposal_key=proposal_key
     )

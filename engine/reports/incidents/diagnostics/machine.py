@@ -126,7 +126,7 @@ def _omitted(processes: Sequence[object]) -> list[str]:
 
 def describe_status(status: ServiceStatus, now_ms: int) -> Iterator[str]:
     """Yield what the orchestrator and the kernel report about one service."""
-    instance = status.generation
+    instance = status.process_instance
     yield "Process: " + joined(
         "exists" if status.alive else "not running",
         instance and instance.started_ms and f"started {when(instance.started_ms, now_ms)}",
@@ -148,11 +148,14 @@ def describe_status(status: ServiceStatus, now_ms: int) -> Iterator[str]:
         yield f"Release {status.coming.release} is rolling out and serves no traffic yet"
     for usage in status.uses:
         yield f"Usage of {usage.kind}: {number(usage.used)} of {number(usage.limit)}"
-    for finding in status.complaints:
+    for finding in status.findings:
         yield f"Orchestrator finding: {finding.in_words}. Usual fix: {finding.meaning.remedy}"
-    for parameter in status.dials:
+    for parameter in status.parameters:
         full = ", limit reached" if parameter.is_full else ""
-        yield f"Parameter {parameter.knob} {parameter.about}".rstrip() + f": {parameter.now}{full}"
+        yield (
+            f"Parameter {parameter.parameter} {parameter.about}".rstrip()
+            + f": {parameter.now}{full}"
+        )
     for session in status.blockers:
         since = when(session.since_ms, now_ms)
         yield f"Session {session.session} blocks {session.waiting or 'all'} others since {since}"

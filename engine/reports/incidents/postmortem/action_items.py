@@ -59,15 +59,15 @@ def derive_action_items(
     incident: IncidentLifecycleState,
     alike: Sequence[EarlierIncident],
     notice_ms: int | None,
-    liars: Iterable[str],
+    byzantine_agents: Iterable[str],
     *,
     is_sure: bool = True,
-    told: str = "",
+    cause_id: str = "",
     meanwhile: Sequence[str] = (),
     is_frozen: bool = False,
     confirmed: SuspectedCause | None = None,
     is_requested_undo: bool = False,
-    machine: IncidentStateMachine | None = None,
+    state_machine: IncidentStateMachine | None = None,
 ) -> Iterator[ActionItem]:
     """Yield the action items for an incident: first what unblocks it, then follow-ups on its cause.
 
@@ -75,14 +75,14 @@ def derive_action_items(
         incident: The incident's state.
         alike: Earlier incidents with the same suspected cause.
         notice_ms: How long detection took, if known.
-        liars: The agents that are proven Byzantine and have no new key yet.
+        byzantine_agents: The agents that are proven Byzantine and have no new key yet.
         is_sure: Whether the top suspect is certain enough to be treated as the cause.
-        told: The ID of a known cause found in the service's log, such as ``certificate-expired``.
+        cause_id: The ID of a known cause found in the service's log, such as ``certificate-expired``.
         meanwhile: Descriptions of concurrent incidents.
         is_frozen: Whether a freeze of automation is blocking the fix.
         confirmed: The confirmed cause, which takes the place of the diagnosis.
         is_requested_undo: Whether the incident is an operator's undo, and no defect is known.
-        machine: The state machine, for the names of instances.
+        state_machine: The state machine, for the names of instances.
     """
     if is_frozen:
         yield ActionItem(
@@ -98,7 +98,7 @@ def derive_action_items(
     if is_requested_undo:
         alike = ()
     elif suspect is not None and is_sure:
-        known, name = CAUSES.get(told), label(machine, suspect.service)
+        known, name = CAUSES.get(cause_id), label(state_machine, suspect.service)
         exactly = f"{name}: {known.remedy}." if known is not None else ""
         if exactly and incident.status.is_closed:
             # Somebody may already have done this without recording it.
@@ -115,9 +115,9 @@ def derive_action_items(
     else:
         yield ActionItem(text="Find the root cause, which the agents did not identify.")
     yield from _after_recurrence(alike)
-    yield from _after_a_roll_back(incident, machine)
+    yield from _after_a_roll_back(incident, state_machine)
     yield from _after_escalation(
-        incident, suspect.service if suspect else _subject_service(incident), machine
+        incident, suspect.service if suspect else _subject_service(incident), state_machine
     )
     for attempt in incident.attempts:
         if why_not := not_done_because(attempt):
@@ -127,7 +127,7 @@ def derive_action_items(
     if notice_ms is not None and notice_ms >= SLOW_TO_NOTICE_MS:
         took = format_time_span(notice_ms)
         yield ActionItem(text=f"Improve detection: the failure went undetected for {took}.")
-    for name in liars:
+    for name in byzantine_agents:
         yield ActionItem(
             text=(
                 f"Replace the key of agent {name}, which is proven to be Byzantine (faulty or "
@@ -163,13 +163,13 @@ def _after_recurrence(alike: Sequence[EarlierIncident]) -> Iterator[ActionItem]:
 
 
 def _after_a_roll_back(
-    incident: IncidentLifecycleState, machine: IncidentStateMachine | None
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine | None
 ) -> Iterator[ActionItem]:
     for attempt in incident.attempts:
         for action in () if attempt.undo_outcomes else completed_actions(attempt):
-            name = label(machine, action.service)
+            name = label(state_machine, action.service)
             if isinstance(action, RollBack):
-                release = action.generation.release
+                release = action.process_instance.release
                 yield ActionItem(
                     text=f"Prevent release {release} of {name} from being deployed again."
                 )
@@ -190,16 +190,18 @@ def _after_a_roll_back(
 
 
 def _after_escalation(
-    incident: IncidentLifecycleState, service: str, machine: IncidentStateMachine | None
+    incident: IncidentLifecycleState, service: str, state_machine: IncidentStateMachine | None
 ) -> Iterator[ActionItem]:
     if service and incident.status in (IncidentStatus.OBSERVED, IncidentStatus.UNAIDED):
-        name = label(machine, service)
-        typed = command_name(machine.manifest, service) if machine is not None else service
+        name = label(state_machine, service)
+        typed = (
+            command_name(state_machine.manifest, service) if state_machine is not None else service
+        )
         yield ActionItem(
             text=f"Decide whether the agents may fix {name} next time, after your approval.",
             command=f"{COMMAND} policy trust {typed} ask",
         )
-    elif incident.status is IncidentStatus.HANDED_OVER:
+    elif incident.status is IncidentStatus.ESCALATED:
         tried = any(map(completed_actions, incident.attempts))
         why = "have no more fixes to try" if tried else "applied no fix"
         yield ActionItem(text=f"Fix the incident manually: the agents {why}.")

@@ -51,9 +51,9 @@ PAGE = """\
 """The HTML page that wraps a document."""
 
 
-def text(said: str) -> str:
+def text(raw: str) -> str:
     """Escape a text so that HTML shows it literally."""
-    return escape(plain(said))
+    return escape(plain(raw))
 
 
 def render(blocks: Iterable[Block]) -> str:
@@ -63,15 +63,17 @@ def render(blocks: Iterable[Block]) -> str:
 
 def _block(block: Block) -> str:
     match block:
-        case Paragraph(said):
-            return f"<p>{text(said)}</p>"
+        case Paragraph(line_text):
+            return f"<p>{text(line_text)}</p>"
         case Code(code):
             return '<pre style="white-space: pre-wrap">' + "\n".join(map(text, code)) + "</pre>"
         case TableBlock(titles, rows):
             return _table(titles, rows)
         case ListBlock(items, to_do):
             mark = ' class="todo"' if to_do else ""
-            lines = "".join(f"<li>{text(said)}{_command(command)}</li>" for said, command in items)
+            lines = "".join(
+                f"<li>{text(line_text)}{_command(command)}</li>" for line_text, command in items
+            )
             return f"<ul{mark}>{lines}</ul>"
         case Plot(title):
             return f"<figure><figcaption>{text(title)}</figcaption>{svg(block)}</figure>"
@@ -102,7 +104,7 @@ def _table(titles: tuple[str, ...], rows: tuple[tuple[str, ...], ...]) -> str:
     return f"<table>{''.join(lines)}</table>"
 
 
-def _cell(said: str) -> str:
+def _cell(content: str) -> str:
     """Render a table cell. Short text, such as a time or a number, does not wrap."""
-    short = ' class="short"' if len(said) <= SHORT else ""
-    return f"<td{short}>{escape(escape_cell(said))}</td>"
+    short = ' class="short"' if len(content) <= SHORT else ""
+    return f"<td{short}>{escape(escape_cell(content))}</td>"

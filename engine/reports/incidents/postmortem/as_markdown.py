@@ -24,11 +24,11 @@ def _block(block: Block) -> str:
     match block:
         case Paragraph(text):
             return escape_markdown(text)
-        case Code(said):
+        case Code(code_lines):
             fence = "```"
-            while any(fence in it for it in said):
+            while any(fence in it for it in code_lines):
                 fence += "`"
-            return "\n".join([f"{fence}text", *map(plain, said), fence])
+            return "\n".join([f"{fence}text", *map(plain, code_lines), fence])
         case TableBlock(titles, rows):
             return _table(titles, rows)
         case ListBlock(items, to_do):
@@ -61,5 +61,5 @@ def _table(titles: tuple[str, ...], rows: tuple[tuple[str, ...], ...]) -> str:
     head = titles or ("",) * width
     lines = [head, ("---",) * width]
     # Cells are escaped so that a spreadsheet does not read them as formulas.
-    said = [tuple(escape_markdown(escape_cell(it)) for it in row) for row in rows]
-    return "\n".join(f"| {' | '.join(cells)} |" for cells in (*lines, *said))
+    escaped_rows = [tuple(escape_markdown(escape_cell(it)) for it in row) for row in rows]
+    return "\n".join(f"| {' | '.join(cells)} |" for cells in (*lines, *escaped_rows))

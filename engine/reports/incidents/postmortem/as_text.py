@@ -35,10 +35,12 @@ def _block(block: Block, width: int) -> str:
         case TableBlock(titles, rows):
             return _table([titles, *rows] if titles else list(rows), width)
         case ListBlock(items):
-            said = (
+            item_texts = (
                 f"{plain(text)}{f' {plain(command)}' if command else ''}" for text, command in items
             )
-            return "\n".join(textwrap.fill(f"- {it}", width, subsequent_indent="  ") for it in said)
+            return "\n".join(
+                textwrap.fill(f"- {it}", width, subsequent_indent="  ") for it in item_texts
+            )
         case Plot(title, lines):
             size = max(len(line.name) for line in lines)
             drawn = (f"{plain(line.name):<{size}}  {sparkline(line)}" for line in lines)
@@ -54,7 +56,7 @@ def _table(rows: list[tuple[str, ...]], width: int) -> str:
     cells = [tuple(map(plain, row)) for row in rows]
     sizes = [max(map(len, column)) for column in zip(*cells, strict=True)]
     widest = sizes.index(max(sizes))
-    rest = sum(size + 2 for place, size in enumerate(sizes) if place != widest)
+    rest = sum(size + 2 for index, size in enumerate(sizes) if index != widest)
     sizes[widest] = min(sizes[widest], max(MIN_COLUMN_WIDTH, width - rest))
     lines = []
     for row in cells:

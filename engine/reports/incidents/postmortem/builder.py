@@ -96,16 +96,18 @@ def build_postmortem(
     incident = gathered.incident
     assert incident is not None, "a postmortem needs an incident that is in the ledger"
     before = _possibly_affecting_users(gathered, gathered.before, seen)
-    felt = _impact(gathered, incident, colours, seen, before, probes)
-    account = build_final_summary(gathered, replace(felt, site_outages=probes.sites), seen)
-    began_ms = account.since_ms
-    felt = replace(felt, site_outages=clipped(probes.sites, began_ms, gathered.closed_ms))
-    times = _times(gathered, incident, felt, account, is_alone=not before)
-    cause = replace(_cause(incident, gathered), is_sure=account.cause is not None)
-    if account.cause is not None and account.cause.is_confirmed:
-        cause = _confirmed(cause, account.cause)
+    user_impact = _impact(gathered, incident, colours, seen, before, probes)
+    summary = build_final_summary(gathered, replace(user_impact, site_outages=probes.sites), seen)
+    began_ms = summary.since_ms
+    user_impact = replace(
+        user_impact, site_outages=clipped(probes.sites, began_ms, gathered.closed_ms)
+    )
+    times = _times(gathered, incident, user_impact, summary, is_alone=not before)
+    cause = replace(_cause(incident, gathered), is_sure=summary.cause is not None)
+    if summary.cause is not None and summary.cause.is_confirmed:
+        cause = _confirmed(cause, summary.cause)
     meanwhile = tuple(islice(_concurrent_causes(gathered), MAX_CONCURRENT))
-    tries = tuple(_fix_attempts(gathered, incident, account))
+    tries = tuple(_fix_attempts(gathered, incident, summary))
     alike = tuple(_similar_incidents(gathered, cause.suspect))
     from_ms, until_ms = min(neighbours[0], began_ms), max(neighbours[1], gathered.closed_ms)
     charted = [
@@ -118,34 +120,34 @@ def build_postmortem(
         incident,
         alike,
         times.notice_ms,
-        sorted(it for it in gathered.council.proven if it not in replaced),
+        sorted(it for it in gathered.state_machine.proven if it not in replaced),
         is_sure=cause.is_sure,
-        told=cause.suspect.told if cause.suspect else "",
+        cause_id=cause.suspect.cause_id if cause.suspect else "",
         meanwhile=meanwhile,
-        is_frozen=account.is_frozen,
-        confirmed=account.cause if cause.is_confirmed else None,
-        is_requested_undo=account.cause is not None and account.cause.is_requested_undo,
-        machine=gathered.council,
+        is_frozen=summary.is_frozen,
+        confirmed=summary.cause if cause.is_confirmed else None,
+        is_requested_undo=summary.cause is not None and summary.cause.is_requested_undo,
+        state_machine=gathered.state_machine,
     )
     return Postmortem(
         incident=incident.key,
-        cluster=gathered.council.cluster.hex(),
-        title=describe_problem(account),
+        cluster=gathered.state_machine.cluster.hex(),
+        title=describe_problem(summary),
         status=incident.status,
-        is_unverified=account.is_unverified,
-        summary=summary_text(account, noticed),
+        is_unverified=summary.is_unverified,
+        summary=summary_text(summary, noticed),
         began_ms=began_ms,
         ended_ms=gathered.closed_ms,
         entries=(gathered.first, gathered.last),
         times=times,
-        impact=felt,
+        impact=user_impact,
         cause=cause,
         tries=tries,
-        timeline=tuple(_timeline(gathered, felt)),
+        timeline=tuple(_timeline(gathered, user_impact)),
         alike=alike,
         tasks=tuple(
-            replace(it, owner=next(iter(account.looked_after_by), ""), due_ms=due_ms)
-            for it in (*undo_items(account), *follow_ups)
+            replace(it, owner=next(iter(summary.responders), ""), due_ms=due_ms)
+            for it in (*undo_items(summary), *follow_ups)
         ),
         certificates=tuple(_certificates(incident)),
         record=tuple(gathered.record),
@@ -153,12 +155,12 @@ def build_postmortem(
         served=(served,) if served is not None else (),
         failing=impact.error_graphs(charted, cause.suspect.service if cause.suspect else ""),
         doubts=tuple(doubts),
-        account=account,
-        severity=account.severity,
-        declared_by=account.declared_by,
-        cause_status=account.cause_status,
-        finding=account.finding,
-        what_changed=account.what_changed,
+        incident_summary=summary,
+        severity=summary.severity,
+        declared_by=summary.declared_by,
+        cause_status=summary.cause_status,
+        finding=summary.finding,
+        what_changed=summary.what_changed,
         meanwhile=meanwhile,
     )
 
@@ -166,8 +168,8 @@ def build_postmortem(
 def _concurrent_causes(gathered: IncidentCollector) -> Iterator[str]:
     """Yield a text such as ``mariadb crashed (shop/mariadb#1)`` per concurrent incident with a known cause."""
     for key in (*gathered.before, *gathered.meanwhile):
-        other = gathered.council.incidents.get(IncidentKey(key))
-        suspects = suspects_of(other, gathered.council) if other is not None else ()
+        other = gathered.state_machine.incidents.get(IncidentKey(key))
+        suspects = suspects_of(other, gathered.state_machine) if other is not None else ()
         if best := next((it for it in suspects if it.is_sure), None):
             yield f"{broke(best, over=True)} ({key})"
 
@@ -187,16 +189,16 @@ def _impact(
     # Several agents report the same signal. Keep the first report of each.
     by_signal = {it.signal: it for it in reversed([*incident.anomalies, *seen_by_agents])}
     signs = [
-        describe_observed_anomaly(labelled_anomaly(gathered.council, it))
+        describe_observed_anomaly(labelled_anomaly(gathered.state_machine, it))
         for it in reversed(by_signal.values())
     ]
-    by_page = not gathered.council.genesis.probe
+    by_page = not gathered.state_machine.genesis.probe
     if by_page:
         colours = impact.probe_states_from_history(seen)
     opened_ms, end_ms = gathered.opened_ms, gathered.closed_ms or gathered.newest_ms
-    objective = gathered.council.manifest.objective
+    slo = gathered.state_machine.manifest.slo
     bad = impact.periods_during(
-        impact.failure_periods(colours), opened_ms, gathered.closed_ms, objective.hold_ms
+        impact.failure_periods(colours), opened_ms, gathered.closed_ms, slo.hold_ms
     )
     # The engine's history is finer, and notifications were made from it, but it may have gaps.
     is_recorded = covers((it.at_ms for it in seen), opened_ms, end_ms, MAX_GAP_MS)
@@ -204,7 +206,7 @@ def _impact(
         bad = probes.bad
     probed, bad = (
         bad,
-        gathered.traffic.extended(bad, gathered.closed_ms, gathered.council.genesis.f),
+        gathered.traffic.extended(bad, gathered.closed_ms, gathered.state_machine.genesis.f),
     )
     by_access_log = bad != probed
     if bad and not by_access_log and has_no_users(gathered, seen):
@@ -226,7 +228,7 @@ def _impact(
         if any(since - 1_000 <= at_ms and (not end or at_ms <= end + 1_000) for since, end in bad)
     ]
     return Impact(
-        subject=objective.subject,
+        subject=slo.subject,
         bad=bad,
         bad_ms=sum((end_ms or gathered.newest_ms) - since_ms for since_ms, end_ms in bad),
         worst_permille=None if by_page else min(served, default=None),
@@ -249,16 +251,16 @@ def _evidence_of_no_impact(
     An example is ``3 probes succeeded``. Return an empty string unless they cover the whole incident.
     """
     assert gathered.incident is not None, "only an incident in the ledger has an impact"
-    counted, manifest = gathered.beside.felt, gathered.council.manifest
-    failed, _ = gathered.traffic.totals(gathered.council.genesis.f) or (0, 0)
+    counted, manifest = gathered.beside.user_impact, gathered.state_machine.manifest
+    failed, _ = gathered.traffic.totals(gathered.state_machine.genesis.f) or (0, 0)
     if failed or probes.sites or (counted is not None and counted.subject):
         return ""
     if any(
         is_external_caller(it.signal.caller, manifest) and it.signal.kind is SignalKind.ERRORS
-        for it in agreed_anomalies(gathered.incident, gathered.council)
+        for it in agreed_anomalies(gathered.incident, gathered.state_machine)
     ):
         return ""
-    if not gathered.council.genesis.probe:
+    if not gathered.state_machine.genesis.probe:
         count = probes.succeeded if probes.is_complete else 0
         return f"{pluralize(count, 'probe')} succeeded" if count else ""
     # The SLO probe's row stays on screen when the probe stops; only a row that changes is data.
@@ -278,35 +280,35 @@ def _possibly_affecting_users(
     If the agents probe a URL, these are the incidents of services that the URL depends on.
     """
     pages = {row.callee for state in seen for row in state.links.values() if row.health}
-    if not pages or gathered.council.genesis.probe:
+    if not pages or gathered.state_machine.genesis.probe:
         return tuple(others)
-    found = ((key, gathered.council.incidents.get(IncidentKey(key))) for key in others)
+    found = ((key, gathered.state_machine.incidents.get(IncidentKey(key))) for key in others)
     return tuple(
-        key for key, it in found if it is None or affects_users(it, gathered.council, pages)
+        key for key, it in found if it is None or affects_users(it, gathered.state_machine, pages)
     )
 
 
 def _times(
     gathered: IncidentCollector,
     incident: IncidentLifecycleState,
-    felt: Impact,
-    account: IncidentSummary,
+    impact: Impact,
+    summary: IncidentSummary,
     *,
     is_alone: bool,
 ) -> StageDurations:
-    began_ms, has_helped = account.since_ms, any(it.helped for it in account.deeds)
+    began_ms, has_helped = summary.since_ms, any(it.helped for it in summary.actions)
     # The time to notice needs a failure from before the incident opened. It is unknown if another
     # incident was open, because the first failed request cannot be attributed then.
-    notice_ms = (gathered.opened_ms - began_ms or None) if felt.bad and is_alone else None
-    is_failing = felt.bad and not felt.bad[-1][1]
-    served_ms = 0 if is_failing else account.served_ms or gathered.closed_ms
-    mending = [it.number for it in incident.attempts if completed_actions(it)]
-    decided_ms = gathered.decided_ms.get(mending[-1]) if mending else None
+    notice_ms = (gathered.opened_ms - began_ms or None) if impact.bad and is_alone else None
+    is_failing = impact.bad and not impact.bad[-1][1]
+    served_ms = 0 if is_failing else summary.served_ms or gathered.closed_ms
+    completed_attempts = [it.number for it in incident.attempts if completed_actions(it)]
+    decided_ms = gathered.decided_ms.get(completed_attempts[-1]) if completed_attempts else None
     over = bool(served_ms and gathered.closed_ms)
     return StageDurations(
         notice_ms=notice_ms,
         decide_ms=decided_ms - gathered.opened_ms if decided_ms else None,
-        mend_ms=max(0, served_ms - decided_ms) if over and decided_ms and has_helped else None,
+        fix_ms=max(0, served_ms - decided_ms) if over and decided_ms and has_helped else None,
         total_ms=max(served_ms, gathered.opened_ms) - began_ms if over else None,
     )
 
@@ -314,29 +316,33 @@ def _times(
 def _without_lone_claims(gathered: IncidentCollector) -> list[TimelineEntry]:
     """Return the incident's events without reports of an early recovery that too few agents made."""
     agents = {it.who for it in gathered.record if it.kind == "eased"}
-    is_agreed = len(agents) > gathered.council.genesis.f
+    is_agreed = len(agents) > gathered.state_machine.genesis.f
     return [it for it in gathered.record if is_agreed or it.kind != "eased"]
 
 
-def _timeline(gathered: IncidentCollector, felt: Impact) -> list[TimelineMoment]:
+def _timeline(gathered: IncidentCollector, impact: Impact) -> list[TimelineMoment]:
     """Return the incident's timeline: its ledger events, and when probes failed and recovered."""
     measured = []
-    shown = felt.bad if len(felt.bad) <= MAX_FAILURE_PERIODS else (felt.bad[0], felt.bad[-1])
-    for place, (since_ms, end_ms) in enumerate(shown):
-        text = f"measured that {request_name(felt.subject)} failed again"
-        if not place:
-            whose = "user" if felt.subject == EXTERNAL_CALLER else felt.subject
+    shown = (
+        impact.bad if len(impact.bad) <= MAX_FAILURE_PERIODS else (impact.bad[0], impact.bad[-1])
+    )
+    for index, (since_ms, end_ms) in enumerate(shown):
+        text = f"measured that {request_name(impact.subject)} failed again"
+        if not index:
+            whose = "user" if impact.subject == EXTERNAL_CALLER else impact.subject
             # Other signals may have shown failed requests before this measurement did.
             which = "the first" if since_ms <= gathered.opened_ms else "a"
             text = f"measured {which} failed {whose} request"
         measured.append((since_ms, text))
         if end_ms:
-            measured.append((end_ms, f"measured that {request_name(felt.subject)} succeeded again"))
-    for since_ms, end_ms in felt.site_outages[:MAX_FAILURE_PERIODS] if not shown else ():
+            measured.append(
+                (end_ms, f"measured that {request_name(impact.subject)} succeeded again")
+            )
+    for since_ms, end_ms in impact.site_outages[:MAX_FAILURE_PERIODS] if not shown else ():
         measured.append((since_ms, "measured that a site was down"))
         if end_ms and end_ms != gathered.closed_ms:
             measured.append((end_ms, "measured that the site was up again"))
-    who = "swarm" if felt.site_outages or felt.by_page or felt.by_access_log else "probe"
+    who = "swarm" if impact.site_outages or impact.by_page or impact.by_access_log else "probe"
     moments = [
         *build_timeline(_without_lone_claims(gathered), gathered.phrases),
         *(TimelineMoment(at_ms=at_ms, who=(who,), text=text, entry=0) for at_ms, text in measured),
@@ -355,9 +361,10 @@ def _cause(incident: IncidentLifecycleState, gathered: IncidentCollector) -> Roo
     found_by = [
         author
         for attempt in incident.attempts
-        for author, said in attempt.diagnoses.items()
-        if said.hypotheses
-        and (said.hypotheses[0].service, said.hypotheses[0].kind) == (first.service, first.kind)
+        for author, diagnosed in attempt.diagnoses.items()
+        if diagnosed.hypotheses
+        and (diagnosed.hypotheses[0].service, diagnosed.hypotheses[0].kind)
+        == (first.service, first.kind)
     ]
     suspect = _suspect(first, gathered)
     less_likely = _distinct((_suspect(it, gathered) for it in others), [suspect])
@@ -382,7 +389,7 @@ def _confirmed(diagnosed: RootCauseAnalysis, cause: SuspectedCause) -> RootCause
         kind=cause.kind,
         probability=cause.permille / 1_000,
         reasons=diagnosed.suspect.reasons if agrees and diagnosed.suspect is not None else (),
-        told=logged_cause_id(cause),
+        cause_id=logged_cause_id(cause),
     )
     analysis = diagnosed if agrees else RootCauseAnalysis()
     return replace(analysis, suspect=suspect, is_confirmed=True)
@@ -405,11 +412,13 @@ def _distinct(
 
 
 def _suspect(hypothesis: Hypothesis, gathered: IncidentCollector) -> PostmortemSuspect:
-    cause = describe_hypothesis(hypothesis, gathered.council, gathered.reads)
-    cause = with_recorded_exit(cause, gathered.council, gathered.opened_ms)
+    cause = describe_hypothesis(hypothesis, gathered.state_machine, gathered.reads)
+    cause = with_recorded_exit(cause, gathered.state_machine, gathered.opened_ms)
     reasons = (
         EvidenceItem(
-            text=describe_reason(replace(it, signal=labelled_signal(gathered.council, it.signal))),
+            text=describe_reason(
+                replace(it, signal=labelled_signal(gathered.state_machine, it.signal))
+            ),
             weight=it.weight_permille / 1_000,
             service=it.signal.service,
             template=it.template,
@@ -422,7 +431,7 @@ def _suspect(hypothesis: Hypothesis, gathered: IncidentCollector) -> PostmortemS
         kind=hypothesis.kind,
         probability=hypothesis.probability_permille / 1_000,
         reasons=() if cause.is_requested_undo else tuple(reasons),
-        told=logged_cause_id(cause),
+        cause_id=logged_cause_id(cause),
     )
 
 
@@ -430,14 +439,14 @@ def _similar_incidents(
     gathered: IncidentCollector, suspect: PostmortemSuspect | None
 ) -> list[EarlierIncident]:
     """Return the earlier incidents with the same suspect, oldest first."""
-    if suspect is None or (suspect.kind is FaultKind.ERRORS and not suspect.told):
+    if suspect is None or (suspect.kind is FaultKind.ERRORS and not suspect.cause_id):
         return []  # Unexplained errors may have had another cause each time.
     found = [
         EarlierIncident(
             key=it.incident,
             status=it.status,
             is_unverified=has_recovery_status(
-                gathered.council, it.incident, RecoveryStatus.UNVERIFIED
+                gathered.state_machine, it.incident, RecoveryStatus.UNVERIFIED
             ),
             repair=", ".join(f"{repair} {service}" for service, repair, _ in it.repairs),
             helped=any(helped for _, _, helped in it.repairs),
@@ -452,10 +461,10 @@ def _similar_incidents(
 
 
 def _fix_attempts(
-    gathered: IncidentCollector, incident: IncidentLifecycleState, account: IncidentSummary
+    gathered: IncidentCollector, incident: IncidentLifecycleState, summary: IncidentSummary
 ) -> list[FixAttempt]:
     return [
-        _with_origin(_fix_attempt(gathered, account, attempt, proposal), gathered, incident)
+        _with_origin(_fix_attempt(gathered, summary, attempt, proposal), gathered, incident)
         for attempt in incident.attempts
         if (proposal := attempt.live or next(iter(attempt.proposals.values()), None)) is not None
     ]
@@ -464,7 +473,9 @@ def _fix_attempts(
 def _with_origin(
     tried: FixAttempt, gathered: IncidentCollector, incident: IncidentLifecycleState
 ) -> FixAttempt:
-    origin = proposal_origin(incident, tried.number, gathered.council, gathered.proposal_texts)
+    origin = proposal_origin(
+        incident, tried.number, gathered.state_machine, gathered.proposal_texts
+    )
     if origin is None:
         return tried
     return replace(
@@ -473,36 +484,42 @@ def _with_origin(
 
 
 def _fix_attempt(
-    gathered: IncidentCollector, account: IncidentSummary, attempt: Attempt, proposal: ProposalState
+    gathered: IncidentCollector, summary: IncidentSummary, attempt: Attempt, proposal: ProposalState
 ) -> FixAttempt:
     plan = proposal.plan
-    said = proposal.assessments.items()
+    assessments = proposal.assessments.items()
     approved = proposal.approval is not None
     return FixAttempt(
         number=attempt.number,
-        plan=actions_in_words(labelled_plan(gathered.council, plan)),
+        plan=actions_in_words(labelled_plan(gathered.state_machine, plan)),
         risk=plan.risk,
-        accepted_by=tuple(name for name, it in said if it.verdict is AssessmentVerdict.ACCEPT),
-        rejected_by=tuple(name for name, it in said if it.verdict is AssessmentVerdict.REJECT),
+        accepted_by=tuple(
+            name for name, it in assessments if it.verdict is AssessmentVerdict.ACCEPT
+        ),
+        rejected_by=tuple(
+            name for name, it in assessments if it.verdict is AssessmentVerdict.REJECT
+        ),
         approved_by=gathered.approvals.get(plan_digest(plan), "") if approved else "",
         certificate=certificate_digest(attempt.certificate.body).hex()
         if attempt.certificate is not None
         else "",
         outcome="not applied: the plan was out of date"
         if proposal.digest in gathered.outdated
-        else _outcome(account, attempt, proposal),
+        else _outcome(summary, attempt, proposal),
     )
 
 
-def _outcome(account: IncidentSummary, attempt: Attempt, proposal: ProposalState) -> str:
-    deed = next((it for it in account.deeds if it.attempt == attempt.number), None)
+def _outcome(summary: IncidentSummary, attempt: Attempt, proposal: ProposalState) -> str:
+    action = next((it for it in summary.actions if it.attempt == attempt.number), None)
     if attempt.undo_outcomes and not attempt.may_have_acted:
         has_run = set(attempt.undo_outcomes.values()) != {OutcomeKind.NOT_DONE}
         why = f": {attempt.why_not}" if attempt.why_not else ""
         return f"not applied{why}{'; its undo ran nevertheless' if has_run else ''}"
     if attempt.undo_outcomes:
         undone = all(it is OutcomeKind.DONE for it in attempt.undo_outcomes.values())
-        worse = ", made the failure worse," if deed and deed.why == FixEffect.UNDONE.reason else ""
+        worse = (
+            ", made the failure worse," if action and action.why == FixEffect.UNDONE.reason else ""
+        )
         return f"applied{worse} and was undone" if undone else "applied; the undo failed"
     if attempt.certificate is None:
         return "rejected" if proposal.refused else "not applied"
@@ -512,11 +529,11 @@ def _outcome(account: IncidentSummary, attempt: Attempt, proposal: ProposalState
     if outcomes != {OutcomeKind.DONE}:
         why = f": {attempt.why_not}" if attempt.why_not else ""
         return ("not applied" if OutcomeKind.UNKNOWN not in outcomes else "unknown") + why
-    if deed is None:
+    if action is None:
         return "applied in an earlier incident; its undo has no result"
-    if deed.helped is None:
-        return f"applied; {deed.why}" if deed.why else "applied"
-    return "applied, and it helped" if deed.helped else "applied, but it did not help"
+    if action.helped is None:
+        return f"applied; {action.why}" if action.why else "applied"
+    return "applied, and it helped" if action.helped else "applied, but it did not help"
 
 
 def _certificates(incident: IncidentLifecycleState) -> list[CertificateRecord]:

@@ -36,12 +36,12 @@ def change_blocks(found: WhatChanged | None) -> Iterator[Block]:
             yield Paragraph(f"For the whole diff, run: {COMMAND} change show {change.short_id}")
 
 
-def undo_items(account: IncidentSummary) -> Iterator[ActionItem]:
+def undo_items(summary: IncidentSummary) -> Iterator[ActionItem]:
     """Yield what a person must do to undo the blamed change, or to make its undo last."""
-    if account.what_changed is not None:
-        yield from (ActionItem(text=it) for it in account.what_changed.reminders)
-    change = change_to_undo(account)
-    if change is None or account.status not in OPERATOR_OWNED_STATUSES:
+    if summary.what_changed is not None:
+        yield from (ActionItem(text=it) for it in summary.what_changed.reminders)
+    change = change_to_undo(summary)
+    if change is None or summary.status not in OPERATOR_OWNED_STATUSES:
         return
     text = f"Undo change {change.short_id} of {change.label}."
     if change.owner is not None and not change.undo_command:

@@ -52,7 +52,7 @@ class IncidentCollector:
     def __init__(
         self,
         key: str,
-        council: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         after: Epochs,
         beside: OffLedgerDetails = NO_EXTRA_DETAILS,
     ) -> None:
@@ -60,7 +60,7 @@ class IncidentCollector:
 
         Args:
             key: The incident key.
-            council: The state machine, in its state from before the incident opened.
+            state_machine: The state machine, in its state from before the incident opened.
             after: The ledger position that the state machine has reached.
             beside: What the engine observed about the incident outside the ledger.
         """
@@ -73,7 +73,7 @@ class IncidentCollector:
         self._findings: tuple[ShownFinding, ...] = ()
         self.traffic = MeasuredTraffic()
         self.key = IncidentKey(key)
-        self.council = council
+        self.state_machine = state_machine
         self.incident: IncidentLifecycleState | None = None
         """The incident's state after the newest entry that concerns it."""
         self.record: list[TimelineEntry] = []
@@ -104,29 +104,27 @@ class IncidentCollector:
         """The pages that were sent, and their acknowledgements."""
         self.phrases: dict[tuple[int, str, str], str] = {}
         """Better wordings for some timeline entries, by entry number, kind and author."""
-        self._story = IncidentTimelines(
-            council, after=after, most=MAX_CONCURRENT_INCIDENTS, is_dated=True
+        self._timelines = IncidentTimelines(
+            state_machine, after=after, max_timelines=MAX_CONCURRENT_INCIDENTS, is_dated=True
         )
 
     @property
     def had_failing_visits(self) -> bool:
         """Whether an access log has had a critical finding for the incident."""
-        return self.key in self._story.with_failing_visits
+        return self.key in self._timelines.with_failing_visits
 
-    def ordered(
-        self, entry: LedgerEntry, happenings: Sequence[StateEvent], received_ms: int
-    ) -> None:
+    def ordered(self, entry: LedgerEntry, events: Sequence[StateEvent], received_ms: int) -> None:
         """Process the next ledger entry and the events that the state machine produced for it."""
         if self.incident is not None:
             received_ms = max(received_ms, self.newest_ms)
         # An action that was already running when the freeze began was not delayed by it.
         if self._is_frozen and not any(
-            (it.kind, it.incident) == ("acted on", self.key) for it in happenings
+            (it.kind, it.incident) == ("acted on", self.key) for it in events
         ):
             self.frozen_ms += max(0, received_ms - self.newest_ms)
         self.newest_ms = received_ms
-        self._story.ordered(entry, happenings, received_ms)
-        for it in happenings:
+        self._timelines.ordered(entry, events, received_ms)
+        for it in events:
             if it.kind == "open" and it.incident != self.key and self._is_open:
                 self.meanwhile[str(it.incident)] = None
             elif isinstance(it.operation, ImpactMeasured):
@@ -135,26 +133,26 @@ class IncidentCollector:
             elif it.incident == self.key and it.kind not in ("ignored", "probe-summary"):
                 self._note(it, entry.sequence_number, received_ms)
             if self.incident is not None and (
-                phrase := phrase_of(it, self.incident, self.reads, self.council)
+                phrase := phrase_of(it, self.incident, self.reads, self.state_machine)
             ):
                 who = it.author if it.operation is not None else "council"
                 self.phrases[entry.sequence_number, it.kind, who] = phrase
-        for event in self._story.news:
+        for event in self._timelines.news:
             if event.timeline is not None:
                 self._keep(event.incident, event.timeline)
-        self._story.news.clear()
+        self._timelines.news.clear()
         self._is_frozen = self.incident is not None and is_held_by_freeze(
-            self.incident, self.council
+            self.incident, self.state_machine
         )
 
     def _note(self, it: StateEvent, number: int, at_ms: int) -> None:
-        incident = self.council.incidents.get(self.key)
+        incident = self.state_machine.incidents.get(self.key)
         if incident is None:
             return
         if self.incident is None:
             self._begin(number, at_ms)
         self.incident, self.last = incident, number
-        self._findings = findings_of(incident, self.council, self._findings)
+        self._findings = findings_of(incident, self.state_machine, self._findings)
         if it.kind == "decided":
             self.decided_ms[incident.attempt.number] = at_ms
         elif it.kind == "acted on":
@@ -166,7 +164,8 @@ class IncidentCollector:
         ):
             self.approvals[it.operation.plan] = it.author
         elif (
-            isinstance(it.operation, PlanRequested) and it.author in self.council.genesis.operators
+            isinstance(it.operation, PlanRequested)
+            and it.author in self.state_machine.genesis.operators
         ):
             self.approvals[plan_digest(it.operation.plan)] = it.author
         elif isinstance(it.operation, PlanOutdated):
@@ -176,26 +175,28 @@ class IncidentCollector:
             self._call(it.operation, it.author, at_ms)
 
     def _call(
-        self, said: IncidentAcknowledged | FactsRecorded, author: AuthorId, at_ms: int
+        self, operation: IncidentAcknowledged | FactsRecorded, author: AuthorId, at_ms: int
     ) -> None:
-        if isinstance(said, IncidentAcknowledged):
-            self.called.append(PagingEvent(at_ms, said.way, said.person or author, answered=True))
+        if isinstance(operation, IncidentAcknowledged):
+            self.called.append(
+                PagingEvent(at_ms, operation.channel, operation.person or author, answered=True)
+            )
         elif (
-            said.kind == CALLED
-            and author_kind_of(author, self.council.genesis) is AuthorKind.SPEAKER
+            operation.kind == CALLED
+            and author_kind_of(author, self.state_machine.genesis) is AuthorKind.SPEAKER
         ):
-            way = next((it.text for it in said.facts if it.name == "way"), "")
-            call = PagingEvent(said.at_ms, way)
+            channel = next((it.text for it in operation.facts if it.name == "way"), "")
+            call = PagingEvent(operation.at_ms, channel)
             # Skip duplicates: the notifier resubmits a report that did not reach the log at once.
             self.called += [call] if call not in self.called else []
         del self.called[:-MAX_PAGES]
 
     def _begin(self, number: int, at_ms: int) -> None:
         self.first, self.opened_ms = number, at_ms
-        self.known = tuple(self.council.memory)
+        self.known = tuple(self.state_machine.memory)
         self.before = tuple(
             it.key
-            for it in self.council.open_incidents
+            for it in self.state_machine.open_incidents
             if it.key != self.key and it.status is not IncidentStatus.CLAIMED
         )
 
@@ -212,7 +213,7 @@ class IncidentCollector:
         if key != self.key and not (not key and self._is_open and row.kind in _GLOBAL_EVENT_KINDS):
             return
         if not self.record:  # The timeline may begin with a quarantine from before the incident.
-            earlier = (it for it in self._story.timeline(self.key) if it.kind == "convicted")
+            earlier = (it for it in self._timelines.timeline(self.key) if it.kind == "convicted")
             self.record += (it for it in earlier if it.sequence_number < row.sequence_number)
         if len(self.record) < MAX_RECORD:
             self.record.append(row)

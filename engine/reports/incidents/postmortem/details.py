@@ -29,25 +29,31 @@ def incident_details(
     row: PastIncident, postmortem: Postmortem, gathered: IncidentCollector, ledger: Path
 ) -> IncidentDetails:
     """Return what the incident view displays. ``gathered`` is the source of ``postmortem``."""
-    incident, machine, summary = gathered.incident, gathered.council, postmortem.account
+    incident, state_machine, summary = (
+        gathered.incident,
+        gathered.state_machine,
+        postmortem.incident_summary,
+    )
     assert incident is not None, "a postmortem needs an incident that is in the ledger"
     assert summary is not None, "every new postmortem has a summary"
     history = ledger.with_name(STATE_HISTORY_FILE_NAME)
     trends = _trends(history, postmortem.began_ms, postmortem.ended_ms or gathered.newest_ms)
-    service = impact_service(summary, machine.manifest, trends)
-    resources, changed = recorded_resources(ledger, machine.manifest), summary.what_changed
+    service = impact_service(summary, state_machine.manifest, trends)
+    resources, changed = recorded_resources(ledger, state_machine.manifest), summary.what_changed
     changes = (*changed.blamed, *changed.others) if changed is not None else ()
-    proposal = fix_to_show(incident, machine)
-    alarms = escalation_alarms(machine, resources=resources)
+    proposal = fix_to_show(incident, state_machine)
+    alarms = escalation_alarms(state_machine, resources=resources)
     context = BriefContext(
         now_ms=gathered.newest_ms,
-        plan=plan_details(proposal.plan, machine, resources, changes=changes) if proposal else None,
+        plan=plan_details(proposal.plan, state_machine, resources, changes=changes)
+        if proposal
+        else None,
         alarm=next((it for it in alarms if it.incident == row.key), None),
         timeline=postmortem.record,
         log_line=next((it.line for it in postmortem.log_examples), ""),
         impact_service=service,
     )
-    brief = incident_brief(incident, machine, summary, context)
+    brief = incident_brief(incident, state_machine, summary, context)
     last = read_briefs(history, row.key).get(row.key, [])[-1:]
     if last and last[0].status == incident.status and brief.fix:
         # The stored steps have the commands and hosts of that time. An older engine stored fewer.

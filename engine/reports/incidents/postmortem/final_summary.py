@@ -25,63 +25,63 @@ from engine.stream.state import ScreenState
 
 
 def build_final_summary(
-    gathered: IncidentCollector, felt: Impact, seen: Sequence[ScreenState]
+    gathered: IncidentCollector, impact: Impact, seen: Sequence[ScreenState]
 ) -> IncidentSummary:
     """Return the incident summary: what the notifications reported, plus what was learnt later."""
     assert gathered.incident is not None, "a summary needs an incident that is in the ledger"
-    onset_ms = site_onset_ms(felt.site_outages, gathered.opened_ms, gathered.beside)
-    first_ms = min([onset_ms, *(since_ms for since_ms, _ in felt.bad)])
+    onset_ms = site_onset_ms(impact.site_outages, gathered.opened_ms, gathered.beside)
+    first_ms = min([onset_ms, *(since_ms for since_ms, _ in impact.bad)])
     began_ms = incident_start_ms(first_ms, gathered.beside.began_ms)
     changes = gathered.beside.what_changed
     closed_ms, acted_ms = gathered.closed_ms, max(gathered.opened_ms, gathered.acted_ms)
     failures = MeasuredFailures(
-        felt.site_outages,
-        felt.bad,
-        bool(felt.shared_with),
+        impact.site_outages,
+        impact.bad,
+        bool(impact.shared_with),
         gathered.traffic,
         gathered.had_failing_visits,
     )
-    served_ms = failures.served_ms(acted_ms, closed_ms, gathered.council.genesis.f)
+    served_ms = failures.served_ms(acted_ms, closed_ms, gathered.state_machine.genesis.f)
     around = SummaryContext(
         served_ms=as_displayed(served_ms, gathered.beside.served_ms, closed_ms),
-        site_outages=felt.site_outages,
+        site_outages=impact.site_outages,
         since_ms=began_ms,
-        noticed_ms=gathered.opened_ms if felt.by_page else 0,
+        noticed_ms=gathered.opened_ms if impact.by_page else 0,
         ended_ms=gathered.closed_ms,
-        felt=gathered.traffic.applied_to(
-            _with_logged_requests(_user_impact(gathered, felt, seen, began_ms), gathered, seen),
-            gathered.council.manifest.objective.subject,
-            gathered.council.genesis.f,
+        user_impact=gathered.traffic.applied_to(
+            _with_logged_requests(_user_impact(gathered, impact, seen, began_ms), gathered, seen),
+            gathered.state_machine.manifest.slo.subject,
+            gathered.state_machine.genesis.f,
         ),
         alerts=gathered.beside.alerts,
         commits=gathered.beside.commits,
-        what_changed=changes and labelled_changes(gathered.council.manifest, changes),
-        said=notes_in(gathered.record),
+        what_changed=changes and labelled_changes(gathered.state_machine.manifest, changes),
+        notes=notes_in(gathered.record),
         frozen_ms=gathered.frozen_ms,
-        thawed_by=unfrozen_by_in(gathered.record) if gathered.frozen_ms else "",
+        unfrozen_by=unfrozen_by_in(gathered.record) if gathered.frozen_ms else "",
         taken_over_by=taken_over_in(gathered.record),
-        was_handed_over=was_escalated_in(gathered.record),
+        was_escalated=was_escalated_in(gathered.record),
         findings=gathered.findings,
         called=tuple(gathered.called),
         approved_by=next(reversed(gathered.approvals.values()), ""),
     )
-    return build_summary(gathered.incident, gathered.council, around, gathered.reads)
+    return build_summary(gathered.incident, gathered.state_machine, around, gathered.reads)
 
 
 def _user_impact(
-    gathered: IncidentCollector, felt: Impact, seen: Sequence[ScreenState], began_ms: int
+    gathered: IncidentCollector, impact: Impact, seen: Sequence[ScreenState], began_ms: int
 ) -> UserImpact:
     """Return the user impact that the incident's notifications reported.
 
     If none was stored, compute the impact from the engine's state snapshots.
     """
-    counted = gathered.beside.felt
-    if felt.subject:
-        if not felt.bad:
-            return UserImpact(felt.subject, is_kept=True, evidence=felt.evidence)
+    counted = gathered.beside.user_impact
+    if impact.subject:
+        if not impact.bad:
+            return UserImpact(impact.subject, is_kept=True, evidence=impact.evidence)
         if counted is None or counted.is_kept:
             counted = _impact_from_history(gathered, seen, began_ms)
-        return replace(counted, subject=felt.subject, lasted_ms=felt.bad_ms)
+        return replace(counted, subject=impact.subject, lasted_ms=impact.bad_ms)
     if counted is not None:
         return counted
     counted = _impact_from_history(gathered, seen, began_ms)
@@ -93,27 +93,27 @@ def has_no_users(gathered: IncidentCollector, seen: Sequence[ScreenState]) -> bo
     """Check whether no request of users leads to the incident's services."""
     assert gathered.incident is not None, "a summary needs an incident that is in the ledger"
     probed = {row.callee for state in seen for row in state.links.values() if row.health}
-    return is_apart_from_users(gathered.incident, gathered.council, probed)
+    return is_apart_from_users(gathered.incident, gathered.state_machine, probed)
 
 
 def _with_logged_requests(
-    felt: UserImpact, gathered: IncidentCollector, seen: Sequence[ScreenState]
+    impact: UserImpact, gathered: IncidentCollector, seen: Sequence[ScreenState]
 ) -> UserImpact:
     """Add what access logs show so far to an open incident, whose requests the ledger does not count yet."""
-    is_shared = not felt.subject and (gathered.before or gathered.meanwhile)
-    if gathered.closed_ms or felt.failed or is_shared or has_no_users(gathered, seen):
-        return felt
-    failed, asked = estimate_logged_requests(it for it in seen if it.at_ms >= gathered.opened_ms)
-    has_probe_failed = bool(felt.subject) and not felt.is_kept
-    if failed < MIN_FAILED or 1_000 * failed < MIN_IMPACT_PERMILLE * asked:
-        return replace(felt, is_probe_only=has_probe_failed and asked > 0)
-    permille = round(1_000 * failed / asked)
+    is_shared = not impact.subject and (gathered.before or gathered.meanwhile)
+    if gathered.closed_ms or impact.failed or is_shared or has_no_users(gathered, seen):
+        return impact
+    failed, requests = estimate_logged_requests(it for it in seen if it.at_ms >= gathered.opened_ms)
+    has_probe_failed = bool(impact.subject) and not impact.is_kept
+    if failed < MIN_FAILED or 1_000 * failed < MIN_IMPACT_PERMILLE * requests:
+        return replace(impact, is_probe_only=has_probe_failed and requests > 0)
+    permille = round(1_000 * failed / requests)
     return replace(
-        felt if has_probe_failed else UserImpact(gathered.council.manifest.objective.subject),
+        impact if has_probe_failed else UserImpact(gathered.state_machine.manifest.slo.subject),
         permille=permille,
         failed=failed,
-        asked=asked,
-        is_lower_bound=has_probe_failed and permille < felt.permille,
+        requests=requests,
+        is_lower_bound=has_probe_failed and permille < impact.permille,
     )
 
 
@@ -126,5 +126,5 @@ def _impact_from_history(
             gathered.closed_ms and state.at_ms > gathered.closed_ms
         ):
             feeling.see(state)
-    subject = gathered.council.manifest.objective.subject
-    return feeling.felt(subject, is_over=bool(gathered.closed_ms))
+    subject = gathered.state_machine.manifest.slo.subject
+    return feeling.user_impact(subject, is_over=bool(gathered.closed_ms))

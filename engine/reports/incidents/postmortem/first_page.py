@@ -42,39 +42,47 @@ SAME_DAY_MS = 3 * 3_600_000
 UNNAMED = "unassigned"
 
 
-def summary_table(told: Postmortem, at: TimeFormatter) -> TableBlock:
+def summary_table(postmortem: Postmortem, at: TimeFormatter) -> TableBlock:
     """Return the summary table: what broke, for whom, for how long, the cost, the cause and the actions."""
-    return TableBlock((), tuple((name, text) for name, text in _rows(told, at) if text))
+    return TableBlock((), tuple((name, text) for name, text in _rows(postmortem, at) if text))
 
 
-def _rows(told: Postmortem, at: TimeFormatter) -> Iterator[tuple[str, str]]:
-    account = told.account
-    if account is None:
-        yield "Summary", told.summary
+def _rows(postmortem: Postmortem, at: TimeFormatter) -> Iterator[tuple[str, str]]:
+    summary = postmortem.incident_summary
+    if summary is None:
+        yield "Summary", postmortem.summary
         return
-    yield from describe_what_changed(account, lambda at_ms: at(at_ms, _time_format(at_ms, told)))
-    yield "Other failure" if _is_other_job(account) else "Symptom", f"{_symptom(account)}."
-    yield "Affected", _affected_users(account, told.impact.failed_probes)
-    yield "Duration", _how_long(told, at)
-    yield "Note on times", times_note(told)
-    uncounted = "were not counted" if told.ended_ms else "are counted when the incident closes"
-    losses = describe_losses(account) or f"no data: failed requests {uncounted}"
-    yield "Impact", f"{capitalize_first(losses, service_names(account))}."
+    yield from describe_what_changed(
+        summary, lambda at_ms: at(at_ms, _time_format(at_ms, postmortem))
+    )
+    yield "Other failure" if _is_other_job(summary) else "Symptom", f"{_symptom(summary)}."
+    yield "Affected", _affected_users(summary, postmortem.impact.failed_probes)
+    yield "Duration", _how_long(postmortem, at)
+    yield "Note on times", times_note(postmortem)
+    uncounted = (
+        "were not counted" if postmortem.ended_ms else "are counted when the incident closes"
+    )
+    losses = describe_losses(summary) or f"no data: failed requests {uncounted}"
+    yield "Impact", f"{capitalize_first(losses, service_names(summary))}."
     yield (
         "Root cause",
-        f"{why(told.cause, service_names(account))}."
-        if told.cause.suspect
-        else _unknown_cause(told.meanwhile),
+        f"{why(postmortem.cause, service_names(summary))}."
+        if postmortem.cause.suspect
+        else _unknown_cause(postmortem.meanwhile),
     )
-    yield "Log", next((it.line for it in told.log_examples), "")
-    calls = [f"{at(it.at_ms, '%H:%M')} {describe_page(it)}" for it in account.called]
+    yield "Log", next((it.line for it in postmortem.log_examples), "")
+    calls = [f"{at(it.at_ms, '%H:%M')} {describe_page(it)}" for it in summary.called]
     yield "Paging", "; ".join(dict.fromkeys(calls[:MAX_PAGES_LISTED]))
-    noticed = format_time_span(told.times.notice_ms) if told.times.notice_ms is not None else ""
-    yield "Resolution", describe_response(replace(account, felt=UserImpact()), noticed)
+    noticed = (
+        format_time_span(postmortem.times.notice_ms)
+        if postmortem.times.notice_ms is not None
+        else ""
+    )
+    yield "Resolution", describe_response(replace(summary, user_impact=UserImpact()), noticed)
 
 
-def _time_format(at_ms: int, told: Postmortem) -> str:
-    return "%H:%M" if abs(told.began_ms - at_ms) < SAME_DAY_MS else "%-d %B %H:%M"
+def _time_format(at_ms: int, postmortem: Postmortem) -> str:
+    return "%H:%M" if abs(postmortem.began_ms - at_ms) < SAME_DAY_MS else "%-d %B %H:%M"
 
 
 def _unknown_cause(meanwhile: tuple[str, ...]) -> str:
@@ -83,96 +91,102 @@ def _unknown_cause(meanwhile: tuple[str, ...]) -> str:
     return f"Unknown.{others}"
 
 
-def _is_other_job(account: IncidentSummary) -> bool:
+def _is_other_job(summary: IncidentSummary) -> bool:
     """Check for a job that failed before the cause's finding began. Both share their machine's incident."""
-    job, cause = next(filter(is_symptom, account.findings), None), account.finding
+    job, cause = next(filter(is_symptom, summary.findings), None), summary.finding
     if job is None or cause is None:
         return False
     return job.check in JOB_CHECK_IDS and job.since_ms < cause.since_ms
 
 
-def _symptom(account: IncidentSummary) -> str:
+def _symptom(summary: IncidentSummary) -> str:
     """Describe the symptom that people saw, without its cause."""
-    if symptom := next(filter(is_symptom, account.findings), None):
+    if symptom := next(filter(is_symptom, summary.findings), None):
         return symptom.statement
-    if account.felt.subject and not account.felt.is_kept:
+    if summary.user_impact.subject and not summary.user_impact.is_kept:
         return capitalize_first(
-            describe_what_fails(account.felt, over=account.is_over), service_names(account)
+            describe_what_fails(summary.user_impact, over=summary.is_over), service_names(summary)
         )
-    seen = next((it.current for it in account.anomalies), "") or describe_problem(account)
-    return capitalize_first(seen, service_names(account))
+    seen = next((it.current for it in summary.anomalies), "") or describe_problem(summary)
+    return capitalize_first(seen, service_names(summary))
 
 
-def _affected_users(account: IncidentSummary, failed_probes: int) -> str:
-    felt = account.felt
-    if felt.is_kept:
-        return f"{capitalize_first(describe_no_impact(felt))}."
-    share = capitalize_first(format_impact_share(felt))
-    is_counted = felt.is_counted and not sites_with_error_page(account.findings)
-    if (sites := down_site_names(account)) and not is_counted:
+def _affected_users(summary: IncidentSummary, failed_probes: int) -> str:
+    impact = summary.user_impact
+    if impact.is_kept:
+        return f"{capitalize_first(describe_no_impact(impact))}."
+    share = capitalize_first(format_impact_share(impact))
+    is_counted = impact.is_counted and not sites_with_error_page(summary.findings)
+    if (sites := down_site_names(summary)) and not is_counted:
         return f"Users of {name_sites(sites)}."
-    if felt.is_probe_only:
+    if impact.is_probe_only:
         return "Users of the probed URL; the share of user requests that failed is unknown."
-    is_measured = felt.is_counted or felt.permille >= MIN_IMPACT_PERMILLE
-    if is_site_subject(account.subject) and not is_measured:
-        return f"Users of {account.subject.removeprefix(SITE_SUBJECT_PREFIX)}."
-    if EXTERNAL_CALLER in (felt.subject, account.subject):
+    is_measured = impact.is_counted or impact.permille >= MIN_IMPACT_PERMILLE
+    if is_site_subject(summary.subject) and not is_measured:
+        return f"Users of {summary.subject.removeprefix(SITE_SUBJECT_PREFIX)}."
+    if EXTERNAL_CALLER in (impact.subject, summary.subject):
         if not is_measured:
             # A finding from an access log opens such an incident while every probe succeeds.
-            if not (felt.subject or failed_probes) and any(map(is_symptom, account.findings)):
+            if not (impact.subject or failed_probes) and any(map(is_symptom, summary.findings)):
                 return "Users of the failing requests; their share is unknown."
             return "Users: the probe of the user-facing URL failed."
-        if felt.asked:
+        if impact.requests:
             return f"{share} of all user requests."
         return f"{share} of user requests, as estimated by probes."
-    if felt.subject:
+    if impact.subject:
         return (
-            f"{share} of {felt.subject} requests." if is_measured else f"Users of {felt.subject}."
+            f"{share} of {impact.subject} requests."
+            if is_measured
+            else f"Users of {impact.subject}."
         )
     if failed_probes:
         return f"Some users: {failed_probes} of the agents' probes failed."
-    return f"Callers of {account.subject_name}; there is no data on user impact."
+    return f"Callers of {summary.subject_name}; there is no data on user impact."
 
 
-def _how_long(told: Postmortem, at: TimeFormatter) -> str:
-    first, began = at(told.began_ms, "%-d %B %Y"), at(told.began_ms, "%H:%M")
-    if told.log_ends_ms:
-        ends = at(told.log_ends_ms, "%H:%M:%S")
+def _how_long(postmortem: Postmortem, at: TimeFormatter) -> str:
+    first, began = at(postmortem.began_ms, "%-d %B %Y"), at(postmortem.began_ms, "%H:%M")
+    if postmortem.log_ends_ms:
+        ends = at(postmortem.log_ends_ms, "%H:%M:%S")
         return f"Since {began} on {first}; still open when the ledger ends at {ends}."
-    if not told.ended_ms:
+    if not postmortem.ended_ms:
         return f"Since {began} on {first}; still open."
-    ended_ms = (told.account.served_ms if told.account else 0) or told.ended_ms
+    ended_ms = (
+        postmortem.incident_summary.served_ms if postmortem.incident_summary else 0
+    ) or postmortem.ended_ms
     last = at(ended_ms, "%-d %B %Y")
     day = "" if last == first else f"{last}, "
-    lasted_ms, felt_ms = ended_ms - told.began_ms, told.impact.bad_ms
-    if told.impact.site_outages:
-        felt_ms = total_ms((*told.impact.bad, *told.impact.site_outages), told.ended_ms)
+    lasted_ms, impact_ms = ended_ms - postmortem.began_ms, postmortem.impact.bad_ms
+    if postmortem.impact.site_outages:
+        impact_ms = total_ms(
+            (*postmortem.impact.bad, *postmortem.impact.site_outages), postmortem.ended_ms
+        )
     clock = "%H:%M:%S" if lasted_ms < EXACT_MS else "%H:%M"
-    began, end = at(told.began_ms, clock), at(ended_ms, f"{clock} %Z")
-    at_least = "" if all(end_ms for _, end_ms in told.impact.bad) else "At least "
+    began, end = at(postmortem.began_ms, clock), at(ended_ms, f"{clock} %Z")
+    at_least = "" if all(end_ms for _, end_ms in postmortem.impact.bad) else "At least "
     lasted = format_time_span(lasted_ms)
-    users = f"{at_least}{format_time_span(felt_ms)}" if felt_ms else ""
+    users = f"{at_least}{format_time_span(impact_ms)}" if impact_ms else ""
     if users:
         lasted = f"{users} of user impact" + ("" if users == lasted else f", {lasted} in total")
     return f"{lasted} on {first}, from {began} to {day}{end}."
 
 
-def times_note(told: Postmortem) -> str:
+def times_note(postmortem: Postmortem) -> str:
     """Return a caveat about the accuracy of the incident's times, or "" if there is none."""
-    if not told.times_observed:
+    if not postmortem.times_observed:
         return f"{capitalize_first(RECEIPT_NOTE)}."
-    if not told.clock_step_ms:
+    if not postmortem.clock_step_ms:
         return ""
-    direction = "forward" if told.clock_step_ms > 0 else "back"
+    direction = "forward" if postmortem.clock_step_ms > 0 else "back"
     return (
-        f"The clock was set {direction} by {format_time_span(abs(told.clock_step_ms))} during the incident. "
+        f"The clock was set {direction} by {format_time_span(abs(postmortem.clock_step_ms))} during the incident. "
         "Times are by the new clock, and durations are not affected."
     )
 
 
-def next_steps(told: Postmortem, at: TimeFormatter) -> Block:
+def next_steps(postmortem: Postmortem, at: TimeFormatter) -> Block:
     """Return the table of action items, with a proposed owner and due date for each."""
-    if not told.tasks:
+    if not postmortem.tasks:
         return Paragraph("There are no action items.")
     rows = tuple(
         (
@@ -180,6 +194,6 @@ def next_steps(told: Postmortem, at: TimeFormatter) -> Block:
             it.owner or UNNAMED,
             at(it.due_ms, "%-d %B") if it.due_ms else "now",
         )
-        for it in told.tasks
+        for it in postmortem.tasks
     )
     return TableBlock(("Action", "Owner (proposed)", "Due (proposed)"), rows)

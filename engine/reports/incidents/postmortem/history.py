@@ -78,10 +78,10 @@ def zone_at(at_ms: int) -> tzinfo:
     return datetime.fromtimestamp(at_ms / 1_000).astimezone().tzinfo or UTC
 
 
-def ledger_at(place: Path) -> Path:
+def ledger_at(location: Path) -> Path:
     """Return the path of the ledger file, given a data directory, a drill's directory or the file itself."""
-    inside = (DataPaths(place).engine_ledger, place / DataPaths(place).engine_ledger.name)
-    return next((path for path in inside if path.is_file()), place)
+    inside = (DataPaths(location).engine_ledger, location / DataPaths(location).engine_ledger.name)
+    return next((path for path in inside if path.is_file()), location)
 
 
 class IncidentHistory:
@@ -101,17 +101,19 @@ class IncidentHistory:
         self.ledger = ledger
         self._cache = cache
         self._for_people = for_people
-        self._fold = LedgerFileReplayer(ledger)
-        self._index = IncidentIndex(self._fold, cache)
+        self._replayer = LedgerFileReplayer(ledger)
+        self._index = IncidentIndex(self._replayer, cache)
 
     @cached_property
     def fleet(self) -> Manifest:
         """The manifest of the monitored services, from the newest configuration in the ledger."""
-        founding, charters = (
-            self._fold.manifest,
-            DataPaths(data_dir_of_ledger(self.ledger)).charters,
+        bootstrap_fleet, epoch_configs = (
+            self._replayer.manifest,
+            DataPaths(data_dir_of_ledger(self.ledger)).epoch_configs,
         )
-        return effective_fleet(charters, self._fold.genesis, founding, Ed25519Verifier())
+        return effective_fleet(
+            epoch_configs, self._replayer.genesis, bootstrap_fleet, Ed25519Verifier()
+        )
 
     @property
     def began_ms(self) -> int:
@@ -120,7 +122,7 @@ class IncidentHistory:
         Raises:
             Malformed: The ledger is damaged.
         """
-        return next((received_ms for *_, received_ms in self._fold.entries(1, 1)), 0)
+        return next((received_ms for *_, received_ms in self._replayer.entries(1, 1)), 0)
 
     @property
     def is_copy(self) -> bool:
@@ -137,8 +139,8 @@ class IncidentHistory:
         self._index.catch_up(progress)
         beside, rows = self._beside(), self._index.all()
         shared, failed = overlapping_keys(rows), sorted(failure_periods(self._index.colours()))
-        if self._fold.genesis.probe:
-            began = with_impact_start(rows, failed, self.fleet.objective.hold_ms)
+        if self._replayer.genesis.probe:
+            began = with_impact_start(rows, failed, self.fleet.slo.hold_ms)
             by_key = {it.key: it for it in began}
             rows = [by_key[row.key] for row in rows]
         rows = self.with_finding_texts(rows) if self._for_people else rows
@@ -159,7 +161,7 @@ class IncidentHistory:
         if not row.closed_ms or row.is_unverified:
             return row
         found = self._index.incident(row.key)
-        probed = failures_during(found.row, slo_failures, self._fold.manifest.objective.hold_ms)
+        probed = failures_during(found.row, slo_failures, self._replayer.manifest.slo.hold_ms)
         failures = MeasuredFailures(
             found.site_outages,
             probed or self.probes(row.key).bad,
@@ -168,7 +170,7 @@ class IncidentHistory:
             found.had_failing_visits,
         )
         acted_ms = max(found.row.opened_ms, found.acted_ms)
-        served_ms = failures.served_ms(acted_ms, row.closed_ms, self._fold.genesis.f)
+        served_ms = failures.served_ms(acted_ms, row.closed_ms, self._replayer.genesis.f)
         displayed_ms = beside.get(row.key, NO_EXTRA_DETAILS).served_ms
         served_ms = as_displayed(served_ms, displayed_ms, row.closed_ms)
         return replace(row, served_ms=served_ms if served_ms > row.opened_ms else 0)
@@ -189,7 +191,9 @@ class IncidentHistory:
         """Return the incident with its start time moved back to the first failed probe, if that is earlier."""
         found = self._index.incident(row.key)
         details = beside.get(row.key, NO_EXTRA_DETAILS)
-        since_ms = _usable_ms(details.felt.since_ms if details.felt is not None else 0, found)
+        since_ms = _usable_ms(
+            details.user_impact.since_ms if details.user_impact is not None else 0, found
+        )
         if not since_ms and (bad := self.probes(row.key).bad) and not self._overlaps(row):
             since_ms = bad[0][0]
         onset_ms = site_onset_ms(found.site_outages, row.opened_ms, details)
@@ -227,9 +231,11 @@ class IncidentHistory:
         row = next((it for it in self.all() if name in (it.key, it.number)), None)
         if row is None:
             raise Malformed(f"there is no incident {name[:80]!r}")
-        told, gathered = self._collected(row.key, for_people=True)
-        told = with_opinion(with_log_examples(told, self._fold.path), self._fold.path)
-        details = incident_details(row, told, gathered, self._fold.path)
+        postmortem, gathered = self._collected(row.key, for_people=True)
+        postmortem = with_opinion(
+            with_log_examples(postmortem, self._replayer.path), self._replayer.path
+        )
+        details = incident_details(row, postmortem, gathered, self._replayer.path)
         ended_ms, began_ms = self._neighbours(row.key, self._beside())
         brief = replace(details.brief, previous_ended_ms=ended_ms, next_began_ms=began_ms)
         return replace(details, brief=brief)
@@ -250,7 +256,7 @@ class IncidentHistory:
             Malformed: The ledger is damaged.
         """
         rows, beside = self.all(), self._beside()
-        outages = self.failed if self._fold.genesis.probe else None
+        outages = self.failed if self._replayer.genesis.probe else None
         is_probed = outages is not None
         if outages is None:
             outages = [
@@ -260,7 +266,7 @@ class IncidentHistory:
                 for period in self._outages(row, beside.get(row.key, NO_EXTRA_DETAILS))
             ]
         period = (self._first_start_ms(), now_ms)
-        states, zone = self._fold.path.with_name(STATE_HISTORY_FILE_NAME), zone_at(now_ms)
+        states, zone = self._replayer.path.with_name(STATE_HISTORY_FILE_NAME), zone_at(now_ms)
         stops = read_stops(states, now_ms) if states.is_file() else ()
         return reliability(rows, outages, period, days, zone, is_probed=is_probed, stops=stops)
 
@@ -268,20 +274,24 @@ class IncidentHistory:
         """Return when the instance was created. A quiet swarm writes its first entry up to an hour later."""
         began_ms = self.began_ms
         try:
-            created_ms = DataPaths(self._fold.path.parent.parent).genesis.stat().st_mtime_ns // MS
+            created_ms = (
+                DataPaths(self._replayer.path.parent.parent).genesis.stat().st_mtime_ns // MS
+            )
         except OSError:
             return began_ms
         return created_ms if 0 <= began_ms - created_ms <= _MAX_QUIET_START_MS else began_ms
 
     def _outages(self, row: PastIncident, beside: OffLedgerDetails) -> Sequence[FailurePeriod]:
         """Return the periods of an incident in which user requests failed, by probes or access logs."""
-        probes, felt = self.probes(row.key), beside.felt
+        probes, impact = self.probes(row.key), beside.user_impact
         if bad := (*probes.bad, *clipped(probes.sites, row.opened_ms, row.closed_ms)):
             return [(since_ms, end_ms or row.closed_ms) for since_ms, end_ms in bad]
-        if felt is None or not felt.subject or felt.is_kept:
-            return self._index.incident(row.key).traffic.outage(row.closed_ms, self._fold.genesis.f)
-        since_ms = felt.since_ms or row.opened_ms
-        return [(since_ms, since_ms + felt.lasted_ms if felt.lasted_ms else row.ended_ms)]
+        if impact is None or not impact.subject or impact.is_kept:
+            return self._index.incident(row.key).traffic.outage(
+                row.closed_ms, self._replayer.genesis.f
+            )
+        since_ms = impact.since_ms or row.opened_ms
+        return [(since_ms, since_ms + impact.lasted_ms if impact.lasted_ms else row.ended_ms)]
 
     def _collected(self, key: str, *, for_people: bool) -> tuple[Postmortem, IncidentCollector]:
         """Return an incident's postmortem, and what the ledger records about the incident."""
@@ -296,13 +306,13 @@ class IncidentHistory:
             is_whole = for_people or self._for_people
             changes = with_current_entries(beside.what_changed, self.ledger, for_people=is_whole)
             beside = replace(beside, what_changed=changes)
-        gathered = IncidentCollector(key, replay.council, replay.epochs, beside)
+        gathered = IncidentCollector(key, replay.state_machine, replay.epochs, beside)
         if for_people or self._for_people:
-            gathered.texts = read_worst_findings(self._fold.path).get(key, ())
-            gathered.proposal_texts = read_proposal_texts(self._fold.path)
-        for entry, happenings, at_ms in self._fold.follow(replay, None if is_open else last):
-            gathered.ordered(entry, happenings, found.aligned_ms(entry.sequence_number, at_ms))
-        doubts = list(self._fold.doubts)
+            gathered.texts = read_worst_findings(self._replayer.path).get(key, ())
+            gathered.proposal_texts = read_proposal_texts(self._replayer.path)
+        for entry, events, at_ms in self._replayer.follow(replay, None if is_open else last):
+            gathered.ordered(entry, events, found.aligned_ms(entry.sequence_number, at_ms))
+        doubts = list(self._replayer.doubts)
         seen: Sequence[ScreenState] = ()
         try:
             end_ms = (gathered.closed_ms or gathered.newest_ms) + AFTER_MS
@@ -315,38 +325,38 @@ class IncidentHistory:
             runbook = runbook_for(self.ledger, self._index.row(key))
         except Malformed as error:
             doubts.append(str(error))
-        told = build_postmortem(
+        postmortem = build_postmortem(
             gathered,
             self._index.colours(),
             seen,
             doubts,
             self.probes(key),
             self._neighbours(key, of_all),
-            self._replaced_agents(gathered.council),
+            self._replaced_agents(gathered.state_machine),
         )
         ends_ms = gathered.newest_ms if is_open and self.is_copy else 0
-        told = replace(
-            told,
+        postmortem = replace(
+            postmortem,
             runbook=runbook,
             log_ends_ms=ends_ms,
             times_observed=found.times_observed,
             clock_step_ms=sum(step_ms for _, step_ms in found.steps),
         )
-        return told, gathered
+        return postmortem, gathered
 
-    def _replaced_agents(self, machine: IncidentStateMachine) -> list[str]:
-        """Return the agents that ``machine`` has quarantined, and that have another key by now."""
-        if not machine.proven:
+    def _replaced_agents(self, state_machine: IncidentStateMachine) -> list[str]:
+        """Return the agents that ``state_machine`` has quarantined, and that have another key by now."""
+        if not state_machine.proven:
             return []
-        path = DataPaths(data_dir_of_ledger(self.ledger)).charters
+        path = DataPaths(data_dir_of_ledger(self.ledger)).epoch_configs
         try:
-            newest = read_epoch_configs(path, self._fold.genesis, Ed25519Verifier())[-1]
+            newest = read_epoch_configs(path, self._replayer.genesis, Ed25519Verifier())[-1]
         except Malformed:
             return []
-        if newest.epoch <= machine.genesis.epoch:
+        if newest.epoch <= state_machine.genesis.epoch:
             return []
-        then, now = machine.genesis.agent_keys(), newest.agent_keys()
-        return [it for it in machine.proven if then.get(it) != now.get(it)]
+        then, now = state_machine.genesis.agent_keys(), newest.agent_keys()
+        return [it for it in state_machine.proven if then.get(it) != now.get(it)]
 
     def probes(self, key: str) -> ProbeEvidence:
         """Return the results of the agents' probes and the sites' probes during the incident ``key``.
@@ -357,21 +367,23 @@ class IncidentHistory:
             Malformed: There is no such incident.
         """
         found = self._index.incident(key)
-        row, hold_ms = found.row, self._fold.manifest.objective.hold_ms
-        f = self._fold.genesis.f
+        row, hold_ms = found.row, self._replayer.manifest.slo.hold_ms
+        f = self._replayer.genesis.f
         evidence = probe_evidence(found.probes, row.opened_ms, row.closed_ms, f, hold_ms)
         sites = clipped(found.site_outages, row.opened_ms - LEAD_MS, row.closed_ms)
         return evidence._replace(sites=sites, is_complete=evidence.is_complete and not sites)
 
-    def story(self, key: str, width: int = WIDTH) -> str:
+    def postmortem_text(self, key: str, width: int = WIDTH) -> str:
         """Return an incident's postmortem as plain text wrapped to ``width``, with times in local time.
 
         Raises:
             Malformed: There is no such incident, or the ledger is damaged.
         """
-        told = with_log_examples(self.postmortem(key), self._fold.path)
-        told = with_opinion(told, self._fold.path)
-        return render_postmortem(told, DocumentFormat.TEXT, zone_at(told.began_ms), width=width)
+        postmortem = with_log_examples(self.postmortem(key), self._replayer.path)
+        postmortem = with_opinion(postmortem, self._replayer.path)
+        return render_postmortem(
+            postmortem, DocumentFormat.TEXT, zone_at(postmortem.began_ms), width=width
+        )
 
     def replay(self, key: str) -> StreamRecording:
         """Return a recording of the UI states from shortly before an incident until it was closed.
@@ -384,15 +396,15 @@ class IncidentHistory:
         row = found.row
         replay, last = self._index.before(key)
         from_ms, to_ms = row.opened_ms - BEFORE_MS, (row.closed_ms or NOW_MS) + AFTER_MS
-        stored = self._fold.path if self._for_people else None
-        read = list(self._fold.entries(replay.epochs.head[0] + 1, last))
+        stored = self._replayer.path if self._for_people else None
+        read = list(self._replayer.entries(replay.epochs.head[0] + 1, last))
         # Frames are sorted by time, so no entry may be later than the one after it.
         backwards = (found.aligned_ms(it.sequence_number, at) for it, _, at in reversed(read))
         times = reversed(list(accumulate(backwards, min)))
         entries = [(it[0], at_ms * MS, at_ms) for it, at_ms in zip(read, times, strict=True)]
         # The earlier states fill the trends.
         seen = self._seen(from_ms - TREND_LEAD_MS, min(to_ms, entries[-1][2] + AFTER_MS))
-        texts = read_worst_findings(self._fold.path) if self._for_people else {}
+        texts = read_worst_findings(self._replayer.path) if self._for_people else {}
         frames = [
             frame
             for frame in frames_of(
@@ -409,20 +421,20 @@ class IncidentHistory:
         )
         answers = stored_queries_of(stored, self._cache) if stored else None
         return StreamRecording(
-            str(self._fold.path), tuple(frames[:MAX_FRAMES]), missing=missing, answers=answers
+            str(self._replayer.path), tuple(frames[:MAX_FRAMES]), missing=missing, answers=answers
         )
 
     def with_finding_texts(self, rows: Sequence[PastIncident]) -> list[PastIncident]:
         """Return ``rows`` with their findings' own texts. An LLM must not receive the result."""
-        texts = read_worst_findings(self._fold.path)
+        texts = read_worst_findings(self._replayer.path)
         return [with_finding_text(row, texts.get(row.key, ())) for row in rows]
 
     def _beside(self) -> Mapping[str, OffLedgerDetails]:
-        path = self._fold.path.with_name(STATE_HISTORY_FILE_NAME)
+        path = self._replayer.path.with_name(STATE_HISTORY_FILE_NAME)
         return read_incident_details(path) if path.is_file() else {}
 
     def _seen(self, from_ms: int, to_ms: int) -> Sequence[ScreenState]:
-        path = self._fold.path.with_name(STATE_HISTORY_FILE_NAME)
+        path = self._replayer.path.with_name(STATE_HISTORY_FILE_NAME)
         return read_between(path, from_ms, to_ms) if path.is_file() else ()
 
 
@@ -449,12 +461,12 @@ def _with_observed_details(row: PastIncident, beside: OffLedgerDetails | None) -
     over = bool(row.closed_ms)
     if beside.alerts and row.is_unnamed_alert:
         return replace(row, title=describe_alerts(beside.alerts, over=over), is_unnamed_alert=False)
-    line, heard = next((it for it in beside.lines if it[0] in row.words), ("", ""))
-    if not heard or (row.finding is not None and row.cause_status == CauseStatus.CONFIRMED):
+    line, cause_id = next((it for it in beside.lines if it[0] in row.words), ("", ""))
+    if not cause_id or (row.finding is not None and row.cause_status == CauseStatus.CONFIRMED):
         return row
     cause = SuspectedCause(
-        row.service, FaultKind(row.kind), told=row.told, line=line, label=row.label
+        row.service, FaultKind(row.kind), cause_id=row.cause_id, line=line, label=row.label
     )
-    exact = replace(cause, told=heard)
+    exact = replace(cause, cause_id=cause_id)
     old, new = (broke(it, over=over) for it in (cause, exact))
-    return replace(row, title=row.title.replace(old, new), told=logged_cause_id(exact))
+    return replace(row, title=row.title.replace(old, new), cause_id=logged_cause_id(exact))

@@ -97,13 +97,13 @@ class IndexedIncident(msgspec.Struct):
 class IncidentIndex:
     """An index of the incidents in one ledger."""
 
-    def __init__(self, fold: LedgerFileReplayer, folder: Path | None = None) -> None:
+    def __init__(self, replayer: LedgerFileReplayer, directory: Path | None = None) -> None:
         """Open the incident index for the ledger that the given replayer reads.
 
         The index is cached as a file in the given directory.
         """
-        self._fold = fold
-        self._db = _open(fold.path, folder or _cache())
+        self._replayer = replayer
+        self._db = _open(replayer.path, directory or _cache())
         self._read: IndexPosition | None = None
         self._incidents: dict[str, IndexedIncident] = {}
         self._colours: list[ProbeStateChange] = []
@@ -123,7 +123,7 @@ class IncidentIndex:
         Raises:
             Malformed: The ledger is damaged.
         """
-        newest = self._head(self._fold.newest())
+        newest = self._head(self._replayer.newest())
         if newest == self._read:
             return
         replay = self._resumed()
@@ -142,15 +142,15 @@ class IncidentIndex:
         if last <= replay.epochs.head[0]:
             return []
         listing = IncidentListBuilder(
-            replay.council, {key: it.row for key, it in self._incidents.items()}
+            replay.state_machine, {key: it.row for key, it in self._incidents.items()}
         )
         newest = (replay.epochs.head[0], replay.state())
-        for step, time in self._fold.follow_dated(replay, last):
+        for step, time in self._replayer.follow_dated(replay, last):
             number = step.entry.sequence_number
             if time.step_ms:
                 self._step_clock(listing, number, time.step_ms)
-            listing.ordered(step.happenings, time.at_ms)
-            for it in step.happenings:
+            listing.ordered(step.events, time.at_ms)
+            for it in step.events:
                 if it.kind == "probed" and isinstance(it.operation, SloProbeReported):
                     record_probe_report(self._colours, time.at_ms, it.operation)
                 if it.incident in listing.rows and it.kind != "ignored":
@@ -158,23 +158,25 @@ class IncidentIndex:
                         self._states[newest[0]] = newest[1]
                     self._note(listing.rows[it.incident], it, time)
                     listing.changed.add(it.incident)
-            self._follow_sites(replay.council, listing, time.at_ms)
+            self._follow_sites(replay.state_machine, listing, time.at_ms)
             if number >= newest[0] + SNAPSHOT_EVERY_ENTRIES:
                 newest = (number, replay.state())
             if number % 2_048 == 0:
-                progress(f"read {number} entries of {self._fold.path}")
+                progress(f"read {number} entries of {self._replayer.path}")
         for key in listing.changed:
             found = self._incidents[key]
             found.row = replace(listing.rows[key], times_observed=found.times_observed)
         return sorted(listing.changed)
 
     def _follow_sites(
-        self, machine: IncidentStateMachine, listing: IncidentListBuilder, at_ms: int
+        self, state_machine: IncidentStateMachine, listing: IncidentListBuilder, at_ms: int
     ) -> None:
-        for it in machine.open_incidents:
+        for it in state_machine.open_incidents:
             if (found := self._incidents.get(it.key)) is not None:
-                found.site_outages = follow_site_outages(found.site_outages, it, machine, at_ms)
-                found.had_failing_visits |= has_failing_visits(it, machine)
+                found.site_outages = follow_site_outages(
+                    found.site_outages, it, state_machine, at_ms
+                )
+                found.had_failing_visits |= has_failing_visits(it, state_machine)
                 listing.changed.add(it.key)
 
     def _step_clock(self, listing: IncidentListBuilder, number: int, step_ms: int) -> None:
@@ -218,7 +220,7 @@ class IncidentIndex:
             Malformed: There is no such incident.
         """
         if key not in self._incidents:
-            raise Malformed(f"{key}: no such incident in {self._fold.path}")
+            raise Malformed(f"{key}: no such incident in {self._replayer.path}")
         return self._incidents[key]
 
     def row(self, key: str) -> PastIncident:
@@ -257,20 +259,20 @@ class IncidentIndex:
         # Incidents that were already open must be replayed from their own start too.
         first = min([found.first, *(self._incidents[it.key].first for it in self.open_before(key))])
         if recent := [number for number in self._states if number < first]:
-            return self._fold.replay(self._states[max(recent)]), found.last
+            return self._replayer.replay(self._states[max(recent)]), found.last
         states = self._db.execute(
             "SELECT state FROM states WHERE number < ? ORDER BY number DESC LIMIT 1", (first,)
         )
         with suppress(Malformed, TypeError):
-            return self._fold.replay(
+            return self._replayer.replay(
                 decompress_bounded(states.fetchone()[0], MAX_STATE_BYTES)
             ), found.last
-        return self._fold.replay(), found.last
+        return self._replayer.replay(), found.last
 
     # --- Cache file -------------------------------------------------------------------------------
 
     def _head(self, number: int) -> IndexPosition:
-        row = self._fold.row(number)
+        row = self._replayer.row(number)
         return (
             IndexPosition(CACHE_VERSION, 0, b"")
             if row is None
@@ -293,13 +295,13 @@ class IncidentIndex:
             if head == self._head(head.number):
                 self._incidents = {key: decode(row, type=IndexedIncident) for key, row in rows}
                 self._colours = decode(meta["colours"], type=list[ProbeStateChange])
-                return self._fold.replay(decompress_bounded(meta["state"], MAX_STATE_BYTES))
+                return self._replayer.replay(decompress_bounded(meta["state"], MAX_STATE_BYTES))
         self._incidents, self._colours = {}, []
         with self._db:
             self._db.execute("BEGIN IMMEDIATE")
             for table in ("meta", "incidents", "states"):
                 self._db.execute(f"DELETE FROM {table}")  # noqa: S608 -- names of ours
-        return self._fold.replay()
+        return self._replayer.replay()
 
     def _keep(self, head: IndexPosition, state: bytes, changed: list[str]) -> None:
         encode = msgspec.msgpack.encode
@@ -330,32 +332,32 @@ class IncidentIndex:
         self._states = {}
 
 
-def index_of(ledger: Path, folder: Path | None = None) -> Path:
+def index_of(ledger: Path, directory: Path | None = None) -> Path:
     """Return the path of a ledger's incident index, in the given directory or else the user's cache."""
     name = hashlib.sha256(str(ledger.resolve()).encode()).hexdigest()[:24]
-    return (folder or _cache()) / f"{name}.sqlite"
+    return (directory or _cache()) / f"{name}.sqlite"
 
 
 def _cache() -> Path:
     return platformdirs.user_cache_path("incident-commander") / "incidents"
 
 
-def _open(ledger: Path, folder: Path) -> sqlite3.Connection:
+def _open(ledger: Path, directory: Path) -> sqlite3.Connection:
     """Open the index database for ``ledger``. Use an in-memory one if the file cannot be written."""
-    path = index_of(ledger, folder)
+    path = index_of(ledger, directory)
     try:
-        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         database = open_or_recreate_database(path, _SCHEMA)
         path.touch()
-        _forget_oldest(folder)
+        _forget_oldest(directory)
     except OSError, sqlite3.Error:
         database = sqlite3.connect(":memory:", isolation_level=None)
         database.executescript(_SCHEMA)
     return database
 
 
-def _forget_oldest(folder: Path) -> None:
-    kept = sorted(folder.glob("*.sqlite"), key=lambda it: it.stat().st_mtime, reverse=True)
+def _forget_oldest(directory: Path) -> None:
+    kept = sorted(directory.glob("*.sqlite"), key=lambda it: it.stat().st_mtime, reverse=True)
     for path in kept[MAX_INDEXES:]:
         for suffix in ("", "-wal", "-shm"):
             path.with_name(path.name + suffix).unlink(missing_ok=True)

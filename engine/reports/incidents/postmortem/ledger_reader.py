@@ -27,7 +27,7 @@ class AppliedEntry(NamedTuple):
     """A ledger entry and the events that applying it produced."""
 
     entry: LedgerEntry
-    happenings: Sequence[StateEvent]
+    events: Sequence[StateEvent]
     received_ms: int
     """Unix milliseconds: the time that the agents recorded, or else the time of receipt."""
 
@@ -70,10 +70,10 @@ class LedgerFileReplayer:
             Malformed: The state was saved by another release.
         """
         verifier = self._verifier
-        council = IncidentStateMachine(
+        state_machine = IncidentStateMachine(
             self.genesis, self.rules, self.manifest, verifier, make_evidence_checker(verifier)
         )
-        replay = Replay(council)
+        replay = Replay(state_machine)
         if state is not None:
             replay.resume(state)
         return replay
@@ -109,13 +109,13 @@ class LedgerFileReplayer:
             Malformed: The ledger is damaged.
         """
         for entry, time, chain in self._dated(replay.epochs.head[0] + 1, last):
-            happenings = replay.apply(entry)
+            events = replay.apply(entry)
             if replay.epochs.head != (entry.sequence_number, chain):
                 raise Malformed(
                     f"{self.path}: entry {entry.sequence_number} does not match the hash "
                     "chain; use another copy"
                 )
-            yield AppliedEntry(entry, happenings, time.at_ms), time
+            yield AppliedEntry(entry, events, time.at_ms), time
 
     def entries(
         self, first: int, last: int | None = None

@@ -33,8 +33,8 @@ def row_of(
     incident: IncidentLifecycleState,
     opened_ms: int,
     closed_ms: int,
-    said: Iterable[str] = (),
-    council: IncidentStateMachine | None = None,
+    notes: Iterable[str] = (),
+    state_machine: IncidentStateMachine | None = None,
     noted: str = "",
     findings: Sequence[ShownFinding] = (),
 ) -> PastIncident:
@@ -44,62 +44,66 @@ def row_of(
     which come from the state machine. The incident's earlier health check findings are passed in
     too, because the state machine drops them when they clear.
     """
-    account = build_summary(
-        incident, council, SummaryContext(opened_ms, closed_ms, findings=findings)
+    summary = build_summary(
+        incident, state_machine, SummaryContext(opened_ms, closed_ms, findings=findings)
     )
     diagnosis = incident.last_conclusive_diagnosis
     suspects = diagnosis.hypotheses if diagnosis is not None else ()
-    best = account.suspects[0] if account.suspects else next(iter(suspects), None)
+    best = summary.suspects[0] if summary.suspects else next(iter(suspects), None)
     seen = (*incident.anomalies, *(it for found in incident.witnesses.values() for it in found))
     signals = [it.signal for it in seen]
     services = (
-        *(it.service for it in account.suspects[:1] or suspects[:1]),
+        *(it.service for it in summary.suspects[:1] or suspects[:1]),
         incident.subject,
         *(name for it in signals for name in (it.service, it.caller) if name),
     )
     templates = (it.template for suspect in suspects[:1] for it in suspect.evidence if it.template)
-    spec = council.manifest.spec(best.service) if council and best else None
-    fixes = [it for it in account.deeds if not it.is_coincident]
+    spec = state_machine.manifest.spec(best.service) if state_machine and best else None
+    fixes = [it for it in summary.actions if not it.is_coincident]
     fixed = [it.service for it in fixes]
-    fixed += [shared_name(council.manifest, it) for it in fixed] if council else ()
+    fixed += [shared_name(state_machine.manifest, it) for it in fixed] if state_machine else ()
     return PastIncident(
-        shared_name=shared_name(council.manifest, spec.name) if council and spec else "",
-        node=spec.place if spec else "",
+        shared_name=shared_name(state_machine.manifest, spec.name)
+        if state_machine and spec
+        else "",
+        node=spec.node if spec else "",
         key=incident.key,
-        title=describe_problem(account),
+        title=describe_problem(summary),
         status=incident.status,
-        is_unverified=account.is_unverified,
+        is_unverified=summary.is_unverified,
         opened_ms=opened_ms,
         closed_ms=closed_ms,
         service=best.service if best is not None else "",
         kind=best.kind if best is not None else "",
         services=tuple(dict.fromkeys(services)),
-        repair=describe_actions(account),
+        repair=describe_actions(summary),
         fix_kinds=tuple(dict.fromkeys(it.kind for it in fixes if it.kind)),
         fixed_services=tuple(dict.fromkeys(filter(None, fixed))),
-        is_unnamed_alert=is_about_unnamed_alert(account),
-        words=tuple(dict.fromkeys(filter(None, (account.declared_title, *said, *templates))))[
+        is_unnamed_alert=is_about_unnamed_alert(summary),
+        words=tuple(dict.fromkeys(filter(None, (summary.declared_title, *notes, *templates))))[
             :MAX_WORDS
         ],
-        told=logged_cause_id(account.suspects[0]) if account.suspects else "",
+        cause_id=logged_cause_id(summary.suspects[0]) if summary.suspects else "",
         noted=noted,
-        is_sure=account.cause is not None,
-        cause_status=account.cause_status,
-        finding=account.finding,
-        severity=account.severity,
-        declared_by=account.declared_by,
-        is_false_alarm=account.ended_as == ManualResolution.FALSE_ALARM,
-        is_for_action=council is not None and _is_only_for_action(incident, council),
-        orchestrator_finding=account.suspects[0].complaint if account.suspects else "",
-        orchestrator_cause=account.suspects[0].complaint_kind if account.suspects else "",
-        orchestrator_object=account.suspects[0].complaint_object if account.suspects else "",
+        is_sure=summary.cause is not None,
+        cause_status=summary.cause_status,
+        finding=summary.finding,
+        severity=summary.severity,
+        declared_by=summary.declared_by,
+        is_false_alarm=summary.ended_as == ManualResolution.FALSE_ALARM,
+        is_for_action=state_machine is not None and _is_only_for_action(incident, state_machine),
+        orchestrator_finding=summary.suspects[0].orchestrator_finding if summary.suspects else "",
+        orchestrator_cause=summary.suspects[0].finding_kind if summary.suspects else "",
+        orchestrator_object=summary.suspects[0].finding_object if summary.suspects else "",
     )
 
 
-def _is_only_for_action(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> bool:
-    declaration = machine.declaration_of(incident.key)
+def _is_only_for_action(
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
+) -> bool:
+    declaration = state_machine.declaration_of(incident.key)
     is_for_action = declaration is not None and declaration.is_for_action
-    return is_for_action and not machine.says_enough(incident.witnesses)
+    return is_for_action and not state_machine.includes_honest_agent(incident.witnesses)
 
 
 def with_finding_text(row: PastIncident, texts: Iterable[ShownFinding]) -> PastIncident:
@@ -153,10 +157,10 @@ class IncidentListBuilder:
     """Builds the incident list, with one row per incident, while the ledger is replayed."""
 
     def __init__(
-        self, council: IncidentStateMachine, rows: dict[str, PastIncident] | None = None
+        self, state_machine: IncidentStateMachine, rows: dict[str, PastIncident] | None = None
     ) -> None:
         """Prepare to read incidents from the given state machine and add them to an existing list."""
-        self._council = council
+        self._state_machine = state_machine
         self.rows = rows if rows is not None else {}
         self.changed: set[str] = set()
         """The keys of rows that were added or changed."""
@@ -171,22 +175,22 @@ class IncidentListBuilder:
                 self.rows[key] = replace(row, opened_ms=row.opened_ms + step_ms)
                 self.changed.add(key)
 
-    def ordered(self, happenings: Iterable[StateEvent], received_ms: int) -> None:
+    def ordered(self, events: Iterable[StateEvent], received_ms: int) -> None:
         """Update the incident list with the state machine events of the next ledger entry."""
-        for it in happenings:
-            incident = self._council.incidents.get(it.incident) if it.incident else None
+        for it in events:
+            incident = self._state_machine.incidents.get(it.incident) if it.incident else None
             if incident is None or it.kind in ("ignored", "probe-summary", "impact-measured"):
                 continue
             old = self.rows.get(incident.key)
             opened_ms, closed_ms = (old.opened_ms, old.closed_ms) if old else (received_ms, 0)
             if it.kind == "closed":
                 closed_ms = max(opened_ms, received_ms)
-            said, noted = (old.words, old.noted) if old else ((), "")
+            notes, noted = (old.words, old.noted) if old else ((), "")
             if isinstance(it.operation, NoteAdded | ExternalNoteAdded | IncidentClosedManually):
-                said = (*said, describe(it.operation))
+                notes = (*notes, describe(it.operation))
                 noted = it.operation.text or noted
             findings = (old.finding,) if old is not None and old.finding is not None else ()
             self.rows[incident.key] = row_of(
-                incident, opened_ms, closed_ms, said, self._council, noted, findings
+                incident, opened_ms, closed_ms, notes, self._state_machine, noted, findings
             )
             self.changed.add(incident.key)

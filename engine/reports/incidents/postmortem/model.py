@@ -30,7 +30,7 @@ class StageDurations(PostmortemPart, frozen=True, kw_only=True):
     """Time from the first failed request to the first agent's report."""
     decide_ms: int | None = None
     """Time from the first agent's report to the decision on the last fix that was executed."""
-    mend_ms: int | None = None
+    fix_ms: int | None = msgspec.field(name="mend_ms", default=None)
     """Time from the decision on the fix until users were served again."""
     total_ms: int | None = None
     """Time from the first symptom until users were served again, or until the incident was closed."""
@@ -83,7 +83,7 @@ class PostmortemSuspect(PostmortemPart, frozen=True, kw_only=True):
     kind: str
     probability: float
     reasons: tuple[EvidenceItem, ...] = ()
-    told: str = msgspec.field(default="", name="cause_id")
+    cause_id: str = msgspec.field(default="", name="cause_id")
     """The ID of a cause found in the log that is more specific than ``kind``, such as ``certificate-expired``."""
 
 
@@ -223,7 +223,7 @@ class Postmortem(PostmortemPart, frozen=True, kw_only=True):
     """The title and path of the user's runbook that matches the incident."""
     doubts: tuple[str, ...] = ()
     """Warnings about data that could not be read, and what is missing as a result."""
-    account: IncidentSummary | None = None
+    incident_summary: IncidentSummary | None = msgspec.field(name="account", default=None)
     """The incident summary used in notifications: pages, outside actions and preceding changes."""
     meanwhile: tuple[str, ...] = ()
     """The known causes of concurrent incidents, each with its incident key."""
@@ -238,7 +238,7 @@ class Postmortem(PostmortemPart, frozen=True, kw_only=True):
     cause_status: str = "unknown"
     """``confirmed`` if a check shows the cause, ``suspected`` if it is inferred, else ``unknown``."""
     finding: ShownFinding | None = None
-    """The finding that confirms the cause, or else the first other one. ``account`` has them all."""
+    """The finding that confirms the cause, or else the first other one. ``incident_summary`` has them all."""
     snapshots: tuple[SavedSnapshot, ...] = ()
     """The processes and stacks when the incident opened and before each action, oldest first."""
     what_changed: WhatChanged | None = None

@@ -35,17 +35,17 @@ def svg(plot: Plot) -> str:
     )
     parts = [head, *(_level(permille, y(permille)) for permille in (0, 500, 1_000))]
     parts += _axis(first_ms, last_ms, plot.marks[0][0] if plot.marks else first_ms, x)
-    for place, (at_ms, name) in enumerate(plot.marks):
+    for index, (at_ms, name) in enumerate(plot.marks):
         # Alternate labels between two rows, so that close ones do not overlap.
         parts.append(
             f'<line x1="{x(at_ms)}" x2="{x(at_ms)}" y1="{TOP}" y2="{HEIGHT - BOTTOM}" stroke="#57606A" stroke-dasharray="3 3"/>'
-            f'<text x="{x(at_ms) + 3}" y="{11 + 12 * (place % 2)}" fill="#24292F">{escape(name)}</text>'
+            f'<text x="{x(at_ms) + 3}" y="{11 + 12 * (index % 2)}" fill="#24292F">{escape(name)}</text>'
         )
-    for place, line in enumerate(plot.lines):
+    for index, line in enumerate(plot.lines):
         points = " ".join(f"{x(at_ms)},{y(permille)}" for at_ms, permille in line.points)
         parts.append(
-            f'<polyline points="{points}" fill="none" stroke="{COLOURS[place % 4]}" stroke-width="2" '
-            f'stroke-dasharray="{_DASHES[place % 4]}"/>'
+            f'<polyline points="{points}" fill="none" stroke="{COLOURS[index % 4]}" stroke-width="2" '
+            f'stroke-dasharray="{_DASHES[index % 4]}"/>'
         )
     return "".join([*parts, *_legend(plot.lines), "</svg>"])
 
@@ -77,10 +77,10 @@ def _axis(first_ms: int, last_ms: int, zero_ms: int, x: Callable[[int], float]) 
 
 def _legend(lines: tuple[PlotLine, ...]) -> list[str]:
     parts, at = [], LEFT
-    for place, line in enumerate(lines):
+    for index, line in enumerate(lines):
         parts.append(
-            f'<line x1="{at}" x2="{at + 18}" y1="{HEIGHT - 6}" y2="{HEIGHT - 6}" stroke="{COLOURS[place % 4]}" '
-            f'stroke-width="2" stroke-dasharray="{_DASHES[place % 4]}"/>'
+            f'<line x1="{at}" x2="{at + 18}" y1="{HEIGHT - 6}" y2="{HEIGHT - 6}" stroke="{COLOURS[index % 4]}" '
+            f'stroke-width="2" stroke-dasharray="{_DASHES[index % 4]}"/>'
             f'<text x="{at + 23}" y="{HEIGHT - 2}" fill="#24292F">{escape(line.name)}</text>'
         )
         at += 40 + 7 * len(line.name)

@@ -96,7 +96,7 @@ def _ages(run: ProbeRun) -> Iterable[int]:
     """
     length_ms = run.first_age_ms - run.last_age_ms
     gaps = max(1, min(run.count - 1, 1 + 2 * length_ms // MAX_GAP_MS))
-    return (run.last_age_ms + length_ms * place // gaps for place in range(gaps + 1))
+    return (run.last_age_ms + length_ms * index // gaps for index in range(gaps + 1))
 
 
 def _total(runs_by_agent: Iterable[Sequence[ProbeRun]], f: int) -> int:

@@ -56,52 +56,58 @@ MAX_COMMITS = 10
 class PostmortemSections:
     """Builds the texts and blocks of one postmortem, with times in a given time zone."""
 
-    def __init__(self, told: Postmortem, zone: tzinfo = UTC) -> None:
-        """Describe the postmortem ``told``, with times in ``zone``."""
-        self._told = told
+    def __init__(self, postmortem: Postmortem, zone: tzinfo = UTC) -> None:
+        """Describe the postmortem ``postmortem``, with times in ``zone``."""
+        self._postmortem = postmortem
         self._zone = zone
 
     def texts(self) -> dict[str, str]:
         """Return the postmortem's one-line values, such as its title, keyed by template variable."""
-        told, times = self._told, self._told.times
-        cause = told.cause.suspect
-        title = capitalize_first(told.title, service_names(told.account))
+        postmortem, times = self._postmortem, self._postmortem.times
+        cause = postmortem.cause.suspect
+        title = capitalize_first(postmortem.title, service_names(postmortem.incident_summary))
         return {
             "title": title,
-            "headline": headline(told.account) if told.account else title,
-            "state": _state(told),
-            "summary": told.summary,
-            "incident": told.incident,
-            "status": told.status,
+            "headline": headline(postmortem.incident_summary)
+            if postmortem.incident_summary
+            else title,
+            "state": _state(postmortem),
+            "summary": postmortem.summary,
+            "incident": postmortem.incident,
+            "status": postmortem.status,
             "service": cause.service if cause is not None else "",
-            "date": self._at(told.began_ms, "%-d %B %Y"),
-            "began": self._at(told.began_ms, "%Y-%m-%d %H:%M:%S %Z"),
-            "ended": self._at(told.ended_ms, "%Y-%m-%d %H:%M:%S %Z") if told.ended_ms else "",
+            "date": self._at(postmortem.began_ms, "%-d %B %Y"),
+            "began": self._at(postmortem.began_ms, "%Y-%m-%d %H:%M:%S %Z"),
+            "ended": self._at(postmortem.ended_ms, "%Y-%m-%d %H:%M:%S %Z")
+            if postmortem.ended_ms
+            else "",
             "notice": _span(times.notice_ms),
             "decide": _span(times.decide_ms),
-            "mend": _span(times.mend_ms),
+            "mend": _span(times.fix_ms),
             "total": _span(times.total_ms),
         }
 
     def blocks(self, *, full_snapshots: bool = True) -> dict[str, tuple[Block, ...]]:
         """Return the postmortem's sections, such as its timeline, keyed by template variable."""
         return {
-            "account": (summary_table(self._told, self._at),),
-            "next": (next_steps(self._told, self._at),),
+            "account": (summary_table(self._postmortem, self._at),),
+            "next": (next_steps(self._postmortem, self._at),),
             "facts": (self._facts(),),
             "detection": (self._detection(),),
             "impact": tuple(self._impact()),
             "plots": tuple(self._plots()),
             "cause": (
                 *self._cause(),
-                *change_blocks(self._told.what_changed),
-                *snapshot_blocks(self._told.snapshots, self._at, in_full=full_snapshots),
-                *opinion_blocks(self._told.opinion),
+                *change_blocks(self._postmortem.what_changed),
+                *snapshot_blocks(self._postmortem.snapshots, self._at, in_full=full_snapshots),
+                *opinion_blocks(self._postmortem.opinion),
             ),
             "timeline": (self._timeline(),),
             "tried": (self._tried(), *self._proposals()),
             "tasks": (
-                ListBlock(tuple((it.text, it.command) for it in self._told.tasks), to_do=True),
+                ListBlock(
+                    tuple((it.text, it.command) for it in self._postmortem.tasks), to_do=True
+                ),
             ),
             "proof": tuple(self._proof()),
             "record": (self._record(),),
@@ -116,164 +122,170 @@ class PostmortemSections:
     # --- Facts and impact -------------------------------------------------------------------------
 
     def _facts(self) -> TableBlock:
-        told, said = self._told, self.texts()
+        postmortem, texts = self._postmortem, self.texts()
         rows = [
-            ("incident", told.incident),
-            ("status", describe_status(told.shown_status)),
-            ("severity", SEVERITY_NAMES.get(told.severity, "")),
-            ("declared by", told.declared_by),
-            ("runbook", told.runbook),
-            ("started", said["began"]),
-            ("closed", said["ended"] or "still open"),
-            ("time to detect", said["notice"]),
-            ("time to decide", said["decide"]),
-            ("time to fix", said["mend"]),
-            ("time to recover", said["total"]),
+            ("incident", postmortem.incident),
+            ("status", describe_status(postmortem.shown_status)),
+            ("severity", SEVERITY_NAMES.get(postmortem.severity, "")),
+            ("declared by", postmortem.declared_by),
+            ("runbook", postmortem.runbook),
+            ("started", texts["began"]),
+            ("closed", texts["ended"] or "still open"),
+            ("time to detect", texts["notice"]),
+            ("time to decide", texts["decide"]),
+            ("time to fix", texts["mend"]),
+            ("time to recover", texts["total"]),
             *self._around(),
         ]
         return TableBlock((), tuple((name, text) for name, text in rows if text))
 
     def _around(self) -> Iterator[tuple[str, str]]:
         """Yield table rows for the changes before the incident, its pages and their acknowledgements."""
-        account = self._told.account
-        if account is None:
+        summary = self._postmortem.incident_summary
+        if summary is None:
             return
         yield (
             "recent changes",
             "; ".join(
-                f"{self._at(it.at_ms)} {describe_change(it, MAX_COMMITS)}" for it in account.changes
+                f"{self._at(it.at_ms)} {describe_change(it, MAX_COMMITS)}" for it in summary.changes
             ),
         )
-        calls = [it for it in account.called if not it.answered]
-        yield "paged", ", ".join(f"{self._at(it.at_ms)} via {it.way}" for it in calls)
-        answers = [it for it in account.called if it.answered]
+        calls = [it for it in summary.called if not it.answered]
+        yield "paged", ", ".join(f"{self._at(it.at_ms)} via {it.channel}" for it in calls)
+        answers = [it for it in summary.called if it.answered]
         yield "acknowledged", ", ".join(f"{self._at(it.at_ms)} {it.person}" for it in answers)
 
     def _detection(self) -> Paragraph:
-        told, notice_ms = self._told, self._told.times.notice_ms
-        when = f"at {self._at(told.began_ms + (notice_ms or 0))}"
+        postmortem, notice_ms = self._postmortem, self._postmortem.times.notice_ms
+        when = f"at {self._at(postmortem.began_ms + (notice_ms or 0))}"
         if notice_ms:
             when += f", {format_time_span(notice_ms)} after the first failed request"
-        if told.declared_by:
-            return Paragraph(f"The operator {told.declared_by} declared the incident {when}.")
-        first = next((it.who for it in told.record if it.kind == "opened"), "")
+        if postmortem.declared_by:
+            return Paragraph(f"The operator {postmortem.declared_by} declared the incident {when}.")
+        first = next((it.who for it in postmortem.record if it.kind == "opened"), "")
         by = f" The first report came from {first}." if first else ""
         return Paragraph(f"The agents detected the incident {when}.{by}")
 
     def _probe_results(self, *, is_counted: bool) -> str:
         """Describe the probes' results for an incident in which they measured no outage."""
-        if outages := self._told.impact.site_outages:
+        if outages := self._postmortem.impact.site_outages:
             spans = [
                 f"from {self._moment(since)} {f'to {self._moment(end)}' if end else 'until now'}"
                 for since, end in outages[:5]
             ]
-            names = down_site_names(self._told.account) if self._told.account else []
+            names = (
+                down_site_names(self._postmortem.incident_summary)
+                if self._postmortem.incident_summary
+                else []
+            )
             return f"The check of {name_sites(names) or 'a site'} failed {join_with_and(spans)}."
-        if failed := self._told.impact.failed_probes:
+        if failed := self._postmortem.impact.failed_probes:
             return f"{failed} of the agents' probes failed."
-        if {permille for it in self._told.served for _, permille in it.points} == {1_000}:
+        if {permille for it in self._postmortem.served for _, permille in it.points} == {1_000}:
             return "The recorded probes succeeded, but they do not request every URL."
         if is_counted:
             return "The probes showed no outage."
         return "No data: no probe results cover this incident."
 
     def _impact(self) -> Iterator[Block]:
-        felt, account = self._told.impact, self._told.account
-        is_counted = account is not None and account.felt.is_counted
-        if account is not None and is_counted:
-            yield Paragraph(f"According to the access logs, {describe_losses(account)}.")
-        if not felt.subject:
+        impact, summary = self._postmortem.impact, self._postmortem.incident_summary
+        is_counted = summary is not None and summary.user_impact.is_counted
+        if summary is not None and is_counted:
+            yield Paragraph(f"According to the access logs, {describe_losses(summary)}.")
+        if not impact.subject:
             yield Paragraph(f"{self._probe_results(is_counted=is_counted)} The agents observed:")
-        elif not felt.bad:
+        elif not impact.bad:
             yield Paragraph(
-                f"No user impact was measured: {felt.evidence}. Requests that the probe does not "
+                f"No user impact was measured: {impact.evidence}. Requests that the probe does not "
                 "make may still have failed."
             )
         else:
-            closed_ms = self._told.ended_ms
+            closed_ms = self._postmortem.ended_ms
             open_end = "until now"
             if closed_ms:
                 open_end = f"until the incident closed at {self._moment(closed_ms)}"
             spans = [
                 f"from {self._moment(since)} {f'to {self._moment(end)}' if end else open_end}"
-                for since, end in felt.bad[:5]
+                for since, end in impact.bad[:5]
             ]
-            more = f" and {len(felt.bad) - 5} more times" if len(felt.bad) > 5 else ""
+            more = f" and {len(impact.bad) - 5} more times" if len(impact.bad) > 5 else ""
             worst = ""
-            if felt.worst_permille is not None:
+            if impact.worst_permille is not None:
                 worst = (
-                    f"; in the worst second {100 - felt.worst_permille / 10:.0f}% of them failed"
+                    f"; in the worst second {100 - impact.worst_permille / 10:.0f}% of them failed"
                 )
             how = f"The SLO probe measured this with its own requests{worst}."
-            if felt.by_access_log:
+            if impact.by_access_log:
                 how = (
                     "These are the first and the last failure in the access logs and the probes. "
                     "The probes saw only a part of the outage."
                 )
-            elif felt.by_page:
+            elif impact.by_page:
                 how = "The agents measured this by probing the user-facing URL."
             # For an ongoing failure, the duration is known only up to the newest entry.
-            least = "" if all(end_ms for _, end_ms in felt.bad) else "at least "
-            is_probe_only = account is not None and account.felt.is_probe_only
-            what = "probes" if is_probe_only else request_name(felt.subject)
+            qualifier = "" if all(end_ms for _, end_ms in impact.bad) else "at least "
+            is_probe_only = summary is not None and summary.user_impact.is_probe_only
+            what = "probes" if is_probe_only else request_name(impact.subject)
             yield Paragraph(
-                f"{capitalize_first(what, [felt.subject])} failed for "
-                f"{least}{format_time_span(felt.bad_ms)}, {join_with_and(spans)}{more}. "
+                f"{capitalize_first(what, [impact.subject])} failed for "
+                f"{qualifier}{format_time_span(impact.bad_ms)}, {join_with_and(spans)}{more}. "
                 f"{how}"
             )
-        if felt.shared_with:
-            others = format_names(felt.shared_with, 5)
+        if impact.shared_with:
+            others = format_names(impact.shared_with, 5)
             yield Paragraph(
                 "Part of the impact may be due to other incidents that were open at the same "
                 f"time: {others}."
             )
-        if felt.signs:
-            if felt.subject:
+        if impact.signs:
+            if impact.subject:
                 yield Paragraph("The agents observed:")
-            yield ListBlock(tuple((sign, "") for sign in felt.signs))
+            yield ListBlock(tuple((sign, "") for sign in impact.signs))
 
     def _plots(self) -> Iterator[Block]:
-        told = self._told
+        postmortem = self._postmortem
         marks = self._marks()
-        if told.served:
-            name = told.served[0].name
-            yield Plot(f"Successful probes: {name}", tuple(map(_line, told.served)), marks)
-        if told.failing:
-            yield Plot("Failed requests, by service", tuple(map(_line, told.failing)), marks)
-        if not told.served and not told.failing:
+        if postmortem.served:
+            name = postmortem.served[0].name
+            yield Plot(f"Successful probes: {name}", tuple(map(_line, postmortem.served)), marks)
+        if postmortem.failing:
+            yield Plot("Failed requests, by service", tuple(map(_line, postmortem.failing)), marks)
+        if not postmortem.served and not postmortem.failing:
             gone = (
                 ", or the state history of that time is no longer stored"
-                if told.ended_ms
+                if postmortem.ended_ms
                 else " so far"
             )
             yield Paragraph(f"No failed requests were counted{gone}.")
 
     def _marks(self) -> tuple[tuple[int, str], ...]:
-        told, times = self._told, self._told.times
-        noticed_ms = told.began_ms + (times.notice_ms or 0)
-        marks = [(told.began_ms, "started")] if times.notice_ms else []
+        postmortem, times = self._postmortem, self._postmortem.times
+        noticed_ms = postmortem.began_ms + (times.notice_ms or 0)
+        marks = [(postmortem.began_ms, "started")] if times.notice_ms else []
         marks.append((noticed_ms, "detected"))
         if times.decide_ms is not None:
             marks.append((noticed_ms + times.decide_ms, "decided"))
-            if times.mend_ms is not None:
-                marks.append((noticed_ms + times.decide_ms + times.mend_ms, "fixed"))
+            if times.fix_ms is not None:
+                marks.append((noticed_ms + times.decide_ms + times.fix_ms, "fixed"))
         return tuple(marks)
 
     # --- Cause ------------------------------------------------------------------------------------
 
     def _cause(self) -> Iterator[Block]:
-        cause = self._told.cause
+        cause = self._postmortem.cause
         if cause.suspect is None:
             yield Paragraph("The agents did not identify the root cause.")
             yield from self._findings()
             return
         found_by = f", diagnosed by {join_with_and(list(cause.found_by))}" if cause.found_by else ""
-        yield Paragraph(f"{why(cause, service_names(self._told.account))}{found_by}.")
+        yield Paragraph(
+            f"{why(cause, service_names(self._postmortem.incident_summary))}{found_by}."
+        )
         yield from self._findings()
         if cause.suspect.reasons:
             rows = tuple((it.text, _strength(it)) for it in cause.suspect.reasons)
             yield TableBlock(("evidence", "weight"), rows)
-        for example in self._told.log_examples:
+        for example in self._postmortem.log_examples:
             if example.trace:
                 yield Paragraph(f"Stack trace in the log of {example.service}:")
                 yield Code(example.trace)
@@ -284,7 +296,7 @@ class PostmortemSections:
         if others:
             considered = tuple((it.text, why, _against(it)) for it, why in others)
             yield TableBlock(("other hypothesis", "verdict", "reason"), considered)
-        alike = self._told.alike
+        alike = self._postmortem.alike
         if alike:
             yield Paragraph("Earlier incidents with the same cause:")
             yield ListBlock(
@@ -299,8 +311,8 @@ class PostmortemSections:
 
     def _findings(self) -> Iterator[Block]:
         """Yield each finding of the direct checks, with its details and its next command."""
-        account = self._told.account
-        for it in account.findings if account is not None else ():
+        summary = self._postmortem.incident_summary
+        for it in summary.findings if summary is not None else ():
             yield Paragraph(f"The check {it.check} found: {it.statement}.")
             command = (f"$ {it.next_command}",) if it.next_command else ()
             if lines := (*it.details, *command):
@@ -309,7 +321,7 @@ class PostmortemSections:
     # --- Timeline and attempts --------------------------------------------------------------------
 
     def _timeline(self) -> TableBlock:
-        began_ms = self._told.began_ms
+        began_ms = self._postmortem.began_ms
         rows = [
             (
                 self._moment(it.at_ms),
@@ -320,14 +332,14 @@ class PostmortemSections:
                 it.text,
                 str(it.entry or ""),
             )
-            for it in self._told.timeline
+            for it in self._postmortem.timeline
         ]
         return TableBlock(("time", "after", "who", "what", "entry"), tuple(rows))
 
     def _tried(self) -> Block:
         rows = []
         # The ledger also numbers the rounds of diagnosis that led to no plan.
-        for number, it in enumerate(self._told.tries, 1):
+        for number, it in enumerate(self._postmortem.tries, 1):
             agreed = f"{len(it.accepted_by)} for, {len(it.rejected_by)} against"
             if it.approved_by:
                 agreed += f", approved by {it.approved_by}"
@@ -339,7 +351,7 @@ class PostmortemSections:
         )
 
     def _proposals(self) -> Iterator[Block]:
-        for number, it in enumerate(self._told.tries, 1):
+        for number, it in enumerate(self._postmortem.tries, 1):
             if it.proposed_by:
                 yield Paragraph(f"Attempt {number} was proposed by {it.proposed_by}.")
                 if lines := tuple((line, "") for line in (*it.reasons, it.proposer_text) if line):
@@ -348,36 +360,37 @@ class PostmortemSections:
     # --- Proof ------------------------------------------------------------------------------------
 
     def _proof(self) -> Iterator[Block]:
-        told = self._told
-        first, last = told.entries
+        postmortem = self._postmortem
+        first, last = postmortem.entries
         yield Paragraph(
             f"This report is based on entries {first} to {last} of the ledger of cluster "
-            f"{told.cluster[:12]}, which the agents have signed. Anyone with the ledger "
+            f"{postmortem.cluster[:12]}, which the agents have signed. Anyone with the ledger "
             "and the cluster's public keys can verify it:"
         )
         checks = [("everything:", f"{COMMAND} admin verify LEDGER")]
-        if told.certificates:
-            export = f"{COMMAND} incident export {told.incident} --certificates ."
+        if postmortem.certificates:
+            export = f"{COMMAND} incident export {postmortem.incident} --certificates ."
             checks.append(
                 (f"a single certificate, exported as a file for {COMMAND} admin verify:", export)
             )
         yield ListBlock(tuple(checks))
-        if told.certificates:
+        if postmortem.certificates:
             rows = tuple(
-                (it.digest[:12], ", ".join(it.signed_by), str(it.entry)) for it in told.certificates
+                (it.digest[:12], ", ".join(it.signed_by), str(it.entry))
+                for it in postmortem.certificates
             )
             yield TableBlock(("certificate", "signed by", "decided at entry"), rows)
             yield AttachmentsBlock(
                 tuple(
                     (f"certificate-{it.digest[:12]}.json", certificate_file(it.certificate))
-                    for it in told.certificates
+                    for it in postmortem.certificates
                 )
             )
-        for doubt in told.doubts:
+        for doubt in postmortem.doubts:
             yield Paragraph(f"Warning: {doubt}")
 
     def _record(self) -> Block:
-        told = self._told
+        postmortem = self._postmortem
         rows = tuple(
             (
                 self._moment(it.at_ms),
@@ -386,11 +399,11 @@ class PostmortemSections:
                 it.text,
                 str(it.sequence_number),
             )
-            for it in told.record
+            for it in postmortem.record
         )
         blocks: list[Block] = [TableBlock(("time", "who", "kind", "what", "entry"), rows)]
-        if told.left_out:
-            blocks.append(Paragraph(f"The ledger has {told.left_out} more events."))
+        if postmortem.left_out:
+            blocks.append(Paragraph(f"The ledger has {postmortem.left_out} more events."))
         return CollapsibleBlock(f"All events, by author ({len(rows)})", tuple(blocks))
 
 
@@ -399,12 +412,12 @@ def certificate_file(certificate: msgspec.Struct) -> str:
     return json.dumps(json.loads(msgspec.json.encode(certificate)), indent=2) + "\n"
 
 
-def _state(told: Postmortem) -> str:
-    if told.log_ends_ms:
+def _state(postmortem: Postmortem) -> str:
+    if postmortem.log_ends_ms:
         return "Still open when the ledger ends"
-    if told.account is not None and told.account.is_unverified:
+    if postmortem.incident_summary is not None and postmortem.incident_summary.is_unverified:
         return "Closed, recovery not verified"
-    return "Resolved" if told.ended_ms else "Still open"
+    return "Resolved" if postmortem.ended_ms else "Still open"
 
 
 def _span(ms: int | None) -> str:

@@ -160,7 +160,7 @@ _WRITERS: dict[
 
 
 def render_postmortem(
-    told: Postmortem,
+    postmortem: Postmortem,
     form: DocumentFormat,
     zone: tzinfo = UTC,
     template: str | None = None,
@@ -169,7 +169,7 @@ def render_postmortem(
     """Render a postmortem as a document.
 
     Args:
-        told: The postmortem.
+        postmortem: The postmortem.
         form: The output format.
         zone: The time zone for all times.
         template: A template to use instead of the built-in one.
@@ -179,7 +179,7 @@ def render_postmortem(
         Malformed: ``template`` has an unknown placeholder or a stray dollar sign.
     """
     standard, text, render = _WRITERS[form]
-    sections = PostmortemSections(redact_fields(told), zone)
+    sections = PostmortemSections(redact_fields(postmortem), zone)
     values = {name: text(words) for name, words in sections.texts().items()}
     if form is DocumentFormat.TEXT:
         render = partial(as_text.render, width=width)

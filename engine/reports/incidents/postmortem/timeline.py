@@ -42,7 +42,7 @@ from engine.reports.incidents.views.operation_text import (
 from engine.stream.labels import author_label
 from engine.stream.state import TimelineEntry
 
-MERGE_WITHIN_MS = 10_000
+MERGE_WINDOW_MS = 10_000
 """Identical statements within this time are merged into one line."""
 _EVENT_PHRASES = {
     "opened": "detected it: {}",
@@ -115,25 +115,27 @@ MAX_ANOMALIES = 2
 
 
 def phrase_of(  # noqa: C901 -- one case for each operation
-    happening: StateEvent,
+    event: StateEvent,
     incident: IncidentLifecycleState,
     reads: EvidenceClassifier = classify_template,
-    council: IncidentStateMachine | None = None,
+    state_machine: IncidentStateMachine | None = None,
 ) -> str:
-    """Return a readable timeline phrase for the state machine event ``happening``.
+    """Return a readable timeline phrase for the state machine event ``event``.
 
     Return an empty string if the event needs no wording other than the timeline's default.
     """
-    operation = happening.operation
-    if happening.kind == "open" and happening.incident == incident.key:
-        if council is not None and council.declaration_of(incident.key) is not None:
+    operation = event.operation
+    if event.kind == "open" and event.incident == incident.key:
+        if state_machine is not None and state_machine.declaration_of(incident.key) is not None:
             return "opened the incident"
         return f"declared an incident, confirmed by {len(incident.witnesses)} agents"
-    if happening.kind == "ignored" or operation is None:
+    if event.kind == "ignored" or operation is None:
         return ""
     match operation:
         case IncidentOpened(key, anomalies) if key == incident.key:
-            seen = [describe_observed_anomaly(labelled_anomaly(council, it)) for it in anomalies]
+            seen = [
+                describe_observed_anomaly(labelled_anomaly(state_machine, it)) for it in anomalies
+            ]
             more = (
                 f" and {len(seen) - MAX_ANOMALIES} more anomalies"
                 if len(seen) > MAX_ANOMALIES
@@ -141,18 +143,18 @@ def phrase_of(  # noqa: C901 -- one case for each operation
             )
             return f"detected it: {', '.join(seen[:MAX_ANOMALIES])}{more}"
         case IncidentDiagnosed(key, _, (first, *_)) if key == incident.key:
-            if (cause := describe_hypothesis(first, council, reads)).is_requested_undo:
+            if (cause := describe_hypothesis(first, state_machine, reads)).is_requested_undo:
                 return f"recorded that {broke(cause, over=True)}"
-            suspected = describe_hypothesis(labelled(council, first), None, reads)
+            suspected = describe_hypothesis(labelled(state_machine, first), None, reads)
             return f"suspected that {broke(suspected, over=True)}"
         case PlanProposed(key, _, plan) if key == incident.key:
-            return f"proposed to {actions_in_words(labelled_plan(council, plan))}"
-        case IncidentDeclared() if happening.incident == incident.key:
+            return f"proposed to {actions_in_words(labelled_plan(state_machine, plan))}"
+        case IncidentDeclared() if event.incident == incident.key:
             return f"declared a SEV{operation.severity} incident: {operation.title}"
         case SeveritySet() if operation.incident == incident.key:
             return f"set the severity to SEV{operation.severity}"
-        case PlanRequested() if happening.incident == incident.key:
-            return f"requested to {actions_in_words(labelled_plan(council, operation.plan))}"
+        case PlanRequested() if event.incident == incident.key:
+            return f"requested to {actions_in_words(labelled_plan(state_machine, operation.plan))}"
         case ExternalNoteAdded() if operation.incident == incident.key and operation.person:
             return f"recorded a note from {_person(operation)}: {operation.text}"
         case IncidentAcknowledged() if operation.incident == incident.key and operation.person:
@@ -162,27 +164,31 @@ def phrase_of(  # noqa: C901 -- one case for each operation
                 f"sent a page via {next((it.text for it in operation.facts), 'an unknown channel')}"
             )
         case StepExecuted():
-            return _describe_action(operation, incident, council)
+            return _describe_action(operation, incident, state_machine)
         case _:
             return ""
 
 
-def _person(said: ExternalNoteAdded | IncidentAcknowledged) -> str:
+def _person(operation: ExternalNoteAdded | IncidentAcknowledged) -> str:
     """Return the name of a person who acted through a notification channel, with that channel."""
-    return f"{said.person} ({said.way})" if said.way else said.person
+    return f"{operation.person} ({operation.channel})" if operation.channel else operation.person
 
 
 def _describe_action(
-    acted: StepExecuted, incident: IncidentLifecycleState, council: IncidentStateMachine | None
+    acted: StepExecuted,
+    incident: IncidentLifecycleState,
+    state_machine: IncidentStateMachine | None,
 ) -> str:
     for attempt in incident.attempts:
         certificate = attempt.certificate
         if certificate is None or certificate_digest(certificate.body) != acted.certificate:
             continue
-        action = labelled(council, certificate.plan.actions[acted.step])
+        action = labelled(state_machine, certificate.plan.actions[acted.step])
         if acted.outcome is OutcomeKind.DONE:
             run = (
-                f" (now {describe_process_instance(acted.generation)})" if acted.generation else ""
+                f" (now {describe_process_instance(acted.process_instance)})"
+                if acted.process_instance
+                else ""
             )
             return f"{describe_past_action(action)}{run}"
         failed = (
@@ -204,12 +210,15 @@ def build_timeline(
     shared: dict[str, int] = {}
     for row in record:
         what = row.outcome if row.kind == "assessed" else row.kind
-        place = shared.get(what)
-        if place is not None and row.at_ms - found[place].at_ms <= MERGE_WITHIN_MS:
-            said = found[place]
-            if row.who not in said.who:
-                found[place] = TimelineMoment(
-                    at_ms=said.at_ms, who=(*said.who, row.who), text=said.text, entry=said.entry
+        index = shared.get(what)
+        if index is not None and row.at_ms - found[index].at_ms <= MERGE_WINDOW_MS:
+            earlier = found[index]
+            if row.who not in earlier.who:
+                found[index] = TimelineMoment(
+                    at_ms=earlier.at_ms,
+                    who=(*earlier.who, row.who),
+                    text=earlier.text,
+                    entry=earlier.entry,
                 )
             continue
         if what in _RESET_KINDS:
@@ -246,13 +255,13 @@ def _text(row: TimelineEntry) -> str:
         return _VERDICTS[row.outcome]
     if row.kind == "closed" and row.text in STATUS_NAMES:
         return f"closed the incident: {describe_status(row.text)}"
-    said = _EVENT_PHRASES.get(row.kind)
+    phrase = _EVENT_PHRASES.get(row.kind)
     # Start with our own verb, so that untrusted text never begins a table cell.
-    return said.format(row.text).removesuffix(": ") if said else f"{row.kind}: {row.text}"
+    return phrase.format(row.text).removesuffix(": ") if phrase else f"{row.kind}: {row.text}"
 
 
-def format_names(who: tuple[str, ...], most: int = 3) -> str:
+def format_names(who: tuple[str, ...], max_names: int = 3) -> str:
     """Format a list of names, as in ``detection-1, resolution-1 and 2 more``."""
-    if len(who) <= most:
+    if len(who) <= max_names:
         return join_with_and(list(who))
-    return f"{', '.join(who[: most - 1])} and {len(who) - most + 1} more"
+    return f"{', '.join(who[: max_names - 1])} and {len(who) - max_names + 1} more"

@@ -27,7 +27,7 @@ from engine.stream.state import UNVERIFIED_STATUS
 STATUS_NAMES: dict[str, str] = {
     IncidentStatus.CLAIMED: "Triggered (unconfirmed)",
     IncidentStatus.AWAITING_APPROVAL: "Triggered (approval required)",
-    IncidentStatus.HANDED_OVER: "Escalated",
+    IncidentStatus.ESCALATED: "Escalated",
     IncidentStatus.OBSERVED: "Escalated (observe-only policy)",
     IncidentStatus.TAKEN_OVER: "Acknowledged (taken over by an operator)",
     IncidentStatus.RECOVERED: "Resolved",
@@ -45,12 +45,12 @@ def describe_status(status: str) -> str:
     return STATUS_NAMES.get(status, f"Triggered ({status})")
 
 
-def describe_failure(service: str, kind: FaultKind, told: str = "") -> str:
+def describe_failure(service: str, kind: FaultKind, cause_id: str = "") -> str:
     """Describe a service's failure in words, as in ``payments crashed``.
 
     The ID of a more specific cause found in the service's log can be given too.
     """
-    return broke(account.SuspectedCause(service, kind, told=told), over=True)
+    return broke(account.SuspectedCause(service, kind, cause_id=cause_id), over=True)
 
 
 def describe_past_action(action: Repair) -> str:
@@ -74,7 +74,7 @@ _REASONS = {
     SignalKind.QUEUE: "the queue of {service} was longer than usual",
     SignalKind.RESTARTS: "the orchestrator had restarted {service}",
     SignalKind.EVENTS: "the orchestrator reported a problem with {service}",
-    SignalKind.PROCESSOR: "the CPU usage of {service} was unusual",
+    SignalKind.CPU: "the CPU usage of {service} was unusual",
 }
 
 
@@ -103,12 +103,12 @@ def describe_reason(evidence: HypothesisEvidence) -> str:
         return f"the failure followed change {change.hex()[:SHORT_ID_CHARS]} of {signal.service}"
     if check := CHECKS.get(cited_id(evidence, CitationKind.CHECK)):
         return f"the check {check.id} found the problem in {signal.service}"
-    asked = f"from {signal.caller} to {signal.service}" if signal.caller else f"to {signal.service}"
+    route = f"from {signal.caller} to {signal.service}" if signal.caller else f"to {signal.service}"
     if signal.kind is SignalKind.TRAFFIC and not signal.caller:
         # This also fires without request metrics, because a process's metrics stop when it exits.
         return f"the metrics of {signal.service} changed or stopped"
     otherwise = "{service} used more {kind} than usual"
     words = _REASONS.get(signal.kind, otherwise).format(
-        asked=asked, service=signal.service, kind=signal.kind
+        asked=route, service=signal.service, kind=signal.kind
     )
     return f"{words}: “{evidence.template}”" if evidence.template else words

@@ -112,7 +112,7 @@ class _Connection:
         payload = encode(
             ClientRequest(self._cluster, signer.public_key, self._clock.unix_ms(), body)
         )
-        signed = encode(Signed(payload, signer.sign(Domain.WISH, payload)))
+        signed = encode(Signed(payload, signer.sign(Domain.OPERATOR_REQUEST, payload)))
         try:
             reply = parse_reply(await send_freeze_command(self._socket, signed))
         except OSError, TimeoutError:
@@ -128,7 +128,9 @@ class _Connection:
         """Sign the prepared plan, send it with ``text`` and return the command's ID."""
         salt, plan = secrets.token_bytes(SALT_BYTES), decode(prepared.plan, RemediationPlan)
         rationale = rationale_digest(text, salt) if text.strip() else Digest(b"")
-        command = Operator(prepared.client, self._signer, self._cluster, prepared.epoch).order(
+        command = Operator(
+            prepared.client, self._signer, self._cluster, prepared.epoch
+        ).sign_command(
             lambda it: PlanRequested(it, prepared.incident, plan, rationale), self._clock.unix_ms()
         )
         await self.ask(SignedProposal(command.payload, text, salt), bool)

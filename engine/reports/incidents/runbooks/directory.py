@@ -33,21 +33,21 @@ class RunbookListing(NamedTuple):
     """Descriptions of the files that were unreadable or exceeded the limit."""
 
 
-def list_runbook_files(folder: Path) -> RunbookListing:
+def list_runbook_files(directory: Path) -> RunbookListing:
     """List the Markdown files under a directory, skipping hidden and symlinked subdirectories.
 
     Raises:
         Malformed: The directory does not exist.
     """
-    if not folder.is_dir():
+    if not directory.is_dir():
         raise Malformed(
-            f"{folder}: no such runbook directory; give the directory that contains your "
+            f"{directory}: no such runbook directory; give the directory that contains your "
             "Markdown files"
         )
     errors: list[str] = []
     files: dict[str, RunbookFileStamp] = {}
     more = 0
-    for path in _markdown(folder, errors):
+    for path in _markdown(directory, errors):
         if len(files) >= MAX_FILES:
             more += 1
             continue
@@ -56,7 +56,7 @@ def list_runbook_files(folder: Path) -> RunbookListing:
         except OSError as error:
             errors.append(f"{path}: {error.strerror}")
             continue
-        files[path.relative_to(folder).as_posix()] = RunbookFileStamp(
+        files[path.relative_to(directory).as_posix()] = RunbookFileStamp(
             found.st_mtime_ns, found.st_size
         )
     if more:
@@ -64,23 +64,25 @@ def list_runbook_files(folder: Path) -> RunbookListing:
     return RunbookListing(files, tuple(errors))
 
 
-def _markdown(folder: Path, errors: list[str]) -> Iterator[Path]:
-    def complain(error: OSError) -> None:
+def _markdown(directory: Path, errors: list[str]) -> Iterator[Path]:
+    def on_error(error: OSError) -> None:
         errors.append(f"{error.filename}: {error.strerror}")
 
-    for place, folders, names in os.walk(folder, onerror=complain):
-        folders[:] = sorted(it for it in folders if it[0] != "." and it not in _SKIPPED_DIRECTORIES)
-        yield from (Path(place, it) for it in sorted(names) if it.lower().endswith(_ENDINGS))
+    for parent, directories, names in os.walk(directory, onerror=on_error):
+        directories[:] = sorted(
+            it for it in directories if it[0] != "." and it not in _SKIPPED_DIRECTORIES
+        )
+        yield from (Path(parent, it) for it in sorted(names) if it.lower().endswith(_ENDINGS))
 
 
 def read_runbook(
-    folder: Path, name: str, stamp: RunbookFileStamp, services: Sequence[str]
+    directory: Path, name: str, stamp: RunbookFileStamp, services: Sequence[str]
 ) -> SearchEntry:
     """Read and parse the named runbook file in the given directory.
 
     Raises:
         OSError: The file cannot be read.
     """
-    with (folder / name).open("rb") as file:
+    with (directory / name).open("rb") as file:
         text = decode_text(file.read(MAX_BYTES))
     return parse_runbook(name, text, services, stamp.changed_ns // 1_000_000)

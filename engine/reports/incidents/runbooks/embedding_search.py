@@ -60,13 +60,13 @@ class EmbeddingFinder:
         self._progress = progress
         self._encoder: TextEmbedder | None = None
         self._why_not = ""
-        self.said = ""
+        self.status_text = ""
         self.failed = False
         """The model used for the last search, or why only keyword search was used."""
 
-    def find(self, question: RunbookQuery, most: int = 5) -> list[SearchMatch]:
+    def find(self, question: RunbookQuery, limit: int = 5) -> list[SearchMatch]:
         """Return the best matches for ``question``, runbooks before past incidents."""
-        near = self._near.find(question, most)
+        near = self._near.find(question, limit)
         if question.source not in (None, SearchEntrySource.RUNBOOK) or not question.text.strip():
             return near
         if self._encoder is None and not self._why_not:
@@ -75,32 +75,34 @@ class EmbeddingFinder:
             except Malformed as error:
                 self._why_not = f"{self._model}: {error}"
         if self._encoder is None:
-            self.said, self.failed = self._why_not, True
+            self.status_text, self.failed = self._why_not, True
             return near
         question = replace(question, source=SearchEntrySource.RUNBOOK)
-        return merge_results(self._runbooks(self._encoder, question, most), near, most)
+        return merge_results(self._runbooks(self._encoder, question, limit), near, limit)
 
     def _runbooks(
-        self, encoder: TextEmbedder, question: RunbookQuery, most: int
+        self, encoder: TextEmbedder, question: RunbookQuery, limit: int
     ) -> list[SearchMatch]:
         import numpy as np
 
-        self.said = self._model
+        self.status_text = self._model
         if left := self._read(encoder):
-            self.said = (
+            self.status_text = (
                 f"{self._model} has not indexed all runbooks yet; search again ({left} were new)"
             )
         by_words = {it.entry.key: it for it in self._near.find(question, MAX_RESCORED)}
         scores = {key: KEYWORD_SCORE_WEIGHT * it.score for key, it in by_words.items()}
         rows = self._near.shelf.vectors(self._model, question, MAX_COMPARED_VECTORS)
-        least = MIN_SIMILARITY if self._near.is_related(question) else MIN_SIMILARITY_IF_UNRELATED
+        min_similarity = (
+            MIN_SIMILARITY if self._near.is_related(question) else MIN_SIMILARITY_IF_UNRELATED
+        )
         if rows:
             vectors = np.frombuffer(b"".join(it for _, it in rows), np.float32)
             likeness = vectors.reshape(len(rows), -1) @ encoder.vector(question.text)
             for (key, _), like in zip(rows, likeness.tolist(), strict=True):
-                if key in scores or like >= least:
+                if key in scores or like >= min_similarity:
                     scores[key] = scores.get(key, 0.0) + like
-        best = nlargest(most, scores, key=scores.__getitem__)
+        best = nlargest(limit, scores, key=scores.__getitem__)
         found = (by_words.get(it) or self._unsaid(it) for it in best)
         return [replace(it, score=scores[key]) for key, it in zip(best, found, strict=True) if it]
 
@@ -112,10 +114,10 @@ class EmbeddingFinder:
         shelf = self._near.shelf
         new = shelf.unread(self._model, MAX_EMBEDDED_PER_SEARCH + 1)
         vectors = []
-        for number, (place, title, text) in enumerate(new[:MAX_EMBEDDED_PER_SEARCH], 1):
+        for number, (row_id, title, text) in enumerate(new[:MAX_EMBEDDED_PER_SEARCH], 1):
             if number % 20 == 0:
                 self._progress(f"{self._model} has indexed {number} of {len(new)} runbooks")
-            vectors.append((place, encoder.vector(f"{split_identifier(title)}\n{text}").tobytes()))
+            vectors.append((row_id, encoder.vector(f"{split_identifier(title)}\n{text}").tobytes()))
         if vectors:
             shelf.keep_vectors(self._model, vectors)
             self._progress("")

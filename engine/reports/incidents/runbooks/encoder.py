@@ -35,7 +35,7 @@ _NAME = re.compile(r"[\w-][\w.-]{0,95}/[\w-][\w.-]{0,95}")
 class OnnxEmbedder:
     """A text embedding model that runs on ONNX Runtime."""
 
-    def __init__(self, folder: Path, weights: str) -> None:
+    def __init__(self, directory: Path, weights: str) -> None:
         """Load the embedding model from the given directory.
 
         Raises:
@@ -51,7 +51,7 @@ class OnnxEmbedder:
                 f"the optional extra 'meaning' is not installed; run {COMMAND} doctor for "
                 "instructions"
             ) from None
-        for file in (folder / weights, folder / TOKENIZER_FILE):
+        for file in (directory / weights, directory / TOKENIZER_FILE):
             if file.stat().st_size > MAX_MODEL_BYTES:
                 raise Malformed(f"{file.name} is larger than {MAX_MODEL_BYTES >> 30} GiB")
         options: Any = onnxruntime.SessionOptions()
@@ -59,12 +59,12 @@ class OnnxEmbedder:
         options.intra_op_num_threads = options.inter_op_num_threads = 1
         options.log_severity_level = 4
         try:
-            tokenizer = Tokenizer.from_file(str(folder / TOKENIZER_FILE))
+            tokenizer = Tokenizer.from_file(str(directory / TOKENIZER_FILE))
             tokenizer.padding = None
             tokenizer.truncation = Truncation(max_length=MAX_TOKENS)
             self._words = tokenizer.compile()
             self._model: Any = onnxruntime.InferenceSession(
-                str(folder / weights), options, providers=["CPUExecutionProvider"]
+                str(directory / weights), options, providers=["CPUExecutionProvider"]
             )
             self._takes = {it.name for it in self._model.get_inputs()}
             self.vector("")
@@ -85,7 +85,7 @@ class OnnxEmbedder:
         return vector
 
 
-def open_encoder(model: str, tell: Callable[[str], None] = lambda _: None) -> OnnxEmbedder:
+def open_encoder(model: str, on_progress: Callable[[str], None] = lambda _: None) -> OnnxEmbedder:
     """Load an embedding model, given as a directory or as a model name on huggingface.co.
 
     A download is reported to the given progress callback.
@@ -93,18 +93,18 @@ def open_encoder(model: str, tell: Callable[[str], None] = lambda _: None) -> On
     Raises:
         Malformed: The model cannot be loaded. The message is a single line.
     """
-    folder = Path(model).expanduser()
-    if folder.is_dir():
-        weights = next((it for it in WEIGHTS if (folder / it).is_file()), None)
-        if weights is None or not (folder / TOKENIZER_FILE).is_file():
+    directory = Path(model).expanduser()
+    if directory.is_dir():
+        weights = next((it for it in WEIGHTS if (directory / it).is_file()), None)
+        if weights is None or not (directory / TOKENIZER_FILE).is_file():
             raise Malformed(f"the directory lacks {TOKENIZER_FILE} or {WEIGHTS[0]}")
-        return OnnxEmbedder(folder, weights)
+        return OnnxEmbedder(directory, weights)
     if not _NAME.fullmatch(model):
         raise Malformed("neither a directory nor a model name such as Xenova/all-MiniLM-L6-v2")
-    return OnnxEmbedder(_download_model(model, tell), WEIGHTS[0])
+    return OnnxEmbedder(_download_model(model, on_progress), WEIGHTS[0])
 
 
-def _download_model(name: str, tell: Callable[[str], None]) -> Path:
+def _download_model(name: str, on_progress: Callable[[str], None]) -> Path:
     """Return the local directory of the model ``name``, downloading it on first use."""
     os.environ["HF_HUB_DISABLE_TELEMETRY"] = "1"
     try:
@@ -123,7 +123,7 @@ def _download_model(name: str, tell: Callable[[str], None]) -> Path:
             found = hf_hub_download(name, file, local_files_only=True)
         except OSError:
             hub = _check_hub_has_file(name, file)
-            tell(f"downloading {name} from {hub} (first use only)")
+            on_progress(f"downloading {name} from {hub} (first use only)")
             try:
                 found = hf_hub_download(name, file)
             except Exception as error:  # Includes HTTP library errors, which vary by version.

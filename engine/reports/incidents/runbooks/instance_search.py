@@ -64,7 +64,7 @@ def runbook_for(ledger: Path, incident: PastIncident) -> str:
     library = InstanceRunbookSearch(ledger)
     try:
         found = library.runbook_for(incident)
-        return f"{found.title} ({library.place_of(found)})" if found is not None else ""
+        return f"{found.title} ({library.location_of(found)})" if found is not None else ""
     finally:
         library.close()
 
@@ -97,14 +97,16 @@ class InstanceRunbookSearch:
         self.runbooks = runbooks or (runbook_directory(root) if root is not None else None)
         self._library = open_runbook_search(_services(root), self.runbooks, ledger)
         self._finder: Finder = self._library
-        scribe = DataPaths(root).scribe_socket if root is not None else None
+        worker_socket = DataPaths(root).llm_worker_socket if root is not None else None
         model = model or (embedding_model_of(root) if root is not None else "")
         if model:
             self._finder = EmbeddingFinder(
                 self._library, model, partial(_load_encoder, model, progress), progress
             )
-        elif scribe is not None and scribe.exists():
-            self._finder = LlmWorkerFinder(self._library, partial(_search_via_llm_worker, scribe))
+        elif worker_socket is not None and worker_socket.exists():
+            self._finder = LlmWorkerFinder(
+                self._library, partial(_search_via_llm_worker, worker_socket)
+            )
         self.left_out: tuple[str, ...] = ()
         """Notes on the runbook files that could not be read."""
         try:
@@ -125,9 +127,9 @@ class InstanceRunbookSearch:
     def __len__(self) -> int:
         return len(self._library)
 
-    def find(self, question: RunbookQuery, most: int = 5) -> list[SearchMatch]:
+    def find(self, question: RunbookQuery, limit: int = 5) -> list[SearchMatch]:
         """Return the best matches for ``question``, best first."""
-        return self._finder.find(question, most)
+        return self._finder.find(question, limit)
 
     @property
     def searched_semantically(self) -> bool:
@@ -135,25 +137,27 @@ class InstanceRunbookSearch:
         finder = self._finder
         return (
             isinstance(finder, LlmWorkerFinder | EmbeddingFinder)
-            and bool(finder.said)
+            and bool(finder.status_text)
             and not finder.failed
         )
 
     @property
-    def said(self) -> str:
+    def status_text(self) -> str:
         """The name of the model or service that ran the last semantic search, or why that search failed.
 
         Empty if semantic search is not configured.
         """
         return (
-            self._finder.said if isinstance(self._finder, LlmWorkerFinder | EmbeddingFinder) else ""
+            self._finder.status_text
+            if isinstance(self._finder, LlmWorkerFinder | EmbeddingFinder)
+            else ""
         )
 
     def runbook_for(self, incident: PastIncident) -> SearchEntry | None:
         """Return the runbook for ``incident``, or None if there is no clear match."""
         return self._library.runbook_for(incident)
 
-    def place_of(self, entry: SearchEntry) -> str:
+    def location_of(self, entry: SearchEntry) -> str:
         """Return the path or the command with which the user can read ``entry``."""
         match entry.source:
             case SearchEntrySource.RUNBOOK:
@@ -173,13 +177,15 @@ def _load_encoder(model: str, progress: Callable[[str], None]) -> TextEmbedder:
     return open_encoder(model, progress)
 
 
-def _search_via_llm_worker(scribe: Path, lookup: SemanticSearchRequest) -> SemanticSearchResponse:
+def _search_via_llm_worker(
+    worker_socket: Path, lookup: SemanticSearchRequest
+) -> SemanticSearchResponse:
     """Run a semantic search through the LLM worker's socket, with a timeout."""
     from engine.llm.request_socket import request_semantic_search
 
     try:
         return asyncio.run(
-            asyncio.wait_for(request_semantic_search(scribe, lookup), LLM_WORKER_TIMEOUT_S)
+            asyncio.wait_for(request_semantic_search(worker_socket, lookup), LLM_WORKER_TIMEOUT_S)
         )
     except TimeoutError:
         return SemanticSearchResponse(

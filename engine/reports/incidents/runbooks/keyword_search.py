@@ -55,14 +55,14 @@ class RunbookSearch:
         return len(self.shelf)
 
     def take_runbooks(
-        self, folder: Path, progress: Callable[[str], None] = lambda _: None
+        self, directory: Path, progress: Callable[[str], None] = lambda _: None
     ) -> tuple[str, ...]:
         """Update the search index from the runbooks in a directory, and return notes on skipped files.
 
         Raises:
             Malformed: The directory does not exist.
         """
-        found = list_runbook_files(folder)
+        found = list_runbook_files(directory)
         left_out = list(found.left_out)
         known = self.shelf.marks(SearchEntrySource.RUNBOOK)
         fleet = hashlib.sha256("\n".join(self._services).encode()).hexdigest()[:8]
@@ -75,10 +75,10 @@ class RunbookSearch:
                     progress(f"read {number} of {len(changed)} runbooks")
                 try:
                     yield VersionedEntry(
-                        read_runbook(folder, name, stamp, self._services), marks[name]
+                        read_runbook(directory, name, stamp, self._services), marks[name]
                     )
                 except OSError as error:
-                    left_out.append(f"{folder / name}: {error.strerror}")
+                    left_out.append(f"{directory / name}: {error.strerror}")
 
         gone = known.keys() - found.files.keys()
         if changed or gone:
@@ -100,9 +100,9 @@ class RunbookSearch:
             if changed or gone:
                 self.shelf.change(source, changed, gone)
 
-    def find(self, question: RunbookQuery, most: int = 5) -> list[SearchMatch]:
+    def find(self, question: RunbookQuery, limit: int = 5) -> list[SearchMatch]:
         """Return the best matches for ``question``, best first. An unrelated question has none."""
-        return self.shelf.find(question, most) if self.is_related(question) else []
+        return self.shelf.find(question, limit) if self.is_related(question) else []
 
     def is_related(self, question: RunbookQuery) -> bool:
         """Check whether a query is about the indexed subjects, and does not just share a word with them.
@@ -122,9 +122,9 @@ class RunbookSearch:
         known = self.shelf.known_terms(terms)
         return 2 * len(known) > len(terms) or not all(map(is_everyday_word, known))
 
-    def runbook_at(self, places: Sequence[str]) -> SearchEntry | None:
+    def runbook_at(self, locations: Sequence[str]) -> SearchEntry | None:
         """Return the first indexed runbook among the given file paths, or None."""
-        return next(filter(None, map(self.shelf.runbook, places)), None)
+        return next(filter(None, map(self.shelf.runbook, locations)), None)
 
     def runbook_for(self, incident: PastIncident) -> SearchEntry | None:
         """Return the runbook for ``incident``, or None if there is no clear match.
@@ -133,8 +133,8 @@ class RunbookSearch:
         suspected service, or name the service or the fault kind in its title.
         """
         question = query_for_incident(incident)
-        service, said = question.service, keywords_for_fault(incident.kind)
-        wanted = {*search_terms(said), *search_terms(service)}
+        service, fault_keywords = question.service, keywords_for_fault(incident.kind)
+        wanted = {*search_terms(fault_keywords), *search_terms(service)}
         for it in self.find(replace(question, source=SearchEntrySource.RUNBOOK), 10):
             if service in it.entry.services or wanted & {*search_terms(it.entry.title)}:
                 return it.entry
@@ -148,41 +148,41 @@ def query_for_incident(incident: PastIncident) -> RunbookQuery:
     return RunbookQuery(text, service, incident.kind)
 
 
-def index_path(*places: Path | None, cache: Path | None = None) -> Path:
+def index_path(*sources: Path | None, cache: Path | None = None) -> Path:
     """Return the path of the search index file for the given runbook directory and ledger.
 
     The file is in ``cache``, by default the user's cache directory.
     """
-    folder = cache or platformdirs.user_cache_path("incident-commander") / "library"
+    directory = cache or platformdirs.user_cache_path("incident-commander") / "library"
     name = hashlib.sha256(
         "\n".join(
-            (str(INDEX_FORMAT_VERSION), *(str(it and it.resolve()) for it in places))
+            (str(INDEX_FORMAT_VERSION), *(str(it and it.resolve()) for it in sources))
         ).encode()
     )
-    return folder / f"{name.hexdigest()[:24]}.sqlite"
+    return directory / f"{name.hexdigest()[:24]}.sqlite"
 
 
 def open_runbook_search(
-    services: Sequence[str] = (), *places: Path | None, cache: Path | None = None
+    services: Sequence[str] = (), *sources: Path | None, cache: Path | None = None
 ) -> RunbookSearch:
     """Open the search index for the given runbook directory and ledger.
 
     The index is kept in memory if the cache is not writable.
     """
-    path = index_path(*places, cache=cache)
-    folder = path.parent
+    path = index_path(*sources, cache=cache)
+    directory = path.parent
     try:
-        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         shelf = SearchIndex(path)
         path.touch()
-        _evict_oldest(folder)
+        _evict_oldest(directory)
     except OSError, sqlite3.Error:
         shelf = SearchIndex()
     return RunbookSearch(shelf, services)
 
 
-def _evict_oldest(folder: Path) -> None:
-    kept = sorted(folder.glob("*.sqlite"), key=lambda it: it.stat().st_mtime, reverse=True)
+def _evict_oldest(directory: Path) -> None:
+    kept = sorted(directory.glob("*.sqlite"), key=lambda it: it.stat().st_mtime, reverse=True)
     for path in kept[MAX_CACHED_INDEXES:]:
         for suffix in ("", "-wal", "-shm"):
             path.with_name(path.name + suffix).unlink(missing_ok=True)

@@ -62,11 +62,11 @@ def parse_runbook(
 
 def _without_comments(text: str) -> str:
     """Remove HTML comments from ``text``. An unterminated ``<!--`` is left as it is."""
-    parts, place = [], 0
-    while (start := text.find("<!--", place)) >= 0 and (end := text.find("-->", start + 4)) >= 0:
-        parts.append(text[place:start])
-        place = end + 3
-    return " ".join([*parts, text[place:]])
+    parts, position = [], 0
+    while (start := text.find("<!--", position)) >= 0 and (end := text.find("-->", start + 4)) >= 0:
+        parts.append(text[position:start])
+        position = end + 3
+    return " ".join([*parts, text[position:]])
 
 
 def split_identifier(name: str) -> str:
@@ -82,9 +82,11 @@ def _canonical_service_names(written: Iterable[str], services: Sequence[str]) ->
 
 def _services_mentioned(services: Sequence[str], parts: Iterable[str]) -> list[str]:
     """Return the services whose names occur as whole words in a path or title."""
-    said = [f" {split_identifier(it).lower()} " for it in parts]
+    normalized_parts = [f" {split_identifier(it).lower()} " for it in parts]
     return [
-        it for it in services if any(f" {split_identifier(it).lower()} " in part for part in said)
+        it
+        for it in services
+        if any(f" {split_identifier(it).lower()} " in part for part in normalized_parts)
     ]
 
 

@@ -42,34 +42,34 @@ class LlmWorkerFinder:
         """Store the local keyword search and the function that runs a semantic search."""
         self._near = near
         self._ask = ask
-        self.said = ""
+        self.status_text = ""
         self.failed = False
         """The provider of the last semantic search, or why it failed.
 
         Empty if none is configured.
         """
 
-    def find(self, question: RunbookQuery, most: int = 5) -> list[SearchMatch]:
+    def find(self, question: RunbookQuery, limit: int = 5) -> list[SearchMatch]:
         """Return the best matches for ``question``, runbooks before past incidents."""
-        near = self._near.find(question, most)
+        near = self._near.find(question, limit)
         if question.source not in (None, SearchEntrySource.RUNBOOK):
             return near
         return merge_results(
-            self._runbooks(replace(question, source=SearchEntrySource.RUNBOOK), most), near, most
+            self._runbooks(replace(question, source=SearchEntrySource.RUNBOOK), limit), near, limit
         )
 
-    def _runbooks(self, question: RunbookQuery, most: int) -> list[SearchMatch]:
+    def _runbooks(self, question: RunbookQuery, limit: int) -> list[SearchMatch]:
         """Return the runbooks that the LLM worker selects, which may be none."""
-        near = {it.entry.key: it for it in self._near.find(question, max(most, CANDIDATES))}
+        near = {it.entry.key: it for it in self._near.find(question, max(limit, CANDIDATES))}
         candidates = tuple(
             RunbookCandidate(
                 key, f"{it.entry.title}\n{it.entry.text[:MAX_CANDIDATE_CHARACTERS]}", it.score
             )
             for key, it in near.items()
         )
-        hits = self._ask(SemanticSearchRequest(question.text, most, candidates))
-        self.said, self.failed = hits.why or hits.by, bool(hits.why)
-        found = [near.get(hit.place) or self._found(hit) for hit in hits.hits]
+        hits = self._ask(SemanticSearchRequest(question.text, limit, candidates))
+        self.status_text, self.failed = hits.why or hits.by, bool(hits.why)
+        found = [near.get(hit.location) or self._found(hit) for hit in hits.hits]
         return [it for it in found if _matches_filters(it.entry, question)]
 
     def _found(self, hit: SemanticSearchHit) -> SearchMatch:
@@ -77,8 +77,8 @@ class LlmWorkerFinder:
 
         If the same runbook exists as a local file, the result refers to that file.
         """
-        entry = self._near.runbook_at(_candidate_paths(hit.place)) or parse_runbook(
-            hit.place, hit.text
+        entry = self._near.runbook_at(_candidate_paths(hit.location)) or parse_runbook(
+            hit.location, hit.text
         )
         excerpt = " ".join(hit.text.split())
         shown = excerpt[:MAX_EXCERPT_CHARACTERS] + (
@@ -88,7 +88,7 @@ class LlmWorkerFinder:
 
 
 def merge_results(
-    runbooks: Sequence[SearchMatch], near: Sequence[SearchMatch], most: int
+    runbooks: Sequence[SearchMatch], near: Sequence[SearchMatch], limit: int
 ) -> list[SearchMatch]:
     """Combine the runbooks found by semantic search with the results of keyword search.
 
@@ -98,7 +98,7 @@ def merge_results(
     if not runbooks:
         return list(near)
     lived = [it for it in near if it.entry.source is not SearchEntrySource.RUNBOOK]
-    return [*runbooks[: max(1, most - len(lived))], *lived][:most]
+    return [*runbooks[: max(1, limit - len(lived))], *lived][:limit]
 
 
 def _matches_filters(entry: SearchEntry, question: RunbookQuery) -> bool:

@@ -134,13 +134,13 @@ class SearchIndex:
                 self._take_out(source, entry.key)
                 services = "".join(f"\n{it}\n" for it in entry.services)
                 row = (source, entry.key, mark, services, entry.kind, entry.at_ms)
-                place = self._db.execute(
+                row_id = self._db.execute(
                     "INSERT INTO entries (source, key, mark, services, kind, at_ms) VALUES (?, ?, ?, ?, ?, ?)",
                     row,
                 ).lastrowid
                 self._db.execute(
                     "INSERT INTO texts (rowid, title, body, also) VALUES (?, ?, ?, ?)",
-                    (place, entry.title, entry.text, entry.also),
+                    (row_id, entry.title, entry.text, entry.also),
                 )
             self._db.execute("DELETE FROM frequencies")
             self._db.execute("INSERT INTO frequencies SELECT term, doc FROM vocabulary")
@@ -154,13 +154,13 @@ class SearchIndex:
 
     # --- embeddings -------------------------------------------------------------------------------
 
-    def unread(self, model: str, most: int) -> list[tuple[int, str, str]]:
+    def unread(self, model: str, limit: int) -> list[tuple[int, str, str]]:
         """Return the row id, title and text of runbooks that ``model`` has not embedded yet."""
-        return self._db.execute(_SELECT_UNEMBEDDED, {"model": model, "most": most}).fetchall()
+        return self._db.execute(_SELECT_UNEMBEDDED, {"model": model, "most": limit}).fetchall()
 
     def keep_vectors(self, model: str, vectors: Iterable[tuple[int, bytes]]) -> None:
         """Store embeddings from ``model``, given as pairs of row id and vector."""
-        rows = [(place, model, vector) for place, vector in vectors]
+        rows = [(row_id, model, vector) for row_id, vector in vectors]
         with self._db:
             self._db.execute("BEGIN IMMEDIATE")
             # Another process may have deleted a runbook in the meantime.
@@ -168,48 +168,48 @@ class SearchIndex:
                 "INSERT OR REPLACE INTO vectors SELECT id, ?2, ?3 FROM entries WHERE id = ?1", rows
             )
 
-    def vectors(self, model: str, question: RunbookQuery, most: int) -> list[tuple[str, bytes]]:
+    def vectors(self, model: str, question: RunbookQuery, limit: int) -> list[tuple[str, bytes]]:
         """Return the key and embedding of each runbook that passes the filters of ``question``."""
         values = {
             "model": model,
             "service": f"\n{question.service}\n" if question.service else "",
             "kind": question.kind,
-            "most": most,
+            "most": limit,
         }
         return self._db.execute(_VECTORS, values).fetchall()
 
     # --- searching --------------------------------------------------------------------------------
 
-    def find(self, question: RunbookQuery, most: int = 5) -> list[SearchMatch]:
+    def find(self, question: RunbookQuery, limit: int = 5) -> list[SearchMatch]:
         """Return the best matches for ``question``, best first."""
-        asked = search_terms(question.text)
-        others = synonyms_of(asked)
+        terms = search_terms(question.text)
+        others = synonyms_of(terms)
         if not others:
-            matches = [self._matches(asked, question, most)]
+            matches = [self._matches(terms, question, limit)]
         else:
-            weight = SYNONYM_WEIGHT * min(1.0, SHORT_QUERY_WORDS / len(asked))
-            wide = max(most, MAX_RESCORED)
+            weight = SYNONYM_WEIGHT * min(1.0, SHORT_QUERY_WORDS / len(terms))
+            wide = max(limit, MAX_RESCORED)
             matches = [
-                self._matches(asked, question, wide),
+                self._matches(terms, question, wide),
                 self._matches(others, question, wide, weight),
             ]
         scores: dict[tuple[int, int], float] = {}
         for _, found in matches:
-            for place, score in found.items():
-                scores[place] = scores.get(place, 0.0) + score
-        best = sorted(scores, key=lambda it: (-scores[it], -it[1], it[0]))[:most]
-        match = " OR ".join(filter(None, (said for said, _ in matches)))
+            for entry_key, score in found.items():
+                scores[entry_key] = scores.get(entry_key, 0.0) + score
+        best = sorted(scores, key=lambda it: (-scores[it], -it[1], it[0]))[:limit]
+        match = " OR ".join(filter(None, (expression for expression, _ in matches)))
         return [self._found(match, it[0], scores[it]) for it in best]
 
     def _matches(
-        self, words: Sequence[str], question: RunbookQuery, most: int, weight: float = 1.0
+        self, words: Sequence[str], question: RunbookQuery, limit: int, weight: float = 1.0
     ) -> tuple[str, dict[tuple[int, int], float]]:
         """Run a full-text search for ``words``.
 
         Return the SQLite match expression used, and each result's score keyed by its row id and timestamp.
         """
         # Words contain only letters and digits, so they cannot escape the quotes.
-        match = " OR ".join(f'"{word}"' for word in self._telling(words))
+        match = " OR ".join(f'"{word}"' for word in self._select_terms(words))
         if not match:
             return "", {}
         values = {
@@ -217,18 +217,18 @@ class SearchIndex:
             "service": f"\n{question.service}\n" if question.service else "",
             "kind": question.kind,
             "source": question.source or "",
-            "most": most,
+            "most": limit,
         }
         rows = self._db.execute(_FIND, values).fetchall()
-        return match, {(place, at_ms): -weight * score for place, at_ms, score in rows}
+        return match, {(row_id, at_ms): -weight * score for row_id, at_ms, score in rows}
 
     def runbook(self, key: str) -> SearchEntry | None:
         """Return the runbook with the given key, or None."""
         row = self._db.execute(_READ_ONE, (SearchEntrySource.RUNBOOK, key)).fetchone()
         return _entry(*row) if row is not None else None
 
-    def _found(self, match: str, place: int, score: float) -> SearchMatch:
-        row = self._db.execute(_READ, (match, place)).fetchone()
+    def _found(self, match: str, row_id: int, score: float) -> SearchMatch:
+        row = self._db.execute(_READ, (match, row_id)).fetchone()
         *of_entry, excerpt = row
         entry = _entry(*of_entry)
         return SearchMatch(entry, _tidy(excerpt, entry.title), score)
@@ -239,13 +239,13 @@ class SearchIndex:
         rows = self._db.execute(
             "SELECT stems.doc FROM temp.stems JOIN frequencies ON frequencies.term = stems.term"
         )
-        return {words[int(place)] for (place,) in rows}
+        return {words[int(index)] for (index,) in rows}
 
     def _load_terms(self, words: Sequence[str]) -> None:
         self._db.execute("DELETE FROM temp.asked")
         self._db.executemany("INSERT INTO temp.asked (rowid, word) VALUES (?, ?)", enumerate(words))
 
-    def _telling(self, words: Sequence[str]) -> list[str]:
+    def _select_terms(self, words: Sequence[str]) -> list[str]:
         """Choose which of the query's words to search for: those that occur in the index, rarest first.
 
         More common words are dropped once the chosen ones would match more than ``MAX_MATCHES`` documents.
@@ -258,11 +258,11 @@ class SearchIndex:
         ).fetchall()
         chosen: list[str] = []
         matches = 0
-        for place, entries in known:
+        for index, entries in known:
             matches += entries
             if chosen and matches > MAX_MATCHES:
                 break
-            chosen.append(words[int(place)])
+            chosen.append(words[int(index)])
         return list(dict.fromkeys(chosen))
 
 

@@ -76,7 +76,7 @@ MAX_DEPENDENCIES = 6
 
 
 def escalation_alarms(
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow | None = None,
     now_ms: int = 0,
     resources: Mapping[str, Binding] = NO_BINDINGS,
@@ -88,25 +88,31 @@ def escalation_alarms(
     """
     alarms = []
     is_own = window is not None and not window.is_rehearsal
-    for incident in council.open_incidents:
+    for incident in state_machine.open_incidents:
         if incident.status is IncidentStatus.OBSERVED:
             why, remedy = (
                 "the policy for this service is observe-only",
-                describe_proposed_fix(incident, council, resources),
+                describe_proposed_fix(incident, state_machine, resources),
             )
             alarms.append(
-                _with_plan(incident, council, "handed-over", why, f"Incident Commander {remedy}")
+                _with_plan(
+                    incident, state_machine, "handed-over", why, f"Incident Commander {remedy}"
+                )
             )
-        if incident.status is IncidentStatus.AWAITING_APPROVAL and is_own and not council.frozen:
+        if (
+            incident.status is IncidentStatus.AWAITING_APPROVAL
+            and is_own
+            and not state_machine.frozen
+        ):
             # Page for the approval, since nobody watches the console all night.
             remedy = (
-                f"Incident Commander {describe_proposed_fix(incident, council, resources)}; "
+                f"Incident Commander {describe_proposed_fix(incident, state_machine, resources)}; "
                 f"to approve, run {CONSOLE_COMMAND} and press a"
             )
-            alarms.append(_with_plan(incident, council, "asks", "approval required", remedy))
-        if incident.status is not IncidentStatus.HANDED_OVER:
+            alarms.append(_with_plan(incident, state_machine, "asks", "approval required", remedy))
+        if incident.status is not IncidentStatus.ESCALATED:
             continue
-        blocker = blocking_reason(incident, council)
+        blocker = blocking_reason(incident, state_machine)
         alarm = EscalationAlarm(
             id=incident.key,
             kind="handed-over",
@@ -114,39 +120,46 @@ def escalation_alarms(
             incident=incident.key,
             attempts=_planned(incident),
         )
-        if reason := instance_reason(incident, council):
+        if reason := instance_reason(incident, state_machine):
             alarms.append(msgspec.structs.replace(alarm, why=reason))
             continue
-        if (advice := manual_advice(incident, council)) is not None:
+        if (advice := manual_advice(incident, state_machine)) is not None:
             alarms.append(
                 msgspec.structs.replace(
                     alarm, why=advice[0], remedy=advice[1], ends_with_command=True
                 )
             )
             continue
-        confirmed = confirmed_cause(incident, council)
+        confirmed = confirmed_cause(incident, state_machine)
         if confirmed is not None and confirmed.finding is not None:
             alarms.append(_with_confirmed_cause(alarm, confirmed, incident))
             continue
-        suspected = incident_cause(council, incident).suspect
-        is_about_work = any(it.check in WORK_CHECK_IDS for it in ledger_findings(incident, council))
+        suspected = incident_cause(state_machine, incident).suspect
+        is_about_work = any(
+            it.check in WORK_CHECK_IDS for it in ledger_findings(incident, state_machine)
+        )
         if suspected is None and not (blocker or is_about_work):
             alarm = msgspec.structs.replace(alarm, why=NOT_FOUND)
         if suspected is not None:
-            alarm = _with_failed_fixes(alarm, incident, suspected, council)
+            alarm = _with_failed_fixes(alarm, incident, suspected, state_machine)
             alarm = _with_cause(alarm, suspected, window, now_ms, incident, resources)
             if window is not None and not alarm.line:
-                vain = failed_restart_advice(suspected.service, window, council.lives, now_ms)
-                if vain is not None:
+                restart_advice = failed_restart_advice(
+                    suspected.service, window, state_machine.lives, now_ms
+                )
+                if restart_advice is not None:
                     alarm = msgspec.structs.replace(
-                        alarm, why=vain[0], remedy=vain[1], ends_with_command=False
+                        alarm,
+                        why=restart_advice[0],
+                        remedy=restart_advice[1],
+                        ends_with_command=False,
                     )
-        alarms.append(with_first_step(alarm, incident, council, window, now_ms, resources))
+        alarms.append(with_first_step(alarm, incident, state_machine, window, now_ms, resources))
     return alarms
 
 
 def freeze_alarms(
-    council: IncidentStateMachine, well: Collection[str] = ()
+    state_machine: IncidentStateMachine, recovered: Collection[str] = ()
 ) -> list[EscalationAlarm]:
     """Return an alarm for each incident that the swarm cannot fix because automation is frozen.
 
@@ -154,15 +167,17 @@ def freeze_alarms(
     """
     return [
         msgspec.structs.replace(
-            _with_plan(incident, council, "handed-over", FROZEN, FROZEN_REMEDY),
+            _with_plan(incident, state_machine, "handed-over", FROZEN, FROZEN_REMEDY),
             id=f"{incident.key} frozen",
         )
-        for incident in council.open_incidents
-        if incident.key not in well and _is_blocked_by_freeze(incident, council)
+        for incident in state_machine.open_incidents
+        if incident.key not in recovered and _is_blocked_by_freeze(incident, state_machine)
     ]
 
 
-def _is_blocked_by_freeze(incident: IncidentLifecycleState, council: IncidentStateMachine) -> bool:
+def _is_blocked_by_freeze(
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
+) -> bool:
     """Check whether an incident is diagnosed and a freeze of automation blocks its next step.
 
     An incident whose fix is being verified is not blocked.
@@ -170,7 +185,9 @@ def _is_blocked_by_freeze(incident: IncidentLifecycleState, council: IncidentSta
     if incident.last_diagnosis is None and len(incident.attempts) < 2:
         return False
     # This includes observe mode, where the suggested fix is reported only after the unfreeze.
-    return is_stopped_by_freeze(incident, council) and council.worked_on(incident) is None
+    return (
+        is_stopped_by_freeze(incident, state_machine) and state_machine.worked_on(incident) is None
+    )
 
 
 def _planned(incident: IncidentLifecycleState) -> int:
@@ -183,7 +200,7 @@ def _planned(incident: IncidentLifecycleState) -> int:
 
 def _with_plan(
     incident: IncidentLifecycleState,
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     kind: Literal["handed-over", "asks"],
     why: str,
     remedy: str,
@@ -200,9 +217,9 @@ def _with_plan(
         attempts=_planned(incident),
         remedy=remedy,
     )
-    if (best := incident_cause(machine, incident).suspect) is None:
+    if (best := incident_cause(state_machine, incident).suspect) is None:
         return alarm
-    if (proposal := proposal_to_show(incident, machine)) is not None:
+    if (proposal := proposal_to_show(incident, state_machine)) is not None:
         best = proposal.plan.hypothesis  # The agents voted on this cause.
     return msgspec.structs.replace(
         alarm,
@@ -219,7 +236,7 @@ def _with_confirmed_cause(
 
     The cause is one that a direct check of the service has confirmed.
     """
-    known = CAUSES.get(cause.told)
+    known = CAUSES.get(cause.cause_id)
     why = alarm.why
     if why_not := _execution_failure(incident):
         why = why_not
@@ -245,11 +262,11 @@ def _execution_failure(incident: IncidentLifecycleState) -> str:
 
 
 def _executed_fixes(
-    incident: IncidentLifecycleState, machine: IncidentStateMachine | None = None
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine | None = None
 ) -> str:
     """List the actions that were executed, as in ``restart web and to restart db``."""
     done = (
-        action_in_words(labelled(machine, action))
+        action_in_words(labelled(state_machine, action))
         for attempt in incident.attempts
         if attempt.certificate is not None
         for step, action in enumerate(attempt.certificate.plan.actions)
@@ -262,21 +279,23 @@ def _with_failed_fixes(
     alarm: EscalationAlarm,
     incident: IncidentLifecycleState,
     best: Hypothesis,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
 ) -> EscalationAlarm:
     """Add the fixes that did not help, and where to look next, to ``alarm``."""
-    done = _executed_fixes(incident, council)
+    done = _executed_fixes(incident, state_machine)
     if not done:
         return alarm
     quoted = (it for it in best.evidence if not cited_change(it))
     called = [
-        label(council, it.callee) for it in council.manifest.call if it.caller == best.service
+        label(state_machine, it.callee)
+        for it in state_machine.manifest.call
+        if it.caller == best.service
     ]
     below = f" and of its dependencies: {', '.join(called[:MAX_DEPENDENCIES])}" if called else ""
     return msgspec.structs.replace(
         alarm,
         why=f"{FIX_FAILED_PREFIX} {done}",
-        remedy=f"check the log of {label(council, best.service)}{below}",
+        remedy=f"check the log of {label(state_machine, best.service)}{below}",
         line=next((it.template for it in quoted if it.template and not incident_in(it)), ""),
     )
 
@@ -308,7 +327,7 @@ def _with_cause(
     )
     cause = CAUSES.get(logged_cause_id(suspected))
     doubt = restart_doubt(best, window, now_ms) if window is not None else None
-    is_explained = cause is not None and not cause.restart_mends
+    is_explained = cause is not None and not cause.restart_fixes
     is_explained |= by_orchestrator is not None or best.kind in _CHANGE_FAULTS
     # A wait for a named address explains a log line about busy workers or timeouts.
     if (
@@ -319,7 +338,7 @@ def _with_cause(
         why = f"a restart of {_name(best, window)} is unlikely to help, because {doubt.why}"
         return msgspec.structs.replace(alarm, why=why, remedy=doubt.next_step)
     # If a restart has already failed, a cause that a restart would fix is not the explanation.
-    if cause is not None and not (cause.restart_mends and _executed_fixes(incident)):
+    if cause is not None and not (cause.restart_fixes and _executed_fixes(incident)):
         return msgspec.structs.replace(
             alarm, why=cause.name, remedy=cause.remedy, line=suspected.line
         )
@@ -370,8 +389,8 @@ def _with_current_state(
             alarm, why="no way to restart or change the service is configured"
         )
     if window is not None and now_ms:
-        suffering = (best.service, *window.manifest.callers_of(best.service))
-        if is_relayed_only(window, suffering, now_ms):
+        affected_callers = (best.service, *window.manifest.callers_of(best.service))
+        if is_relayed_only(window, affected_callers, now_ms):
             return msgspec.structs.replace(alarm, why=RELAYED_ONLY, remedy=CHECK_MANUALLY)
     return alarm
 
@@ -414,7 +433,7 @@ def _is_finding_cleared(
     status = window.status(service) if window is not None else None
     if window is None or status is None or not window.knows_status(service, now_ms):
         return False
-    return all((it.kind, it.thing) != (finding.kind, finding.thing) for it in status.complaints)
+    return all((it.kind, it.thing) != (finding.kind, finding.thing) for it in status.findings)
 
 
 def _remedy_command(
@@ -425,7 +444,9 @@ def _remedy_command(
 ) -> tuple[str, bool]:
     """Return the remedy for an orchestrator's finding, and whether it ends with the owner's rollback command."""
     binding = resources.get(best.service)
-    advice = OWNER_ADVICE.of(binding.folder) if isinstance(binding, OrchestratorBinding) else None
+    advice = (
+        OWNER_ADVICE.of(binding.package_name) if isinstance(binding, OrchestratorBinding) else None
+    )
     if advice is None:
         return remedy_for_finding(finding), False
     state = window.changes.state(best.service) if window is not None else None
@@ -435,13 +456,13 @@ def _remedy_command(
     return advice.remedy(finding, binding, owner, is_release=is_release), is_command
 
 
-def fault_limit_alarms(council: IncidentStateMachine) -> list[EscalationAlarm]:
+def fault_limit_alarms(state_machine: IncidentStateMachine) -> list[EscalationAlarm]:
     """Return an alarm if more agents are proven Byzantine than consensus tolerates."""
-    if not council.excess:
+    if not state_machine.excess:
         return []
-    liars = ", ".join(sorted(council.proven))
+    byzantine_agents = ", ".join(sorted(state_machine.proven))
     why = (
-        f"{liars} are proven Byzantine, but only {council.genesis.f} can be tolerated: "
+        f"{byzantine_agents} are proven Byzantine, but only {state_machine.genesis.f} can be tolerated: "
         "consensus has halted"
     )
-    return [EscalationAlarm(id=f"violated-{council.genesis.epoch}", kind="violated", why=why)]
+    return [EscalationAlarm(id=f"violated-{state_machine.genesis.epoch}", kind="violated", why=why)]

@@ -16,7 +16,7 @@ from engine.outputs.summary.requested_plans import RequestStage, request_progres
 from engine.reports.incidents.views.commands import proposal_to_show
 from engine.reports.incidents.views.later_text import format_utc_time
 
-UNDER_WAY = frozenset({IncidentStatus.CERTIFIED, IncidentStatus.UNDOING})
+AWAITING_ACTUATOR = frozenset({IncidentStatus.CERTIFIED, IncidentStatus.UNDOING})
 """The statuses in which the incident is waiting for the actuator."""
 _TIMEOUT_REASONS = {
     IncidentStep.APPROVE: "the plan was not approved in time",
@@ -25,57 +25,55 @@ _TIMEOUT_REASONS = {
 }
 
 
-def blocking_reason(incident: IncidentLifecycleState, council: IncidentStateMachine) -> str:
+def blocking_reason(incident: IncidentLifecycleState, state_machine: IncidentStateMachine) -> str:
     """Return why the swarm is not making progress on ``incident``, or "" if nothing blocks it."""
     if not incident.status.is_automatic:
-        if reason := instance_reason(incident, council):
+        if reason := instance_reason(incident, state_machine):
             return reason
-        request = council.current_request(incident)
-        if request is not None and incident.status is IncidentStatus.HANDED_OVER:
-            progress = request_progress(request, council)
+        request = state_machine.current_request(incident)
+        if request is not None and incident.status is IncidentStatus.ESCALATED:
+            progress = request_progress(request, state_machine)
             if progress.stage is RequestStage.NOT_DONE:
                 return progress.message
-        if rejected_actions(incident, council) and not incident.attempt.may_have_acted:
-            return _timeout_reason(incident, council) or "an operator rejected the fix"
-        return _timeout_reason(incident, council)
-    service = council.worked_on(incident)
+        if rejected_actions(incident, state_machine) and not incident.attempt.may_have_acted:
+            return _timeout_reason(incident, state_machine) or "an operator rejected the fix"
+        return _timeout_reason(incident, state_machine)
+    service = state_machine.worked_on(incident)
     if service is not None:
-        order = council.planned[service].order
+        operation = state_machine.planned[service].order
         until = (
-            f" until {format_utc_time(order.until_ms)} UTC"
-            if isinstance(order, MaintenanceStarted)
+            f" until {format_utc_time(operation.until_ms)} UTC"
+            if isinstance(operation, MaintenanceStarted)
             else ""
         )
         return (
-            f"{label(council, service)} is in a maintenance window{until}; to end it, run {COMMAND} "
-            f"maintenance end {command_name(council.manifest, service)}"
+            f"{label(state_machine, service)} is in a maintenance window{until}; to end it, run {COMMAND} "
+            f"maintenance end {command_name(state_machine.manifest, service)}"
         )
-    if council.frozen:
+    if state_machine.frozen:
         return f"all automation is frozen; to resume, run {COMMAND} unfreeze"
     live = incident.attempt.live
     is_due = live is not None and (live.approval or incident.status is IncidentStatus.PROPOSED)
-    if live is not None and is_due and (busy := busy_sibling(council, incident, live.plan)):
-        return (
-            f"the plan waits for the fix of {label(council, busy)}, another instance of the service"
-        )
+    if live is not None and is_due and (busy := busy_sibling(state_machine, incident, live.plan)):
+        return f"the plan waits for the fix of {label(state_machine, busy)}, another instance of the service"
     if incident.status is IncidentStatus.AWAITING_APPROVAL:
-        return approval_reason(incident, council)
-    if incident.status in UNDER_WAY and incident.attempt.why_not:
+        return approval_reason(incident, state_machine)
+    if incident.status in AWAITING_ACTUATOR and incident.attempt.why_not:
         return incident.attempt.why_not
-    return _timeout_reason(incident, council)
+    return _timeout_reason(incident, state_machine)
 
 
-def instance_reason(incident: IncidentLifecycleState, council: IncidentStateMachine) -> str:
+def instance_reason(incident: IncidentLifecycleState, state_machine: IncidentStateMachine) -> str:
     """Return why a plan was withheld, the hosts of a plan that stopped, or a drained instance, or ""."""
     last = next((it for it in reversed(incident.attempts) if it.certificate), None)
-    if last is not None and is_rollout(council, last) and last.why_not:
+    if last is not None and is_rollout(state_machine, last) and last.why_not:
         return f"the plan did not finish; {last.why_not}"
     if last is not None and (drains := active_drains(last)):
         return (
-            f"{label(council, drains[0].service)} is out of the rotation of {drains[0].target.name} "
+            f"{label(state_machine, drains[0].service)} is out of the rotation of {drains[0].target.name} "
             "and needs a repair; it is put back when it is healthy again"
         )
-    return agreed_obstacle(incident, council)
+    return agreed_obstacle(incident, state_machine)
 
 
 def not_done_because(attempt: Attempt) -> str:
@@ -85,32 +83,37 @@ def not_done_because(attempt: Attempt) -> str:
     return "" if steps and done == steps and not attempt.undo_orders else attempt.why_not
 
 
-def approval_reason(incident: IncidentLifecycleState, council: IncidentStateMachine) -> str:
+def approval_reason(incident: IncidentLifecycleState, state_machine: IncidentStateMachine) -> str:
     """Return why a plan that enough agents accept still needs an operator's approval."""
-    asked = proposal_to_show(incident, council)
-    if asked is not None and (reason := mandatory_approval_reason(asked.plan)):
+    proposal = proposal_to_show(incident, state_machine)
+    if proposal is not None and (reason := mandatory_approval_reason(proposal.plan)):
         return f"{reason}, so this fix always needs an operator's approval"
-    if (request := council.current_request(incident)) is not None:
+    if (request := state_machine.current_request(incident)) is not None:
         return f"the API client {request.author} requested it, so it needs an operator's approval"
-    if council.declaration_of(incident.key) is not None:
+    if state_machine.declaration_of(incident.key) is not None:
         return "the incident was declared, so every fix needs an operator's approval"
-    if incident.key in council.follow_ups:
+    if incident.key in state_machine.follow_ups:
         return "people are already handling the incident, so every fix needs an operator's approval"
-    if asked is not None and council.law.mode(asked.plan) is Policy.AUTO:
+    if proposal is not None and state_machine.effective_policy.mode(proposal.plan) is Policy.AUTO:
         return "this kind of fix needs an operator's approval until it has fixed this service once and that fix has lasted"
     return "the policy requires an operator's approval"
 
 
-def _timeout_reason(incident: IncidentLifecycleState, council: IncidentStateMachine) -> str:
+def _timeout_reason(incident: IncidentLifecycleState, state_machine: IncidentStateMachine) -> str:
     """Return why the previous plan timed out, as long as there is no new plan. Otherwise return ""."""
-    if incident.status is IncidentStatus.HANDED_OVER:
+    if incident.status is IncidentStatus.ESCALATED:
         last = incident.attempt
     elif len(incident.attempts) > 1 and not incident.attempt.proposals:
         last = incident.attempts[-2]
     else:
         return ""
     step = next(
-        (it for it in _TIMEOUT_REASONS if council.says_enough(last.elapsed.get(it, ()))), None
+        (
+            it
+            for it in _TIMEOUT_REASONS
+            if state_machine.includes_honest_agent(last.elapsed.get(it, ()))
+        ),
+        None,
     )
     if step is None:
         return ""

@@ -35,14 +35,14 @@ class BriefWriter:
 
     def __init__(
         self,
-        machine: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         timelines: IncidentTimelines,
         summary_of: SummarySource,
         window: SlidingWindow | None = None,
         host: str = ENGINE_HOST,
     ) -> None:
         """Use ``summary_of`` for each incident's current summary. ``host`` names the engine's machine."""
-        self._machine = machine
+        self._state_machine = state_machine
         self._timelines = timelines
         self._summary_of = summary_of
         self._window = window
@@ -67,12 +67,12 @@ class BriefWriter:
         self._closed_ms = max(self._closed_ms, *(it.closed_ms or 0 for it in rows))
 
         def completed(row: IncidentRow) -> IncidentRow:
-            incident = self._machine.incidents.get(IncidentKey(row.key))
+            incident = self._state_machine.incidents.get(IncidentKey(row.key))
             if incident is None:
                 return row
             summary = self._summary_of(incident, row)
             inputs = (
-                *(row, summary, self._machine.severity_of(incident.key)),
+                *(row, summary, self._state_machine.severity_of(incident.key)),
                 self._timelines.timeline(incident.key)[-1:],
                 self.proposal_texts,
                 len(state.trends) if summary.is_over else state.at_ms // REFRESH_MS,
@@ -105,11 +105,11 @@ class BriefWriter:
         resources: Mapping[str, Binding],
         changes: Sequence[ShownChange],
     ) -> IncidentBrief:
-        machine, now_ms = self._machine, state.at_ms
+        state_machine, now_ms = self._state_machine, state.at_ms
         window = None if summary.is_over else self._window
-        proposal = fix_to_show(incident, machine)
+        proposal = fix_to_show(incident, state_machine)
         needs_person = not summary.is_over and not incident.status.is_automatic
-        alarms = escalation_alarms(machine, window, now_ms, resources) if needs_person else ()
+        alarms = escalation_alarms(state_machine, window, now_ms, resources) if needs_person else ()
         checks = failed_check_texts(incident, summary, window)
         suspect = state.services.get(row.suspect or "")
         if suspect and suspect.health is Health.BROKEN and suspect.note and not summary.is_over:
@@ -119,11 +119,11 @@ class BriefWriter:
             ]
             is_sentence = suspect.note.startswith(f"{suspect.label} ")
             checks.insert(0, f"Status of {suspect.label}: " * (not is_sentence) + suspect.note)
-        charted = impact_service(summary, machine.manifest, state.trends)
+        charted = impact_service(summary, state_machine.manifest, state.trends)
         context = BriefContext(
             now_ms=now_ms,
             plan=plan_details(
-                proposal.plan, machine, resources, window, now_ms, changes, self._host
+                proposal.plan, state_machine, resources, window, now_ms, changes, self._host
             )
             if proposal
             else None,
@@ -142,7 +142,7 @@ class BriefWriter:
             failing_work=_failing_work(state, summary),
         )
         ended = (it for it in self._timelines.closed_ms.values() if it <= row.opened_ms)
-        brief = incident_brief(incident, machine, summary, context)
+        brief = incident_brief(incident, state_machine, summary, context)
         return replace(brief, previous_ended_ms=max(ended, default=0))
 
 

@@ -49,7 +49,7 @@ from engine.outputs.summary.model import IncidentSummary, PrecedingChange
 from engine.outputs.summary.names import command_name, label, labelled_plan
 from engine.outputs.summary.requested_plans import proposal_origin
 from engine.outputs.summary.walks import all_hops, walk_command
-from engine.reports.incidents.views.blockers import UNDER_WAY, blocking_reason
+from engine.reports.incidents.views.blockers import AWAITING_ACTUATOR, blocking_reason
 from engine.reports.incidents.views.change_facts import change_to_undo, undo_step
 from engine.reports.incidents.views.commands import proposal_to_show
 from engine.reports.incidents.views.operation_text import actions_in_words
@@ -65,7 +65,7 @@ MAX_EVIDENCE_CHARS = 240
 MAX_DETAILS = 3
 MAX_CHANGES = 6
 MAX_NOTES = 10
-_WITHOUT_CURRENT_FIX = frozenset({IncidentStatus.HANDED_OVER, IncidentStatus.TAKEN_OVER})
+_WITHOUT_CURRENT_FIX = frozenset({IncidentStatus.ESCALATED, IncidentStatus.TAKEN_OVER})
 
 
 class BriefContext(msgspec.Struct, frozen=True, kw_only=True):
@@ -95,10 +95,10 @@ class BriefContext(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def fix_to_show(
-    incident: IncidentLifecycleState, machine: IncidentStateMachine
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
 ) -> ProposalState | None:
     """Return the fix that is proposed or running, or that ended the incident."""
-    proposal = proposal_to_show(incident, machine)
+    proposal = proposal_to_show(incident, state_machine)
     if proposal is None or proposal.refused or incident.status in _WITHOUT_CURRENT_FIX:
         return None
     is_unused = incident.status.is_closed and incident.status is not IncidentStatus.RECOVERED
@@ -107,24 +107,24 @@ def fix_to_show(
 
 def incident_brief(
     incident: IncidentLifecycleState,
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     summary: IncidentSummary,
     context: BriefContext,
 ) -> IncidentBrief:
     """Return what the person on call needs to know about ``incident``."""
-    plan, declared = context.plan, machine.declaration_of(incident.key)
+    plan, declared = context.plan, state_machine.declaration_of(incident.key)
     if plan is not None and incident.is_copied(incident.attempt):
         # The commands, the risk and the warnings are those of the action, not of its undo.
         steps = (FixStep(f"Undo the earlier action: {it.text}", host=it.host) for it in plan.steps)
         plan = msgspec.structs.replace(plan, steps=tuple(steps), risk="", warnings=())
-    next_step, next_command = _next_step(incident, machine, summary, context)
+    next_step, next_command = _next_step(incident, state_machine, summary, context)
     changes = with_repeat_counts(_change(it, summary) for it in summary.changes)[:MAX_CHANGES]
     evidence = (to_plain_line(it, MAX_EVIDENCE_CHARS) for it in _evidence(summary, context))
     comparison = filter(None, [describe_instance_comparison(summary)])
     return IncidentBrief(
         headline=short_headline(summary),
-        state=_state(incident, machine, summary),
-        severity=machine.severity_of(incident.key),
+        state=_state(incident, state_machine, summary),
+        severity=state_machine.severity_of(incident.key),
         impact=_impact(summary, context),
         impact_service=context.impact_service,
         cause=_cause(summary),
@@ -137,10 +137,10 @@ def incident_brief(
         warnings=plan.warnings if plan is not None and not summary.is_over else (),
         next_step=next_step,
         next_command=next_command,
-        votes=_votes(incident, machine),
-        acknowledged_by=", ".join(summary.looked_after_by),
+        votes=_votes(incident, state_machine),
+        acknowledged_by=", ".join(summary.responders),
         declared_by=declared.operator if declared is not None else "",
-        proposal=_proposal(incident, machine, context),
+        proposal=_proposal(incident, state_machine, context),
         notes=tuple(_notes(context.timeline))[-MAX_NOTES:],
         diff=_diff(summary),
     )
@@ -177,22 +177,22 @@ def _change(change: PrecedingChange, summary: IncidentSummary) -> str:
 
 
 def _state(
-    incident: IncidentLifecycleState, machine: IncidentStateMachine, summary: IncidentSummary
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine, summary: IncidentSummary
 ) -> str:
     if summary.is_frozen:
         return "Blocked by a freeze"
     if summary.action_result and incident.status is IncidentStatus.SUBSIDED:
         return "Closed: the action was not done"
-    if incident.status.is_automatic and machine.worked_on(incident) is not None:
+    if incident.status.is_automatic and state_machine.worked_on(incident) is not None:
         return "In a maintenance window"
     if summary.is_unverified:
         return "Closed, recovery not verified"
-    is_awaited = has_recovery_status(machine, incident.key, RecoveryStatus.AWAITED)
+    is_awaited = has_recovery_status(state_machine, incident.key, RecoveryStatus.AWAITED)
     if is_awaited and incident.status is IncidentStatus.ACTED:
         return "Waiting for a request that tests the fix"
-    if has_recovery_status(machine, incident.key, RecoveryStatus.POSTPONED):
+    if has_recovery_status(state_machine, incident.key, RecoveryStatus.POSTPONED):
         return "Postponed, usage has not levelled off"
-    if has_recovery_status(machine, incident.key, RecoveryStatus.UNACCEPTED):
+    if has_recovery_status(state_machine, incident.key, RecoveryStatus.UNACCEPTED):
         return "No recovery seen; resolve it by hand"
     return state_label(incident.status)
 
@@ -203,12 +203,16 @@ def _impact(summary: IncidentSummary, context: BriefContext) -> str:
     outage = describe_site_outage(summary, is_total_expected=summary.is_over)
     outage = outage if has_error_page or not impact else ""
     if summary.is_over:
-        felt = summary.felt
-        if felt.is_counted and felt.asked and not felt.is_kept:  # The counts include the share.
-            is_timed = felt.lasted_ms and not has_error_page
-            lasted = f" in {format_time_span(felt.lasted_ms)}" if is_timed else ""
+        user_impact = summary.user_impact
+        if (
+            user_impact.is_counted and user_impact.requests and not user_impact.is_kept
+        ):  # The counts include the share.
+            is_timed = user_impact.lasted_ms and not has_error_page
+            lasted = f" in {format_time_span(user_impact.lasted_ms)}" if is_timed else ""
             return capitalize_first(f"{losses}{lasted}")
-        text = "; ".join(filter(None, (impact, losses if felt.failed or not impact else outage)))
+        text = "; ".join(
+            filter(None, (impact, losses if user_impact.failed or not impact else outage))
+        )
         return capitalize_first(
             text or "the impact on users was not measured", service_names(summary)
         )
@@ -226,10 +230,10 @@ def _impact(summary: IncidentSummary, context: BriefContext) -> str:
             share = capitalize_first(share) if is_bound else f"Up to {share}"
             return f"{share} of requests to {context.impact_service} failed in the last minute"
         return "No failed user requests have been counted yet"
-    since_ms = summary.felt.since_ms or summary.since_ms
+    since_ms = summary.user_impact.since_ms or summary.since_ms
     # Whole minutes, so that the brief does not change every second.
     lasted_ms = (context.now_ms - since_ms) // MINUTE_MS * MINUTE_MS if since_ms else 0
-    if lasted_ms > 0 and not summary.felt.well_since_ms:
+    if lasted_ms > 0 and not summary.user_impact.healthy_since_ms:
         impact += f"; this began {format_time_span(lasted_ms)} ago"
     return capitalize_first(impact, service_names(summary))
 
@@ -276,19 +280,19 @@ def _evidence(summary: IncidentSummary, context: BriefContext) -> Iterator[str]:
 
 def _next_step(
     incident: IncidentLifecycleState,
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     summary: IncidentSummary,
     context: BriefContext,
 ) -> tuple[str, str]:
     """Return what a person should do now, and a command that helps with it."""
-    status, held = incident.status, blocking_reason(incident, machine)
+    status, held = incident.status, blocking_reason(incident, state_machine)
     if summary.is_over:
         task = follow_up_task(summary)
         return " ".join(filter(None, (task and f"{task}.", describe_response(summary)))), ""
-    if status.is_automatic and (service := machine.worked_on(incident)) is not None:
-        name = label(machine, service)
+    if status.is_automatic and (service := state_machine.worked_on(incident)) is not None:
+        name = label(state_machine, service)
         step = f"No fix runs while {name} is in a maintenance window. End it when you are done."
-        return step, f"{COMMAND} maintenance end {command_name(machine.manifest, service)}"
+        return step, f"{COMMAND} maintenance end {command_name(state_machine.manifest, service)}"
     if summary.is_frozen:
         step = "Unfreeze automation so that a fix can run, or fix the problem yourself."
         return step, f"{COMMAND} unfreeze"
@@ -296,23 +300,23 @@ def _next_step(
         return f"Approve or reject the fix. {capitalize_first(held)}.", ""
     if status is IncidentStatus.OBSERVED and context.plan is not None:
         step = "Apply the fix yourself, because the policy is observe-only. To be asked next time:"
-        return step, f"{COMMAND} policy trust {_target(incident, machine)} ask"
+        return step, f"{COMMAND} policy trust {_target(incident, state_machine)} ask"
     if not status.is_automatic:
         return _manual_step(summary, context.alarm)
     if status is IncidentStatus.CLAIMED:
         return "Nothing to do yet: too few agents have detected this problem.", ""
     waiting = (context.no_plan if status is IncidentStatus.DIAGNOSED else "") or (
-        held if status in UNDER_WAY else ""
+        held if status in AWAITING_ACTUATOR else ""
     )
     if waiting:
         return f"Incident Commander is waiting: {waiting}.", _finding_command(summary)
     return "Nothing to do now: Incident Commander is working on it.", ""
 
 
-def _target(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> str:
-    proposal = fix_to_show(incident, machine)
+def _target(incident: IncidentLifecycleState, state_machine: IncidentStateMachine) -> str:
+    proposal = fix_to_show(incident, state_machine)
     service = proposal.plan.actions[0].service if proposal is not None else incident.subject
-    return command_name(machine.manifest, service)
+    return command_name(state_machine.manifest, service)
 
 
 def _finding_command(summary: IncidentSummary) -> str:
@@ -340,8 +344,8 @@ def _manual_step(summary: IncidentSummary, alarm: EscalationAlarm | None) -> tup
     return f"Not fixed automatically: {why}. {capitalize_first(remedy)}", command
 
 
-def _votes(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> str:
-    proposal, agents = fix_to_show(incident, machine), machine.genesis.n
+def _votes(incident: IncidentLifecycleState, state_machine: IncidentStateMachine) -> str:
+    proposal, agents = fix_to_show(incident, state_machine), state_machine.genesis.n
     if proposal is None or incident.is_copied(incident.attempt):
         count = len(incident.witnesses)
         return f"{count} of {agents} agents detected the problem" if count else ""
@@ -351,20 +355,24 @@ def _votes(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> s
         text += f", {rejects} against"
     if (certificate := incident.attempt.certificate) is not None:
         return f"{text}; {len(certificate.signatures)} signed the fix"
-    needed = voting.threshold_of(proposal.plan.risk, machine.genesis)
-    quorum = machine.genesis.quorum
+    needed = voting.threshold_of(proposal.plan.risk, state_machine.genesis)
+    quorum = state_machine.genesis.quorum
     return f"{text} ({required_votes(needed, quorum)})" if accepts < quorum else text
 
 
 def _proposal(
-    incident: IncidentLifecycleState, machine: IncidentStateMachine, context: BriefContext
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine, context: BriefContext
 ) -> tuple[str, ...]:
-    origin = proposal_origin(incident, incident.attempt.number, machine, context.proposal_texts)
+    origin = proposal_origin(
+        incident, incident.attempt.number, state_machine, context.proposal_texts
+    )
     if origin is None:
         return ()
     first = f"Proposed by {origin.proposer}"
-    if fix_to_show(incident, machine) is None and (request := machine.current_request(incident)):
-        first += f": {actions_in_words(labelled_plan(machine, request.plan))}"
+    if fix_to_show(incident, state_machine) is None and (
+        request := state_machine.current_request(incident)
+    ):
+        first += f": {actions_in_words(labelled_plan(state_machine, request.plan))}"
     return tuple(filter(None, (first, *origin.votes, origin.text)))
 
 

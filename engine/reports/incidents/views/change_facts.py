@@ -56,13 +56,13 @@ VERDICT_SENTENCES = 2
 """A notification has the verdict's reason and the figure that decided it."""
 
 
-def change_facts(account: IncidentSummary, *, is_for_person: bool) -> Iterator[NotificationField]:
+def change_facts(summary: IncidentSummary, *, is_for_person: bool) -> Iterator[NotificationField]:
     """Yield the notification fields that answer "what changed?".
 
     The command that undoes the blamed change is included only if a person has to fix the incident.
     """
-    blamed = account.what_changed.blamed if account.what_changed is not None else ()
-    for label, text in describe_what_changed(account):
+    blamed = summary.what_changed.blamed if summary.what_changed is not None else ()
+    for label, text in describe_what_changed(summary):
         yield NotificationField(label, to_plain_line(text, len(text)))
         if label != FieldLabel.BLAMED:
             continue
@@ -70,21 +70,21 @@ def change_facts(account: IncidentSummary, *, is_for_person: bool) -> Iterator[N
             yield NotificationField(FieldLabel.VERDICT, _short_verdict(judged))
         if excerpt := next(filter(None, (it.diff for it in blamed)), ""):
             yield NotificationField(FieldLabel.DIFF, excerpt)
-        if is_for_person and (change := change_to_undo(account)) and change.undo_command:
+        if is_for_person and (change := change_to_undo(summary)) and change.undo_command:
             yield NotificationField(FieldLabel.UNDO_COMMAND, _uncut_undo_command(change))
     if (
         is_for_person
-        and account.what_changed
-        and (text := " ".join(account.what_changed.reminders))
+        and summary.what_changed
+        and (text := " ".join(summary.what_changed.reminders))
     ):
         yield NotificationField("After the undo", to_plain_line(text, len(text)))
 
 
-def undo_step(account: IncidentSummary) -> str:
+def undo_step(summary: IncidentSummary) -> str:
     """Return how a person undoes the incident's blamed change, or "" if there is none to undo."""
-    change = change_to_undo(account)
+    change = change_to_undo(summary)
     if change is None:
-        refusal = next(iter(_refusals(account).values()), "")
+        refusal = next(iter(_refusals(summary).values()), "")
         return (
             to_plain_line(f"fix this by hand; the automatic fix was refused: {refusal}")
             if refusal
@@ -95,27 +95,29 @@ def undo_step(account: IncidentSummary) -> str:
     return to_plain_line(manual_undo(change)) or _undo_by_id(change.short_id, change.label)
 
 
-def undo_step_ends_with_command(account: IncidentSummary) -> bool:
+def undo_step_ends_with_command(summary: IncidentSummary) -> bool:
     """Check whether ``undo_step`` ends with a command."""
-    change = change_to_undo(account)
+    change = change_to_undo(summary)
     if change is None or len(change.undo_command) > MAX_HEADLINE_COMMAND:
         return False
     return manual_undo_ends_with_command(change)
 
 
-def with_undo_notice(alarm: EscalationAlarm, machine: IncidentStateMachine) -> EscalationAlarm:
+def with_undo_notice(
+    alarm: EscalationAlarm, state_machine: IncidentStateMachine
+) -> EscalationAlarm:
     """Return an escalation's ``alarm`` with the undo of the blamed change as its manual fix.
 
     The text has only an id and a service, because an MCP assistant also receives the UI's notices.
     """
-    incident = machine.incidents.get(IncidentKey(alarm.incident))
+    incident = state_machine.incidents.get(IncidentKey(alarm.incident))
     if incident is None or alarm.kind != "handed-over":
         return alarm
     refused = {it.service for attempt in incident.attempts for it in refused_undos(attempt)}
-    for cited in cited_changes(incident, machine.genesis.f):
-        agreed = find_change(machine, Digest(bytes.fromhex(cited)))
+    for cited in cited_changes(incident, state_machine.genesis.f):
+        agreed = find_change(state_machine, Digest(bytes.fromhex(cited)))
         if agreed is not None and not (agreed.reverted_by or agreed.record.service in refused):
-            service = label_of(machine.manifest, agreed.record.service)
+            service = label_of(state_machine.manifest, agreed.record.service)
             remedy = _undo_by_id(cited[:SHORT_ID_CHARS], service)
             return replace(alarm, remedy=remedy, ends_with_command=False)
     return alarm
@@ -125,24 +127,24 @@ def _undo_by_id(short_id: str, service: str) -> str:
     return f"undo change {short_id} of {service}, which {COMMAND} change show {short_id} describes"
 
 
-def change_to_undo(account: IncidentSummary) -> ShownChange | None:
+def change_to_undo(summary: IncidentSummary) -> ShownChange | None:
     """Return the blamed change that a person should undo, or None if all are undone.
 
     An undo that the actuator refused could do the same harm by hand, so it is not recommended.
     """
-    blamed = account.what_changed.blamed if account.what_changed is not None else ()
-    left = [it for it in blamed if not it.reverted_ms and it.service not in _refusals(account)]
+    blamed = summary.what_changed.blamed if summary.what_changed is not None else ()
+    left = [it for it in blamed if not it.reverted_ms and it.service not in _refusals(summary)]
     # An owner would undo the command of any other change of the same deployment.
     return min(left, key=lambda it: (it.owner is None, not it.undo_command), default=None)
 
 
-def _refusals(account: IncidentSummary) -> dict[str, str]:
+def _refusals(summary: IncidentSummary) -> dict[str, str]:
     """Return why the actuator refused an undo, for each service with a blamed change that it could undo."""
-    blamed = account.what_changed.blamed if account.what_changed is not None else ()
+    blamed = summary.what_changed.blamed if summary.what_changed is not None else ()
     services = {it.service for it in blamed if not it.reverted_ms and it.owner is None}
     return {
         it.service: it.why
-        for it in account.deeds
+        for it in summary.actions
         if it.is_refused_undo and it.why and it.service in services
     }
 
@@ -158,19 +160,21 @@ def _short_verdict(change: ShownChange) -> str:
 
 
 def change_warnings(
-    history: ChangeHistory, machine: IncidentStateMachine, now_ms: int
+    history: ChangeHistory, state_machine: IncidentStateMachine, now_ms: int
 ) -> tuple[ActiveWarning, ...]:
     """Return a warning for each service that still runs with a change that was judged unhealthy."""
-    incidents = [it for it in machine.open_incidents if it.status is not IncidentStatus.CLAIMED]
+    incidents = [
+        it for it in state_machine.open_incidents if it.status is not IncidentStatus.CLAIMED
+    ]
     found: dict[str, ActiveWarning] = {}
     for change in history.changes:
         if change.verdict != ChangeVerdict.UNHEALTHY or change.service in found:
             continue
-        if machine.manifest.spec(change.service) is None:
+        if state_machine.manifest.spec(change.service) is None:
             continue
         if not is_in_effect(change, history.changes, now_ms + 1):
             continue
-        scopes = (scope_of(it, machine.manifest) for it in incidents)
+        scopes = (scope_of(it, state_machine.manifest) for it in incidents)
         is_incident = any(change.service in (*it.shows_at, *it.suspects) for it in scopes)
         finding = ShownFinding(
             id=change.id,
@@ -184,7 +188,7 @@ def change_warnings(
             service=change.service,
             since_ms=change.judged_ms,
         )
-        is_muted = is_incident or change.service in machine.planned
+        is_muted = is_incident or change.service in state_machine.planned
         key = f"{UNHEALTHY_CHECK} {change.id}"
         found[change.service] = ActiveWarning(key, finding, is_muted, is_incident)
     return tuple(found.values())
@@ -240,22 +244,22 @@ def with_changes(
     state: ScreenState,
     history: ChangeHistory,
     accounts: Mapping[str, IncidentSummary],
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
 ) -> ScreenState:
     """Return ``state`` with the recent changes, and with the changes of each incident in ``accounts``."""
 
     def completed(row: IncidentRow) -> IncidentRow:
-        row = replace(row, plan=_undo_plan(row, history, machine) or row.plan)
-        account = accounts.get(row.key)
-        if account is None:
+        row = replace(row, plan=_undo_plan(row, history, state_machine) or row.plan)
+        summary = accounts.get(row.key)
+        if summary is None:
             return row
         return replace(
             row,
-            blamed_changes=tuple(it.change for it in account.changes if it.is_blamed),
-            undo_step=undo_step(account) if row.status in OPERATOR_OWNED_STATUSES else "",
+            blamed_changes=tuple(it.change for it in summary.changes if it.is_blamed),
+            undo_step=undo_step(summary) if row.status in OPERATOR_OWNED_STATUSES else "",
             what_changed=(
-                *(describe_change(it) for it in account.changes),
-                *describe_change_coverage(account),
+                *(describe_change(it) for it in summary.changes),
+                *describe_change_coverage(summary),
             ),
         )
 
@@ -267,12 +271,14 @@ def with_changes(
     )
 
 
-def _undo_plan(row: IncidentRow, history: ChangeHistory, machine: IncidentStateMachine) -> str:
+def _undo_plan(
+    row: IncidentRow, history: ChangeHistory, state_machine: IncidentStateMachine
+) -> str:
     """Return what the plan with the digest in ``row`` undoes, or "" if it undoes no change."""
-    incident = machine.incidents.get(IncidentKey(row.key))
+    incident = state_machine.incidents.get(IncidentKey(row.key))
     for attempt in incident.attempts if incident is not None and row.plan_digest else ():
         for proposal in attempt.proposals.values():
-            text = describe_undo_plan(proposal.plan, machine, history.changes)
+            text = describe_undo_plan(proposal.plan, state_machine, history.changes)
             if text and plan_digest(proposal.plan).hex() == row.plan_digest:
                 return text
     return ""

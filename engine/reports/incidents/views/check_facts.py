@@ -19,26 +19,26 @@ MAX_CHECKS = 3
 
 
 def failed_checks(
-    incident: IncidentLifecycleState, account: IncidentSummary, window: SlidingWindow | None
+    incident: IncidentLifecycleState, summary: IncidentSummary, window: SlidingWindow | None
 ) -> Iterator[NotificationField]:
     """Yield one notification field that lists the failed probes and health checks of ``incident``.
 
     Yield nothing if no check failed.
     """
-    if found := failed_check_texts(incident, account, window):
+    if found := failed_check_texts(incident, summary, window):
         yield NotificationField(FieldLabel.FAILED_CHECK, "; ".join(found))
 
 
 def failed_check_texts(
-    incident: IncidentLifecycleState, account: IncidentSummary, window: SlidingWindow | None
+    incident: IncidentLifecycleState, summary: IncidentSummary, window: SlidingWindow | None
 ) -> list[str]:
     """Describe each failed probe and health check of ``incident``."""
-    suspects = account.suspects[:1]
+    suspects = summary.suspects[:1]
     found = [f"{it.name} {it.check}" for it in suspects if it.check]
     if window is not None:
         services: set[str] = {it.signal.service for it in incident.anomalies}
         services.update(it.service for it in suspects)
-        is_about_users = bool(account.felt.subject) and not account.felt.is_kept
+        is_about_users = bool(summary.user_impact.subject) and not summary.user_impact.is_kept
         found += [
             f"{label_of(window.manifest, it.service)} {it.text}"
             for it in window.check_failures.current()

@@ -37,14 +37,14 @@ NO_BINDINGS: Mapping[str, Binding] = {}
 
 
 def proposal_to_show(
-    incident: IncidentLifecycleState, council: IncidentStateMachine
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
 ) -> ProposalState | None:
     """Return the incident's proposed fix to display: the one chosen, awaiting approval or in voting."""
     attempt = incident.attempt
     if attempt.chosen is None and incident.status is IncidentStatus.AWAITING_APPROVAL:
         waiting = [it for it in attempt.proposals.values() if not it.refused]
         if waiting:
-            return voting.by_merit(waiting, council.genesis)[0]
+            return voting.by_merit(waiting, state_machine.genesis)[0]
     return attempt.live
 
 
@@ -56,7 +56,7 @@ def describe_plan_commands(
     for action in plan.actions:
         exactly = settings_command(action, resources)
         spec = fleet.spec(action.service) if fleet is not None else None
-        node = f" on node {spec.place}" if spec is not None and spec.place else ""
+        node = f" on node {spec.node}" if spec is not None and spec.node else ""
         if fleet is not None and (name := label_of(fleet, action.service)) != action.service:
             words = action_in_words(replace(action, service=name))
         else:
@@ -102,7 +102,7 @@ def manual_command(action: SetParameter | EndSession | FlushCache) -> str:
     match action:
         case EndSession(session=session) if _is_number(session):
             lines = [it.end_session_line(session) for it in stores if it.end_session_line]
-        case SetParameter(knob=RuntimeParameterKind.CACHE_MB, new=new) if _is_number(new):
+        case SetParameter(parameter=RuntimeParameterKind.CACHE_MB, new=new) if _is_number(new):
             lines = [it.cache_size_line(new) for it in stores if it.cache_size_line]
         case FlushCache():
             lines = [it.flush_line for it in stores if it.flush_line]
@@ -117,19 +117,21 @@ def _is_number(text: str) -> bool:
 
 def describe_proposed_fix(
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     resources: Mapping[str, Binding],
 ) -> str:
     """Describe the fix that the swarm would apply to an incident, and how confident it is."""
-    proposal = proposal_to_show(incident, council)
+    proposal = proposal_to_show(incident, state_machine)
     if proposal is None:
         return ""
     accepts, votes = proposal.count(AssessmentVerdict.ACCEPT), len(proposal.assessments)
-    sure = f"{accepts} of {council.genesis.n} agents agree"
-    if 1 < votes < council.genesis.n:
+    sure = f"{accepts} of {state_machine.genesis.n} agents agree"
+    if 1 < votes < state_machine.genesis.n:
         # A timeline keeps this text, and shows it next to the final count.
         share = "" if accepts == votes else f"{accepts} of "
         sure = f"{share}the first {votes} votes in favor"
     if incident.last_conclusive_diagnosis is not None:
-        sure += f", {hypothesis_in_words(labelled(council, proposal.plan.hypothesis))}"
-    return f"would {describe_plan_commands(proposal.plan, resources, council.manifest)} ({sure})"
+        sure += f", {hypothesis_in_words(labelled(state_machine, proposal.plan.hypothesis))}"
+    return (
+        f"would {describe_plan_commands(proposal.plan, resources, state_machine.manifest)} ({sure})"
+    )

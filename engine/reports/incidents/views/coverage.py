@@ -22,7 +22,7 @@ from engine.stream.labels import source_label
 from engine.stream.state import CHECK_SOURCE_PREFIX, Health, ServiceRow, SourceRow
 
 RECENT_DATA_MS = 8_000
-LOGS_WITHIN_MS = 120_000
+LOGS_WINDOW_MS = 120_000
 ROUND_TO_MS = 5_000
 """A source's last-seen time is rounded down to this, so that rows do not change on every refresh."""
 MAX_SILENT_SOURCES = 2
@@ -40,19 +40,19 @@ def blind_spots(window: SlidingWindow, bound: Collection[str], now_ms: int) -> l
     if window.cadence.status_ms:
         return ["the engine's telemetry is stale"] if _has_gone_blind(window, now_ms) else []
     unknown = [it for it in window.manifest.service if not window.knows_status(it.name, now_ms)]
-    never = [it for it in unknown if it.name not in bound and not it.place]
+    never = [it for it in unknown if it.name not in bound and not it.node]
     # Right after startup, no status has arrived yet.
     awaited = window.watched_ms(now_ms) >= RECENT_DATA_MS
-    silent = [it for it in unknown if it.name in bound and not it.place and awaited]
+    silent = [it for it in unknown if it.name in bound and not it.node and awaited]
     # A cloud's collector reports the reason itself.
     silent = [it for it in silent if it.name not in window.checks.delayed]
     found = []
     if never:
         found.append(f"no status for {name_services(never)}: no orchestrator is configured")
-    away = [it for it in unknown if it.place and awaited]
-    for place in dict.fromkeys(it.place for it in away):
-        here = [it for it in away if it.place == place]
-        found.append(f"no status for {name_services(here)}: node {place} is unreachable")
+    away = [it for it in unknown if it.node and awaited]
+    for node in dict.fromkeys(it.node for it in away):
+        here = [it for it in away if it.node == node]
+        found.append(f"no status for {name_services(here)}: node {node} is unreachable")
     if silent:
         found.append(f"no status for {name_services(silent)}: the orchestrator is not responding")
     return found
@@ -75,9 +75,9 @@ def with_coverage(
         name: replace(
             row,
             seen_by=""
-            if row.place and row.health is Health.UNKNOWN
+            if row.node_name and row.health is Health.UNKNOWN
             else ", ".join(active_signals(window, ServiceName(name), now_ms, in_calls)),
-            mended_by=_node_executor(row)
+            managed_by=_node_executor(row)
             or (_restart_tool(resources[name]) if name in resources else ""),
         )
         for name, row in rows.items()
@@ -85,12 +85,12 @@ def with_coverage(
 
 
 def _node_executor(row: ServiceRow) -> str:
-    return f"executor on {row.place}" if row.place else ""
+    return f"executor on {row.node_name}" if row.node_name else ""
 
 
 def _in_calls(window: SlidingWindow, now_ms: int) -> frozenset[str]:
     """Return the services that are the caller or callee of a call with recent telemetry."""
-    linked = (it for link in window.links if window.hears_link(link, now_ms) for it in link)
+    linked = (it for link in window.links if window.is_link_current(link, now_ms) for it in link)
     return frozenset(linked) | _in_access_logs(window, now_ms)
 
 
@@ -116,7 +116,7 @@ def active_signals(
         "status": window.knows_status(service, now_ms),
         "health": bool(window.answers(service, now_ms - RECENT_DATA_MS, now_ms)),
         "calls": service in in_calls,
-        "logs": window.logged_ms(service) >= now_ms - LOGS_WITHIN_MS,
+        "logs": window.logged_ms(service) >= now_ms - LOGS_WINDOW_MS,
         "alerts": bool(window.alerts(service)),
     }
     return [sign for sign, is_there in found.items() if is_there]

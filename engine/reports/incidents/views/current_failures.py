@@ -49,9 +49,9 @@ _REPAIRING = frozenset({IncidentStatus.CERTIFIED, IncidentStatus.ACTED, Incident
 
 def current_failures(
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow | None,
-    account: IncidentSummary,
+    summary: IncidentSummary,
     opened_ms: int,
     now_ms: int,
     feelings: ImpactTracker | None,
@@ -60,26 +60,26 @@ def current_failures(
 
     This covers failed probes and health checks, failed user requests, and known causes in service logs.
     """
-    if window is None or council.worked_on(incident) is not None:
+    if window is None or state_machine.worked_on(incident) is not None:
         return ()
-    services = causes_of(incident) | initial_services(incident, council.manifest)
-    found = list(_checks(incident, council, window, services, opened_ms, now_ms))
+    services = causes_of(incident) | initial_services(incident, state_machine.manifest)
+    found = list(_checks(incident, state_machine, window, services, opened_ms, now_ms))
     failing = feelings.failing if feelings is not None else None
     has_probe = any(map(window.is_own_page, window.links))
     if not has_probe and (failing or 0) >= MIN_FAILING_PERMILLE:
-        felt = account.felt
-        is_confirmed = not felt.well_since_ms and incident.status not in _REPAIRING
+        impact = summary.user_impact
+        is_confirmed = not impact.healthy_since_ms and incident.status not in _REPAIRING
         found.append(
             Failure(
                 REQUESTS_FAIL,
                 is_confirmed=is_confirmed,
                 is_initial=now_ms - opened_ms <= FIRST_TELEMETRY_MS,
-                is_explained=not felt.subject,
+                is_explained=not impact.subject,
             )
         )
     if not incident.status.is_automatic:
         found += _logged_causes(
-            window, _diagnosed_causes(incident, account), services, opened_ms, now_ms
+            window, _diagnosed_causes(incident, summary), services, opened_ms, now_ms
         )
         found += (
             Failure(
@@ -87,54 +87,59 @@ def current_failures(
                 it.service,
                 is_confirmed=True,
                 is_initial=now_ms - it.age_ms <= opened_ms + WINDOW_MS,
-                is_explained=len(council.open_incidents) > 1
-                and _owner(council, it.service) != incident.key,
+                is_explained=len(state_machine.open_incidents) > 1
+                and _owner(state_machine, it.service) != incident.key,
             )
-            for text, it in _failing_requests(incident, council, window, now_ms).items()
+            for text, it in _failing_requests(incident, state_machine, window, now_ms).items()
         )
         found += (
             Failure(text, it.service, is_confirmed=True)
-            for text, it in _failing_sites(incident, council)
+            for text, it in _failing_sites(incident, state_machine)
             if it.since_ms > opened_ms + INTERVAL_MS
         )
         found += (
-            _stated_failure(text, it, account, now_ms)
-            for text, it in _failing_jobs(incident, council, window, now_ms)
+            _stated_failure(text, it, summary, now_ms)
+            for text, it in _failing_jobs(incident, state_machine, window, now_ms)
             if it.since_ms > opened_ms + INTERVAL_MS
         )
         found += (
             _stated_failure(
-                f"the {it.object.kind} {it.object.name} is running out", it, account, now_ms
+                f"the {it.object.kind} {it.object.name} is running out", it, summary, now_ms
             )
-            for it in _other_forecasts(incident, council, window, account, now_ms)
+            for it in _other_forecasts(incident, state_machine, window, summary, now_ms)
         )
     return tuple(found)
 
 
 def current_symptoms(
     incident: IncidentLifecycleState,
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow,
     now_ms: int,
 ) -> tuple[str, ...]:
     """Return the failing routes and the awaited servers, which tell ``incident`` apart from similar ones."""
     waits = (window.checks.sockets(it, now_ms).waits_for for it in causes_of(incident))
     awaited = (f"waits for {it.service or it.address}" for it in waits if it is not None)
-    named = (*_failing_sites(incident, machine), *_failing_jobs(incident, machine, window, now_ms))
+    named = (
+        *_failing_sites(incident, state_machine),
+        *_failing_jobs(incident, state_machine, window, now_ms),
+    )
     texts = (text for text, _ in named)
-    return tuple(sorted((*_failing_requests(incident, machine, window, now_ms), *awaited, *texts)))
+    return tuple(
+        sorted((*_failing_requests(incident, state_machine, window, now_ms), *awaited, *texts))
+    )
 
 
 def _failing_sites(
-    incident: IncidentLifecycleState, machine: IncidentStateMachine
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
 ) -> Iterator[tuple[str, Finding]]:
-    found = (it for it in ledger_findings(incident, machine) if it.check == SITE_DOWN.id)
+    found = (it for it in ledger_findings(incident, state_machine) if it.check == SITE_DOWN.id)
     return ((f"{it.object.name} is down", it) for it in found)
 
 
 def _failing_jobs(
     incident: IncidentLifecycleState,
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow,
     now_ms: int,
 ) -> Iterator[tuple[str, Finding]]:
@@ -142,13 +147,17 @@ def _failing_jobs(
     for it in window.checks.critical(now_ms):
         job = it.recorded.object
         is_here = not it.service and machine_subject(job.node) == incident.subject
-        if is_here and it.check.id in JOB_CHECK_IDS and finding_target(it) not in machine.mutes:
+        if (
+            is_here
+            and it.check.id in JOB_CHECK_IDS
+            and finding_target(it) not in state_machine.mutes
+        ):
             yield f"the job {job.name} is failing", it.recorded
 
 
 def _other_forecasts(
     incident: IncidentLifecycleState,
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow,
     summary: IncidentSummary,
     now_ms: int,
@@ -157,10 +166,12 @@ def _other_forecasts(
     leading = summary.finding.object.name if summary.finding is not None else None
     for it in window.checks.critical(now_ms):
         about = it.recorded.object
-        is_here = signal_of(it, machine.manifest).service == incident.subject and not it.service
+        is_here = (
+            signal_of(it, state_machine.manifest).service == incident.subject and not it.service
+        )
         is_due = it.check.is_forecast and now_ms - it.onset_ms >= FIRST_TELEMETRY_MS
         is_other = leading is not None and about.name != object_name(about.kind, leading)
-        if is_here and is_due and is_other and finding_target(it) not in machine.mutes:
+        if is_here and is_due and is_other and finding_target(it) not in state_machine.mutes:
             yield it.recorded
 
 
@@ -176,13 +187,13 @@ def _stated_failure(text: str, finding: Finding, summary: IncidentSummary, now_m
 
 def _failing_requests(
     incident: IncidentLifecycleState,
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow,
     now_ms: int,
 ) -> dict[str, FailedRequests]:
     """Return what access logs show failing in the services of ``incident``, by a text that identifies it."""
     critical = {it.service for it in window.checks.critical(now_ms) if it.is_traffic}
-    services = critical & scope_of(incident, machine.manifest).shows_at
+    services = critical & scope_of(incident, state_machine.manifest).shows_at
     return {
         f"{it.service} {it.name}: {_outcome(it.status)}": it
         for it in window.checks.failed_requests(now_ms)
@@ -197,7 +208,7 @@ def _outcome(status: int) -> str:
 
 def _checks(
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow,
     services: frozenset[ServiceName],
     opened_ms: int,
@@ -217,10 +228,10 @@ def _checks(
             it.service,
             is_confirmed=is_repeated or it.reason in NOT_FIXED_BY_RESTART,
             is_initial=not has_changed and checks.since_ms(it) <= opened_ms + FIRST_PROBE_MS,
-            is_explained=(it.check == PROBE and _owner(council, it.service) != incident.key)
+            is_explained=(it.check == PROBE and _owner(state_machine, it.service) != incident.key)
             # The probe requests one site, which may be that of another incident.
             or (
-                len(council.open_incidents) > 1
+                len(state_machine.open_incidents) > 1
                 and passes_on_probe_failure(window, it.service, now_ms)
             )
             or (it.reason in _EFFECTS_OF_WAIT and _waits(window, it.service, now_ms)),
@@ -233,13 +244,15 @@ def _waits(window: SlidingWindow, service: str, now_ms: int) -> bool:
     return window.checks.sockets(service, now_ms).waits_for is not None
 
 
-def _owner(council: IncidentStateMachine, probed: str) -> str:
+def _owner(state_machine: IncidentStateMachine, probed: str) -> str:
     """Return the key of the open incident that covers a failed probe of the given service.
 
     Return an empty string if there is none. The agents will then open a new incident.
     """
-    manifest = council.manifest
-    confirmed = [it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED]
+    manifest = state_machine.manifest
+    confirmed = [
+        it for it in state_machine.open_incidents if it.status is not IncidentStatus.CLAIMED
+    ]
     about_users = [
         it
         for it in confirmed
@@ -248,7 +261,7 @@ def _owner(council: IncidentStateMachine, probed: str) -> str:
     candidates = about_users or [
         it
         for it in confirmed
-        if probed in scope_of(it, manifest, joined_services(it, council)).shows_at
+        if probed in scope_of(it, manifest, joined_services(it, state_machine)).shows_at
     ]
     return candidates[-1].key if candidates else ""
 
@@ -257,7 +270,7 @@ def _diagnosed_causes(incident: IncidentLifecycleState, summary: IncidentSummary
     """Return the ids of an incident's current and earlier causes. Their log lines are no new failure."""
     diagnoses = (it for attempt in incident.attempts for it in attempt.diagnoses.values())
     earlier = {candidate_of(it.hypotheses[0]).cause for it in diagnoses if it.hypotheses}
-    return earlier | {it.told for it in summary.suspects[:1]}
+    return earlier | {it.cause_id for it in summary.suspects[:1]}
 
 
 def _logged_causes(

@@ -15,7 +15,7 @@ from engine.stream.findings import DEGRADED_CHECK, FindingObject, ShownFinding
 
 
 def workload_warnings(
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow,
     resources: Mapping[str, Binding],
     now_ms: int,
@@ -25,20 +25,22 @@ def workload_warnings(
     A warning is held back while its service is in maintenance, or is the subject or the cause of an
     incident.
     """
-    incidents = [it for it in machine.open_incidents if it.status is not IncidentStatus.CLAIMED]
+    incidents = [
+        it for it in state_machine.open_incidents if it.status is not IncidentStatus.CLAIMED
+    ]
     troubled = {name for it in incidents for name in (it.subject, *causes_of(it))}
     found: dict[str, ActiveWarning] = {}
-    for spec in machine.manifest.service:
+    for spec in state_machine.manifest.service:
         status, binding = window.status(spec.name), resources.get(spec.name)
-        if status is None or not status.complaints or not window.knows_status(spec.name, now_ms):
+        if status is None or not status.findings or not window.knows_status(spec.name, now_ms):
             continue
         is_incident = spec.name in troubled
-        is_muted = is_incident or spec.name in machine.planned
+        is_muted = is_incident or spec.name in state_machine.planned
         namespace = binding.cluster_namespace if isinstance(binding, LocalBinding) else ""
-        for it, summary in _due(status.complaints, now_ms):
+        for it, summary in _due(status.findings, now_ms):
             # A workload has one degraded state at a time, and a change of that state is no news.
             problem = "degraded" if it.meaning.is_state else it.kind
-            key = " ".join((DEGRADED_CHECK, spec.place, namespace, it.thing, problem))
+            key = " ".join((DEGRADED_CHECK, spec.node, namespace, it.thing, problem))
             kind, _, name = it.thing.partition(" ")
             finding = ShownFinding(
                 id=hashlib.sha256(key.encode()).hexdigest(),
@@ -47,7 +49,7 @@ def workload_warnings(
                 summary=summary,
                 next_command=_next_command(it, binding),
                 service=spec.name,
-                node=spec.place,
+                node=spec.node,
                 since_ms=it.since_ms,
             )
             if is_incident or key not in found:

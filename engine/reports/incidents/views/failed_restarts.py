@@ -38,12 +38,12 @@ def failed_restart_advice(
         return None
     why = "the service was restarted manually or by a deployment, but requests to it still hang"
     awaited = window.waits_for(service)
-    look = f"check {', '.join(awaited)}, which {service} is waiting for"
+    advice = f"check {', '.join(awaited)}, which {service} is waiting for"
     if not awaited:
-        look = f"check whether {service} is waiting for a lock or an external service"
+        advice = f"check whether {service} is waiting for a lock or an external service"
     return (
         why,
-        f"{look}; or undo the last change{_last_change_hint(service, window, lives, now_ms)}",
+        f"{advice}; or undo the last change{_last_change_hint(service, window, lives, now_ms)}",
     )
 
 

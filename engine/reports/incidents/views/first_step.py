@@ -27,7 +27,7 @@ NOT_FOUND = "the cause is unknown"
 def with_first_step(
     alarm: EscalationAlarm,
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow | None,
     now_ms: int,
     resources: Mapping[str, Binding],
@@ -36,11 +36,11 @@ def with_first_step(
 
     If the swarm did nothing because too few agents voted for a fix, the alarm also gives that reason.
     """
-    lost = _outvoted(incident, council)
+    lost = _outvoted(incident, state_machine)
     if lost is not None and alarm.why == NOTHING_LEFT:
-        needed = voting.threshold_of(lost.plan.risk, council.genesis)
+        needed = voting.threshold_of(lost.plan.risk, state_machine.genesis)
         agreed = (
-            f"only {lost.count(AssessmentVerdict.ACCEPT)} of {council.genesis.n} agents voted "
+            f"only {lost.count(AssessmentVerdict.ACCEPT)} of {state_machine.genesis.n} agents voted "
             "for the fix"
         )
         alarm = msgspec.structs.replace(alarm, why=f"{agreed}, and {needed} votes are required")
@@ -48,7 +48,7 @@ def with_first_step(
         return alarm
     signs = [it.signal.service for it in incident.anomalies]
     service = alarm.service or next(iter(signs), ServiceName(""))
-    name = label(council, service)
+    name = label(state_machine, service)
     if service in {it.service for attempt in incident.attempts for it in failed_actions(attempt)}:
         status = window.status(service) if window is not None else None
         is_running = status is not None and status.alive
@@ -59,37 +59,37 @@ def with_first_step(
         )
     elif window is not None and _needs_manual_start(window, service, now_ms):
         binding = resources.get(service)
-        remedy = f"start {with_node(council.manifest, service)}"
+        remedy = f"start {with_node(state_machine.manifest, service)}"
         if isinstance(binding, LocalBinding):
             line = binding.resume_line if is_stopped(window, service) else binding.start_line
             remedy = f"{remedy}: {line}" if line else remedy
             state = window.changes.state(service)
-            advice = OWNER_ADVICE.of(binding.folder)
+            advice = OWNER_ADVICE.of(binding.package_name)
             if advice and state and state.owner is not None and is_stopped(window, service):
                 remedy = f"start {name} by raising its replicas in {advice.source(state.owner)}"
     elif lost is not None:
-        remedy = describe_plan_commands(lost.plan, resources, council.manifest)
-    elif service == MACHINE_SUBJECT and council.manifest.spec(service) is None:
+        remedy = describe_plan_commands(lost.plan, resources, state_machine.manifest)
+    elif service == MACHINE_SUBJECT and state_machine.manifest.spec(service) is None:
         remedy = "correct what the check reports; the incident ends when the check passes"
     elif alarm.service or not service:
         remedy = f"check the log of {name}" if service else ""
     else:
-        remedy = _check_dependencies_hint(service, council)
+        remedy = _check_dependencies_hint(service, state_machine)
     return msgspec.structs.replace(alarm, remedy=remedy)
 
 
-def _check_dependencies_hint(service: ServiceName, council: IncidentStateMachine) -> str:
+def _check_dependencies_hint(service: ServiceName, state_machine: IncidentStateMachine) -> str:
     """Suggest checking the logs of ``service`` and its dependencies, for when the cause is unknown."""
     found = [service]
     for caller in found:
-        callees = (it.callee for it in council.manifest.call if it.caller == caller)
+        callees = (it.callee for it in state_machine.manifest.call if it.caller == caller)
         found += [it for it in dict.fromkeys(callees) if it not in found]
-    named = [label(council, it) for it in found[:MAX_NAMED_SERVICES]]
+    named = [label(state_machine, it) for it in found[:MAX_NAMED_SERVICES]]
     return f"check the log{'s' if len(named) > 1 else ''} of {join_with_and(named)}"
 
 
 def _outvoted(
-    incident: IncidentLifecycleState, council: IncidentStateMachine
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
 ) -> ProposalState | None:
     """Return the newest proposed fix that had some support but too few votes to pass, or None.
 
@@ -102,8 +102,8 @@ def _outvoted(
         for attempt in incident.attempts
         for it in attempt.proposals.values()
         if it.refused
-        and it.count(AssessmentVerdict.ACCEPT) > council.genesis.f
-        and not voting.has_passed(it, council.genesis)
+        and it.count(AssessmentVerdict.ACCEPT) > state_machine.genesis.f
+        and not voting.has_passed(it, state_machine.genesis)
     ]
     return found[-1] if found else None
 

@@ -175,9 +175,9 @@ def _service_row(
     health, note = _health(spec.name, status, window, now_ms)
     if health is not Health.BROKEN and window.alerts(spec.name):
         health, note = Health.WARN, "alert firing"
-    told = not window.cadence.calls_ms and together.attempts > 0
+    has_reported_calls = not window.cadence.calls_ms and together.attempts > 0
     work = _ongoing_operation(spec.name, window, now_ms)
-    if not work and (health is not Health.UNKNOWN or told):
+    if not work and (health is not Health.UNKNOWN or has_reported_calls):
         # Failing requests can only worsen the health that alerts and health checks report.
         by_share = _by_share(max(together.failures, together.late), together.attempts)
         health = max(health, by_share, key=_WORSE.index)
@@ -188,22 +188,22 @@ def _service_row(
         note = PROBES_FAIL
     if not work and health in (Health.WARN, Health.BROKEN):
         note = with_failed_check(note, window, spec.name, now_ms)
-    if spec.place and _is_node_silent(spec, window, now_ms):
-        health, note, work = Health.UNKNOWN, f"{spec.place} is unreachable", ""
-    run = status.generation if status is not None else None
+    if spec.node and _is_node_silent(spec, window, now_ms):
+        health, note, work = Health.UNKNOWN, f"{spec.node} is unreachable", ""
+    process_instance = status.process_instance if status is not None else None
     is_counted = _counts_requests(spec, window)
     return ServiceRow(
         name=spec.name,
         health=health,
-        release=run.release if run is not None else spec.release,
-        pid=run.pid if run is not None else 0,
+        release=process_instance.release if process_instance is not None else spec.release,
+        pid=process_instance.pid if process_instance is not None else 0,
         rate=round(sum(map(_rate, into)), 1) if is_counted else 0.0,
         errors=_failing(together),
         p95_ms=0.0,
         note=note,
         mean_ms=_mean_ms(together),
         worked_on=work,
-        place=spec.place,
+        node_name=spec.node,
         service=shared_name(window.manifest, spec.name),
         counts_requests=is_counted and any(it.span_ms for it in into),
     )
@@ -330,9 +330,9 @@ def _starting_dependency_note(name: str, window: SlidingWindow, now_ms: int) -> 
     Return an empty string if no dependency is starting.
     """
     for spec in window.manifest.service:
-        said = _describe_start(spec.name, window, now_ms)
-        if said and spec.name != name and name in window.manifest.callers_of(spec.name):
-            return f"user requests fail because {label_of(window.manifest, spec.name)} was {said}"
+        start_text = _describe_start(spec.name, window, now_ms)
+        if start_text and spec.name != name and name in window.manifest.callers_of(spec.name):
+            return f"user requests fail because {label_of(window.manifest, spec.name)} was {start_text}"
     return ""
 
 
@@ -353,10 +353,10 @@ _BY = {
 
 def _restart_note(status: ServiceStatus | None, now_ms: int) -> str:
     """Return a note with the last exit reason, if the orchestrator has recently restarted the service."""
-    run = status.generation if status is not None else None
-    if status is None or run is None or not status.last_exit:
+    process_instance = status.process_instance if status is not None else None
+    if status is None or process_instance is None or not status.last_exit:
         return ""
-    lately = now_ms - run.started_ms <= LAST_EXIT_SHOWN_MS
+    lately = now_ms - process_instance.started_ms <= LAST_EXIT_SHOWN_MS
     return f"restarted after {status.last_exit}" if lately else ""
 
 

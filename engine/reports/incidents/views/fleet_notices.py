@@ -19,13 +19,13 @@ class FleetNotices:
     def __init__(self) -> None:
         self._notices: deque[FleetNotice] = deque(maxlen=MAX_NOTICES)
 
-    def follow(self, before: Manifest, machine: IncidentStateMachine, at_ms: int) -> None:
+    def follow(self, before: Manifest, state_machine: IncidentStateMachine, at_ms: int) -> None:
         """Record the epoch that has just replaced the fleet ``before``, unless an operator changed it."""
-        sentences = list(_sentences(before, machine.manifest))
-        if sentences and differ_only_in_workloads(*machine.constitutions[-2:]):
+        sentences = list(_sentences(before, state_machine.manifest))
+        if sentences and differ_only_in_workloads(*state_machine.epoch_configs[-2:]):
             more = len(sentences) - MAX_SENTENCES
             text = "; ".join(sentences[:MAX_SENTENCES]) + (f"; and {more} more" if more > 0 else "")
-            self._notices.append(FleetNotice(machine.genesis.epoch, at_ms, text))
+            self._notices.append(FleetNotice(state_machine.genesis.epoch, at_ms, text))
 
     def recent(self, now_ms: int) -> tuple[FleetNotice, ...]:
         """Return the current notices, oldest first."""

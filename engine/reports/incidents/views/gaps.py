@@ -102,9 +102,7 @@ def _service_gaps(
 ) -> Iterator[GapRow]:
     # A node's services have their settings on that node, and a cloud's collector reports its own gaps.
     own = [
-        it
-        for it in window.manifest.service
-        if not it.place and it.name not in window.checks.delayed
+        it for it in window.manifest.service if not it.node and it.name not in window.checks.delayed
     ]
     sites = (it for it in state.sites.values() if it.health is not Health.UNKNOWN)
     # Of several backends, a probe may reach only some.
@@ -129,7 +127,7 @@ def _service_gaps(
         [
             it
             for it in own
-            if not (it.job or it.name in settings.health or window.is_asked(it.name))
+            if not (it.job or it.name in settings.health or window.has_health_checks(it.name))
             and it.name not in probed
             and not _has_container_check(it, window)
         ],

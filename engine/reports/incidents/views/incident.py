@@ -50,20 +50,20 @@ _ANSWERABLE = frozenset({IncidentStatus.PROPOSED, IncidentStatus.AWAITING_APPROV
 
 
 def affects_users(
-    incident: IncidentLifecycleState, council: IncidentStateMachine, failing: Collection[str]
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine, failing: Collection[str]
 ) -> bool:
     """Check whether ``incident`` may be the cause of a failing user-facing probe.
 
     The caller passes the services whose probes are failing.
     """
-    manifest = council.manifest
-    places = causes_of(incident) | initial_services(incident, manifest)
-    return any(not {it, *manifest.callers_of(it)}.isdisjoint(failing) for it in places)
+    manifest = state_machine.manifest
+    services = causes_of(incident) | initial_services(incident, manifest)
+    return any(not {it, *manifest.callers_of(it)}.isdisjoint(failing) for it in services)
 
 
 def incident_to_show(
-    council: IncidentStateMachine,
-    story: IncidentTimelines,
+    state_machine: IncidentStateMachine,
+    timelines: IncidentTimelines,
     now_ms: int,
     failing: Collection[str] = (),
 ) -> IncidentLifecycleState | None:
@@ -74,43 +74,51 @@ def incident_to_show(
     hours and must not hide a new failure. While some services are failing their users, incidents
     that affect those services come first.
     """
-    open_ones = council.open_incidents
-    founded = [it for it in open_ones if it.status is not IncidentStatus.CLAIMED]
-    felt = [it for it in founded if affects_users(it, council, failing)]
-    founded = felt or founded
-    at_work = [it for it in founded if it.status not in OPERATOR_OWNED_STATUSES]
+    open_ones = state_machine.open_incidents
+    confirmed = [it for it in open_ones if it.status is not IncidentStatus.CLAIMED]
+    user_impacting = [it for it in confirmed if affects_users(it, state_machine, failing)]
+    confirmed = user_impacting or confirmed
+    at_work = [it for it in confirmed if it.status not in OPERATOR_OWNED_STATUSES]
     if at_work:
         asks = IncidentStatus.AWAITING_APPROVAL
         return next((it for it in at_work if it.status is not asks), at_work[0])
-    if founded:
-        ended = None if felt else _ended_last(council, story, now_ms, LINGER_WITH_OTHERS_MS)
-        return ended or founded[-1]
+    if confirmed:
+        ended = (
+            None
+            if user_impacting
+            else _ended_last(state_machine, timelines, now_ms, LINGER_WITH_OTHERS_MS)
+        )
+        return ended or confirmed[-1]
     if open_ones:
         # The claim of one agent is often a leftover of the incident that has just closed.
-        ended = None if failing else _ended_last(council, story, now_ms, LINGER_WITH_OTHERS_MS)
+        ended = (
+            None
+            if failing
+            else _ended_last(state_machine, timelines, now_ms, LINGER_WITH_OTHERS_MS)
+        )
         return ended if ended and ended.status is not IncidentStatus.UNFOUNDED else open_ones[-1]
     # Never show a closed incident while users are affected, whatever the cause.
-    return None if failing else _ended_last(council, story, now_ms, LINGER_MS)
+    return None if failing else _ended_last(state_machine, timelines, now_ms, LINGER_MS)
 
 
 def other_open_incidents(
-    shown: IncidentLifecycleState | None, council: IncidentStateMachine
+    shown: IncidentLifecycleState | None, state_machine: IncidentStateMachine
 ) -> list[IncidentLifecycleState]:
     """Return the open incidents other than the displayed one, oldest first."""
     return [
         it
-        for it in council.open_incidents
+        for it in state_machine.open_incidents
         if it is not shown and it.status is not IncidentStatus.CLAIMED
     ][:MAX_OTHER_INCIDENTS]
 
 
 def _ended_last(
-    council: IncidentStateMachine, story: IncidentTimelines, now_ms: int, linger_ms: int
+    state_machine: IncidentStateMachine, timelines: IncidentTimelines, now_ms: int, linger_ms: int
 ) -> IncidentLifecycleState | None:
     ends: list[tuple[int, IncidentLifecycleState]] = []
-    for incident in council.incidents.values():
+    for incident in state_machine.incidents.values():
         unfounded = incident.status is IncidentStatus.UNFOUNDED
-        closed_ms = story.closed_ms.get(incident.key)
+        closed_ms = timelines.closed_ms.get(incident.key)
         stays_ms = min(linger_ms, LINGER_UNFOUNDED_MS) if unfounded else linger_ms
         if incident.status.is_closed and closed_ms and now_ms - closed_ms <= stays_ms:
             ends.append((closed_ms, incident))
@@ -120,8 +128,8 @@ def _ended_last(
 def incident_row(
     incident: IncidentLifecycleState,
     proposal: ProposalState | None,
-    council: IncidentStateMachine,
-    story: IncidentTimelines,
+    state_machine: IncidentStateMachine,
+    timelines: IncidentTimelines,
     resources: Mapping[str, Binding] = NO_BINDINGS,
     window: SlidingWindow | None = None,
     now_ms: int = 0,
@@ -134,67 +142,72 @@ def incident_row(
     whose user-facing probes fail, and its health check findings. Recent telemetry is used to
     explain why there is no plan yet.
     """
-    account = build_summary(incident, council, SummaryContext(findings=findings))
-    opened_ms = story.opened_ms.get(incident.key, 0)
-    suspects = (with_recorded_exit(it, council, opened_ms) for it in account.suspects)
-    current = None if account.is_over else window
-    account = replace(account, suspects=with_observed_exits(suspects, current))
-    best = next(iter(account.suspects), None)
+    summary = build_summary(incident, state_machine, SummaryContext(findings=findings))
+    opened_ms = timelines.opened_ms.get(incident.key, 0)
+    suspects = (with_recorded_exit(it, state_machine, opened_ms) for it in summary.suspects)
+    current = None if summary.is_over else window
+    summary = replace(summary, suspects=with_observed_exits(suspects, current))
+    best = next(iter(summary.suspects), None)
     certificate = incident.attempt.certificate
-    if (earlier := _undoable_before_request(incident, council)) is not None:
+    if (earlier := _undoable_before_request(incident, state_machine)) is not None:
         proposal, certificate = earlier.live, earlier.certificate
     plan = proposal.plan if proposal is not None else None
-    details = plan_details(plan, council, resources, window, now_ms) if plan else None
-    line = details.line if details is not None else _waiting(incident, council, window, now_ms)
-    is_undo_target = proposal is not None and proposal is attempt_to_undo(council, incident).live
-    undo = actions_to_undo(council, incident) if is_undo_target else ()
+    details = plan_details(plan, state_machine, resources, window, now_ms) if plan else None
+    line = (
+        details.line if details is not None else _waiting(incident, state_machine, window, now_ms)
+    )
+    is_undo_target = (
+        proposal is not None and proposal is attempt_to_undo(state_machine, incident).live
+    )
+    undo = actions_to_undo(state_machine, incident) if is_undo_target else ()
     diagnosis = incident.last_conclusive_diagnosis
     hypotheses = diagnosis.hypotheses if diagnosis is not None else ()
     accepts = proposal.count(AssessmentVerdict.ACCEPT) if proposal is not None else 0
     rejects = proposal.count(AssessmentVerdict.REJECT) if proposal is not None else 0
     return IncidentRow(
         key=incident.key,
-        title=with_joined(describe_problem(account), incident, council),
+        title=with_joined(describe_problem(summary), incident, state_machine),
         status=incident.status,
-        is_unverified=account.is_unverified,
+        is_unverified=summary.is_unverified,
         version=incident.version,
         attempt=incident.attempt.number,
         opened_ms=opened_ms,
-        closed_ms=story.closed_ms.get(incident.key, 0),
-        hypotheses=tuple(hypothesis_in_words(labelled(council, it)) for it in hypotheses),
+        closed_ms=timelines.closed_ms.get(incident.key, 0),
+        hypotheses=tuple(hypothesis_in_words(labelled(state_machine, it)) for it in hypotheses),
         suspect=best.service if best is not None else "",
-        cause_status=account.cause_status,
-        cause=broke(best, over=account.is_over) if best is not None else "",
-        finding=account.finding,
+        cause_status=summary.cause_status,
+        cause=broke(best, over=summary.is_over) if best is not None else "",
+        finding=summary.finding,
         target=plan.actions[0].service if plan is not None and plan.actions else "",
         plan=f"undo the earlier action: {line}" if incident.is_copied(incident.attempt) else line,
         plan_digest=plan_digest(plan).hex() if plan is not None else "",
         risk=plan.risk if plan is not None else "",
         blast_radius=_blast_radius(plan) if plan is not None else (),
         not_after_ms=plan.not_after_ms if plan is not None else 0,
-        needs_approval=_needs_approval(incident, proposal, council),
+        needs_approval=_needs_approval(incident, proposal, state_machine),
         irreversible=details.warning_line if details is not None else "",
-        approves_attempt=council.law.catalogue.allows(AttemptApproved),
+        approves_attempt=state_machine.effective_policy.catalogue.allows(AttemptApproved),
         accepts=accepts,
         rejects=rejects,
-        threshold=voting.threshold_of(plan.risk, council.genesis) if plan is not None else 0,
-        certificate=story.certificates[incident.key].hex()
-        if certificate is not None and incident.key in story.certificates
+        threshold=voting.threshold_of(plan.risk, state_machine.genesis) if plan is not None else 0,
+        certificate=timelines.certificates[incident.key].hex()
+        if certificate is not None and incident.key in timelines.certificates
         else "",
-        held=blocking_reason(incident, council),
-        hurts_users=not incident.status.is_closed and affects_users(incident, council, failing),
-        undo=undo_steps(undo, council, resources),
+        held=blocking_reason(incident, state_machine),
+        hurts_users=not incident.status.is_closed
+        and affects_users(incident, state_machine, failing),
+        undo=undo_steps(undo, state_machine, resources),
         services=tuple(sorted(causes_of(incident) or {incident.subject})),
     )
 
 
 def _undoable_before_request(
-    incident: IncidentLifecycleState, council: IncidentStateMachine
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
 ) -> Attempt | None:
     """Return the attempt that can still be undone because the requests after it did not run, or None."""
     attempt, requests = (
-        attempt_to_undo(council, incident),
-        council.handling_of(incident.key).requests,
+        attempt_to_undo(state_machine, incident),
+        state_machine.handling_of(incident.key).requests,
     )
     if incident.status.is_automatic and incident.status is not IncidentStatus.UNDOING:
         return None
@@ -204,7 +217,7 @@ def _undoable_before_request(
 
 def _waiting(
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow | None,
     now_ms: int,
 ) -> str:
@@ -212,9 +225,9 @@ def _waiting(
 
     Return an empty string if neither applies.
     """
-    service = council.worked_on(incident)
+    service = state_machine.worked_on(incident)
     if service is not None:
-        return f"none: {label(council, service)} is in a maintenance window"
+        return f"none: {label(state_machine, service)} is in a maintenance window"
     why = why_no_plan(incident, window, now_ms)
     return f"none yet: {why}" if why else ""
 
@@ -244,20 +257,26 @@ def _blast_radius(plan: RemediationPlan) -> tuple[str, ...]:
     return (*plan.reached, *more)
 
 
-def title_of(incident: IncidentLifecycleState, council: IncidentStateMachine | None = None) -> str:
+def title_of(
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine | None = None
+) -> str:
     """Return a short title for ``incident`` that describes what is wrong."""
-    return describe_problem(build_summary(incident, council))
+    return describe_problem(build_summary(incident, state_machine))
 
 
-def with_joined(title: str, incident: IncidentLifecycleState, council: IncidentStateMachine) -> str:
+def with_joined(
+    title: str, incident: IncidentLifecycleState, state_machine: IncidentStateMachine
+) -> str:
     """Return ``title`` followed by the other services whose failures were merged into ``incident``."""
-    return ", ".join((title, *joined_subjects(incident, council)))
+    return ", ".join((title, *joined_subjects(incident, state_machine)))
 
 
 def _needs_approval(
-    incident: IncidentLifecycleState, proposal: ProposalState | None, council: IncidentStateMachine
+    incident: IncidentLifecycleState,
+    proposal: ProposalState | None,
+    state_machine: IncidentStateMachine,
 ) -> bool:
     if proposal is None or proposal.refused or proposal.approval is not None:
         return False
-    mode = council.mode(proposal.plan)
+    mode = state_machine.mode(proposal.plan)
     return mode is Policy.ASK and incident.status in _ANSWERABLE

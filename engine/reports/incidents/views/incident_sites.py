@@ -16,7 +16,7 @@ SAME_OUTAGE_MS = 60_000
 
 def down_sites(
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow,
     opened_ms: int,
     now_ms: int,
@@ -24,10 +24,10 @@ def down_sites(
     """Return the sites that are down, need the failing services and belong to no other incident."""
     if is_site_subject(incident.subject):
         return tuple(it for it in window.checks.sites if site_subject(it) == incident.subject)
-    others = [it for it in council.open_incidents if it.key != incident.key]
-    taken = {name for it in others for name in failing_sites(findings_of(it, council))}
+    others = [it for it in state_machine.open_incidents if it.key != incident.key]
+    taken = {name for it in others for name in failing_sites(findings_of(it, state_machine))}
     subjects = {it.subject for it in others}
-    failing = _failing_services(incident, council, window)
+    failing = _failing_services(incident, state_machine, window)
     if is_about_findings(incident):
         failing -= _running_proxies(window)  # A finding about a proxy does not explain every site.
 
@@ -43,17 +43,17 @@ def down_sites(
 
 
 def only_site(
-    incident: IncidentLifecycleState, council: IncidentStateMachine, window: SlidingWindow
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine, window: SlidingWindow
 ) -> str:
     """Return the site that leads to the failing services, or "" unless there is exactly one."""
-    return only_site_of(window, _failing_services(incident, council, window))
+    return only_site_of(window, _failing_services(incident, state_machine, window))
 
 
 def _failing_services(
-    incident: IncidentLifecycleState, council: IncidentStateMachine, window: SlidingWindow
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine, window: SlidingWindow
 ) -> frozenset[ServiceName]:
     """Return the failing services, without a proxy that only passes on their errors."""
-    failing = causes_of(incident) or initial_services(incident, council.manifest)
+    failing = causes_of(incident) or initial_services(incident, state_machine.manifest)
     return failing - _running_proxies(window) or failing
 
 

@@ -81,7 +81,7 @@ _ROLE_NAMES = {
     OperatorRole.RESPOND: "responder",
     OperatorRole.GOVERN: "admin",
 }
-_POST_NAMES = {EnrolledRole.HANDS: "executor", EnrolledRole.WATCHER: "monitor"}
+_POST_NAMES = {EnrolledRole.EXECUTOR: "executor", EnrolledRole.EXTERNAL_MONITOR: "monitor"}
 
 LaterOperation = (
     IncidentAcknowledged
@@ -180,12 +180,12 @@ def describe_later(operation: LaterOperation | NewestOperation) -> str:  # noqa:
         case FleetReplaced():
             return f"{_fleet_in_words(operation)}, from the next epoch on"
         case RoleGranted():
-            duty = (
-                f"has the role {_ROLE_NAMES[operation.duty]}"
-                if operation.duty
+            role_text = (
+                f"has the role {_ROLE_NAMES[operation.role]}"
+                if operation.role
                 else "may record acknowledgements and notes"
             )
-            return f"{operation.name} {duty}, from the next epoch on"
+            return f"{operation.name} {role_text}, from the next epoch on"
         case KeyRevoked():
             return f"the key of {operation.name} is revoked, from the next epoch on"
         case CatalogueUpgraded():
@@ -264,7 +264,7 @@ def _describe_newest(operation: NewestOperation) -> str:  # noqa: C901 -- one li
         case FleetEdited():
             return f"{_edits_in_words(operation)}, from the next epoch on"
         case MemberEnrolled():
-            at = f" on {operation.place}" if operation.place else ""
+            at = f" on {operation.node}" if operation.node else ""
             return (
                 f"{operation.name} is enrolled as "
                 f"{_POST_NAMES.get(operation.post, operation.post)}{at}, from the next epoch "
@@ -272,12 +272,12 @@ def _describe_newest(operation: NewestOperation) -> str:  # noqa: C901 -- one li
             )
         case MemberMoved():
             return (
-                f"{operation.name} runs on {operation.place or 'the engine host'}, from the "
+                f"{operation.name} runs on {operation.node or 'the engine host'}, from the "
                 "next epoch on"
             )
         case OperatorInvited():
             until = format_utc_time(operation.until_ms)
-            return f"{operation.name} is invited as {_ROLE_NAMES[operation.duty]} until {until} UTC"
+            return f"{operation.name} is invited as {_ROLE_NAMES[operation.role]} until {until} UTC"
         case JoinTokenCreated():
             until = format_utc_time(operation.until_ms)
             return f"join token {operation.name} adds nodes until {until} UTC, in mode {operation.mode}"
@@ -336,7 +336,7 @@ def _short_id_of(record: ChangeObserved | ChangeDeclared) -> str:
 
 
 def _sources_in_words(sources: tuple[SymptomSource, ...]) -> str:
-    names = {SourceKind.PROMISE: "probe", SourceKind.HEALTH: "health check"}
+    names = {SourceKind.PROBE: "probe", SourceKind.HEALTH: "health check"}
     texts = (" of ".join(filter(None, (names.get(it.kind, it.kind), it.service))) for it in sources)
     return ", ".join(dict.fromkeys(texts))
 
@@ -346,8 +346,8 @@ def _edits_in_words(edited: FleetEdited) -> str:
         edits = decode_edits(edited.edits).edits
     except Malformed as error:
         return f"invalid fleet change ({error})"
-    places = dict.fromkeys(" ".join(it.at[1:2]) or it.at[0] for it in edits if it.at)
-    return f"changed {', '.join(list(places)[:MAX_NAMED])}{' …' if len(places) > MAX_NAMED else ''}"
+    sections = dict.fromkeys(" ".join(it.at[1:2]) or it.at[0] for it in edits if it.at)
+    return f"changed {', '.join(list(sections)[:MAX_NAMED])}{' …' if len(sections) > MAX_NAMED else ''}"
 
 
 def _person_prefix(operation: IncidentAcknowledged | ExternalNoteAdded) -> str:
@@ -356,8 +356,8 @@ def _person_prefix(operation: IncidentAcknowledged | ExternalNoteAdded) -> str:
 
 def external_author(operation: IncidentAcknowledged | ExternalNoteAdded) -> str:
     """Return the person who acted through a notification channel, with that channel, or ""."""
-    way = f" ({operation.way})" if operation.way else ""
-    return f"{operation.person}{way}" if operation.person else ""
+    via = f" ({operation.channel})" if operation.channel else ""
+    return f"{operation.person}{via}" if operation.person else ""
 
 
 def _fleet_in_words(arranged: FleetReplaced) -> str:

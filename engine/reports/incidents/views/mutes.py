@@ -27,36 +27,38 @@ class MuteView:
 
     def __init__(
         self,
-        machine: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         window: SlidingWindow,
         now_ms: int,
         probe_host: str = "",
         before: MuteView | None = None,
     ) -> None:
-        self._machine = machine
+        self._state_machine = state_machine
         self._window = window
         self.started_ms: dict[int, int] = {
             it.entry: before.started_ms.get(it.entry, now_ms) if before is not None else 0
-            for it in machine.mutes.values()
+            for it in state_machine.mutes.values()
         }
         """When each mute was first seen, by its ledger entry. That is 0 if it is older than this engine."""
-        started_ms = {target: self.started_ms[it.entry] for target, it in machine.mutes.items()}
-        self._filter = MuteFilter(machine, window, now_ms, probe_host, started_ms=started_ms)
+        started_ms = {
+            target: self.started_ms[it.entry] for target, it in state_machine.mutes.items()
+        }
+        self._filter = MuteFilter(state_machine, window, now_ms, probe_host, started_ms=started_ms)
         self._health = window.checks.site_health(now_ms)
         self._findings = {it.digest.hex(): it for it in window.checks.uncleared(now_ms)}
         self._causes: dict[str, frozenset[str]] = {
-            it.key: causes_of(it) for it in machine.open_incidents
+            it.key: causes_of(it) for it in state_machine.open_incidents
         }
         earlier = before.with_same_causes(self._causes) if before is not None else {}
         self._incidents: dict[str, str] = {
             it.key: target
-            for it in machine.open_incidents
+            for it in state_machine.open_incidents
             if (target := self._filter.of_incident(it, earlier.get(it.key, "")))
         }
         announced = before.known_services if before is not None else []
         self.known_services: list[str] = [
             it.name
-            for it in machine.manifest.service
+            for it in state_machine.manifest.service
             if self._is_known(it.name) or (it.name in announced and self._downtime(it.name))
         ]
         """The services that ``connect`` has muted, until they run again."""
@@ -69,11 +71,11 @@ class MuteView:
 
     def in_situation(self, situation: EngineStatusReport) -> EngineStatusReport:
         """Mark the muted incidents. They stay in the report, because a missing one counts as resolved."""
-        mutes = {key: self._machine.mutes[it] for key, it in self._incidents.items()}
+        mutes = {key: self._state_machine.mutes[it] for key, it in self._incidents.items()}
         by = {key: it.operator or "Incident Commander" for key, it in mutes.items()}
         return replace(
             situation,
-            troubles=tuple(replace(it, muted_by=by.get(it.key, "")) for it in situation.troubles),
+            problems=tuple(replace(it, muted_by=by.get(it.key, "")) for it in situation.problems),
             alarms=tuple(it for it in situation.alarms if it.incident not in by),
         )
 
@@ -82,11 +84,11 @@ class MuteView:
         return (*map(self._in_warning, warnings), *map(self._known_warning, self.known_services))
 
     def _is_known(self, service: str) -> bool:
-        mute = self._machine.mutes.get(MuteKind.SERVICE.target(service))
+        mute = self._state_machine.mutes.get(MuteKind.SERVICE.target(service))
         return mute is not None and mute.origin is MuteOrigin.KNOWN_PROBLEM
 
     def _known_warning(self, service: str) -> ActiveWarning:
-        key, name = f"{KNOWN_PROBLEM_CHECK} {service}", label(self._machine, service)
+        key, name = f"{KNOWN_PROBLEM_CHECK} {service}", label(self._state_machine, service)
         finding = ShownFinding(
             id=hashlib.sha256(key.encode()).hexdigest(),
             check=KNOWN_PROBLEM_CHECK,
@@ -99,7 +101,7 @@ class MuteView:
         return ActiveWarning(key, finding, is_muted=not self._is_known(service))
 
     def _in_warning(self, warning: ActiveWarning) -> ActiveWarning:
-        mutes, tracked = self._machine.mutes, self._findings.get(warning.finding.id)
+        mutes, tracked = self._state_machine.mutes, self._findings.get(warning.finding.id)
         target = (
             self._filter.of_finding(tracked)
             if tracked
@@ -128,7 +130,7 @@ class MuteView:
         }
         problems |= {key: it.problem for key, it in targets.items()}
         rows = {}
-        for target, it in self._machine.mutes.items():
+        for target, it in self._state_machine.mutes.items():
             incidents = tuple(key for key, by in self._incidents.items() if by == target)
             rows[target] = MuteRow(
                 target,
@@ -149,7 +151,7 @@ class MuteView:
         return rows
 
     def _targets(self, warnings: Sequence[ActiveWarning]) -> Iterator[MuteTargetRow]:
-        manifest, checks = self._machine.manifest, self._window.checks
+        manifest, checks = self._state_machine.manifest, self._window.checks
         for site in checks.sites.values():
             health = self._health.get(site.name)
             problem = (
@@ -158,7 +160,7 @@ class MuteView:
             yield _target_row(MuteKind.SITE.target(site.name), problem)
         troubled = {
             name: f"incident #{it.key.rpartition('#')[2]}"
-            for it in self._machine.open_incidents
+            for it in self._state_machine.open_incidents
             for name in causes_of(it) or initial_services(it, manifest)
         }
         for spec in manifest.service:

@@ -15,7 +15,7 @@ from engine.stream.queries import OfferedAction
 
 def offered_actions(
     service: str,
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow,
     resources: Mapping[str, Binding],
     now_ms: int,
@@ -25,10 +25,10 @@ def offered_actions(
 
     ``host`` is the name of the engine's machine, on which an action runs unless its service has a node.
     """
-    offered = offered_plans(service, machine, window, now_ms)
+    offered = offered_plans(service, state_machine, window, now_ms)
     actions = []
     for plan in offered.plans:
-        details = plan_details(plan, machine, resources, window, now_ms, host=host)
+        details = plan_details(plan, state_machine, resources, window, now_ms, host=host)
         actions.append(
             OfferedAction(
                 text=capitalize_first(actions_in_words(plan)),

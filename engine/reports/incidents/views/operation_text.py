@@ -80,7 +80,7 @@ _USED_RESOURCES = {
     SignalKind.DISK: "disk",
     SignalKind.POOL: "connection pool",
     SignalKind.QUOTA: "quota",
-    SignalKind.PROCESSOR: "CPU",
+    SignalKind.CPU: "CPU",
 }
 
 
@@ -120,8 +120,8 @@ def describe(operation: Operation) -> str:  # noqa: C901 -- one line an operatio
             return f"{operation.subject} {colour} for {operation.held_ms / 1000:.0f} s"
         case StepExecuted():
             run = (
-                f", now {describe_process_instance(operation.generation)}"
-                if operation.generation
+                f", now {describe_process_instance(operation.process_instance)}"
+                if operation.process_instance
                 else ""
             )
             return f"step {operation.step + 1} {_OUTCOMES[operation.outcome]}{run}"
@@ -143,9 +143,9 @@ def describe(operation: Operation) -> str:  # noqa: C901 -- one line an operatio
             return describe_later(operation)
 
 
-def describe_process_instance(generation: InstanceId) -> str:
+def describe_process_instance(process_instance: InstanceId) -> str:
     """Describe a process instance as ``pid 4104``, or as ``instance 5a3c09`` for a container, pod or task."""
-    pid = generation.pid
+    pid = process_instance.pid
     return f"pid {pid}" if pid <= MAX_PID else "instance " + f"{pid:x}"[:6]
 
 
@@ -159,11 +159,11 @@ def _policy_in_words(configured: PolicyChanged) -> str:
 def action_in_words(action: Repair) -> str:
     """Describe an action, as in ``restart payments (pid 4104, release 1.0.0)``."""
     match action:
-        case RestartService(service, generation):
-            release = f", release {generation.release}" if generation.release else ""
-            return f"restart {service} ({describe_process_instance(generation)}{release})"
-        case RollBack(service, generation, to_release):
-            return f"roll {service} back from {generation.release} to {to_release}"
+        case RestartService(service, process_instance):
+            release = f", release {process_instance.release}" if process_instance.release else ""
+            return f"restart {service} ({describe_process_instance(process_instance)}{release})"
+        case RollBack(service, process_instance, to_release):
+            return f"roll {service} back from {process_instance.release} to {to_release}"
         case RedeployRelease(service, to_release):
             return f"deploy {service} {to_release}"
         case SetParameter(service, RuntimeParameterKind.ROUTE, _, new, about):
@@ -172,15 +172,15 @@ def action_in_words(action: Repair) -> str:
             needed = ", for as long as needed" if action.lapses_s else ""
             return f"scale {service} from {old} to {new} replicas{needed}"
         case SetParameter(service, RuntimeParameterKind.INSTANCE, _, new, about):
-            place = "take" if new == "out" else "put"
+            verb = "take" if new == "out" else "put"
             return (
-                f"{place} instance {about} of {service} "
+                f"{verb} instance {about} of {service} "
                 f"{'out of' if new == 'out' else 'back into'} rotation"
             )
-        case SetParameter(service, knob, old, new, about):
+        case SetParameter(service, parameter_kind, old, new, about):
             which = f" of {about}" if about else ""
             back = f", for {action.lapses_s} s" if action.lapses_s else ""
-            return f"set {knob}{which} of {service} from {old} to {new}{back}"
+            return f"set {parameter_kind}{which} of {service} from {old} to {new}{back}"
         case EndSession(service, session) if not session.isdecimal():
             return f"end all sessions of {session} on {service}"
         case EndSession(service, session):
@@ -199,9 +199,9 @@ def actions_in_words(plan: RemediationPlan) -> str:
 def plan_in_words(plan: RemediationPlan) -> str:
     """Describe a plan's actions, risk, undo steps and blast radius."""
     undo = ", then ".join(map(undo_in_words, plan.undo)) or "none"
-    reach = ", ".join(plan.reached) or "nothing else"
-    reach += f" and {plan.reached_unnamed} more" if plan.reached_unnamed else ""
-    return f"{actions_in_words(plan)}; {plan.risk} risk; undo: {undo}; affects {reach}"
+    blast_radius = ", ".join(plan.reached) or "nothing else"
+    blast_radius += f" and {plan.reached_unnamed} more" if plan.reached_unnamed else ""
+    return f"{actions_in_words(plan)}; {plan.risk} risk; undo: {undo}; affects {blast_radius}"
 
 
 def undo_in_words(action: Repair) -> str:

@@ -131,7 +131,7 @@ def page_outline(
         FieldLabel.UNDO_COMMAND: is_undo_long,
         FieldLabel.NEXT_COMMAND: step.needs_command,
         FieldLabel.NEXT_STEP: has_plan or bool(step.advice),
-        FieldLabel.STATUS: has_news or stage is NotificationStage.MENDING,
+        FieldLabel.STATUS: has_news or stage is NotificationStage.FIXING,
         **dict.fromkeys(_LEADS, cause is None),
         FieldLabel.FINDING: False,
         FieldLabel.CAUSE: False,
@@ -157,6 +157,6 @@ def _newest_change(summary: IncidentSummary) -> str:
     others = [it for it in summary.changes if not it.is_blamed]
     if not others:
         return ""
-    newest = describe_change(max(others, key=lambda it: it.at_ms), most=0)
+    newest = describe_change(max(others, key=lambda it: it.at_ms), max_commits=0)
     more = f", and {len(others) - 1} more" if others[1:] else ""
     return to_plain_line(newest, MAX_CHANGE_CHARACTERS) + more

@@ -44,7 +44,7 @@ class PlanDetails(msgspec.Struct, frozen=True):
 
 def plan_details(
     plan: RemediationPlan,
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     resources: Mapping[str, Binding],
     window: SlidingWindow | None = None,
     now_ms: int = 0,
@@ -59,34 +59,34 @@ def plan_details(
     irreversible = irreversibility_warning(plan)
     warnings = specific_warnings(plan, window, now_ms)
     return PlanDetails(
-        line=describe_undo_plan(plan, machine, changes)
-        or describe_plan_commands(plan, resources, machine.manifest),
+        line=describe_undo_plan(plan, state_machine, changes)
+        or describe_plan_commands(plan, resources, state_machine.manifest),
         steps=tuple(
             FixStep(
-                capitalize_first(_step_text(it, plan, machine, changes)),
-                step_command(it, machine, resources, window, now_ms),
-                _host_of(it, machine, resources, host),
+                capitalize_first(_step_text(it, plan, state_machine, changes)),
+                step_command(it, state_machine, resources, window, now_ms),
+                _host_of(it, state_machine, resources, host),
             )
             for it in plan.actions
         ),
-        risk=f"{_risk_level(plan, machine)}. {irreversible or 'This fix can be undone.'}",
+        risk=f"{_risk_level(plan, state_machine)}. {irreversible or 'This fix can be undone.'}",
         warnings=warnings,
         warning_line=" ".join(filter(None, (irreversible, *warnings))),
     )
 
 
 def undo_steps(
-    actions: Iterable[Repair], machine: IncidentStateMachine, resources: Mapping[str, Binding]
+    actions: Iterable[Repair], state_machine: IncidentStateMachine, resources: Mapping[str, Binding]
 ) -> tuple[FixStep, ...]:
     """Describe the steps of an undo, with their commands, for the person who confirms it."""
     return tuple(
         FixStep(
-            capitalize_first(undo_in_words(labelled(machine, it))),
-            f"restore the state {it.restored.hex()[:8]} of {label(machine, it.service)} "
+            capitalize_first(undo_in_words(labelled(state_machine, it))),
+            f"restore the state {it.restored.hex()[:8]} of {label(state_machine, it.service)} "
             "from before the fix"
             if isinstance(it, RevertChange)
-            else step_command(it, machine, resources),
-            _host_of(it, machine, resources, ENGINE_HOST),
+            else step_command(it, state_machine, resources),
+            _host_of(it, state_machine, resources, ENGINE_HOST),
         )
         for it in actions
     )
@@ -95,29 +95,29 @@ def undo_steps(
 def _step_text(
     action: Repair,
     plan: RemediationPlan,
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     changes: tuple[ShownChange, ...],
 ) -> str:
     if isinstance(action, RevertChange):
         step = msgspec.structs.replace(plan, actions=(action,))
-        if text := describe_undo_plan(step, machine, changes):
+        if text := describe_undo_plan(step, state_machine, changes):
             return text
-    return describe_action(labelled(machine, action), over=False)
+    return describe_action(labelled(state_machine, action), over=False)
 
 
 def _host_of(
-    action: Repair, machine: IncidentStateMachine, resources: Mapping[str, Binding], own: str
+    action: Repair, state_machine: IncidentStateMachine, resources: Mapping[str, Binding], own: str
 ) -> str:
-    binding, spec = resources.get(action.service), machine.manifest.spec(action.service)
+    binding, spec = resources.get(action.service), state_machine.manifest.spec(action.service)
     if binding is not None and (not isinstance(binding, LocalBinding) or binding.is_in_cloud):
         return "AWS"
-    return spec.place if spec is not None and spec.place else own
+    return spec.node if spec is not None and spec.node else own
 
 
-def _risk_level(plan: RemediationPlan, machine: IncidentStateMachine) -> str:
+def _risk_level(plan: RemediationPlan, state_machine: IncidentStateMachine) -> str:
     targets = {it.service for it in plan.actions}
-    others = [label(machine, it) for it in plan.reached if it not in targets]
+    others = [label(state_machine, it) for it in plan.reached if it not in targets]
     more = len(others[MAX_REACHED:]) + plan.reached_unnamed
     named = [*others[:MAX_REACHED], *([f"{more} more"] if more else [])]
-    reach = f"; it also affects {join_with_and(named)}" if named else ""
-    return f"{capitalize_first(plan.risk)} risk{reach}"
+    blast_radius = f"; it also affects {join_with_and(named)}" if named else ""
+    return f"{capitalize_first(plan.risk)} risk{blast_radius}"

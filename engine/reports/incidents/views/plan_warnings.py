@@ -70,8 +70,8 @@ def _resume_advice(service: str, window: SlidingWindow, now_ms: int) -> str:
 def _secret_warning(action: RevertChange, window: SlidingWindow | None) -> str:
     state = window.changes.state(action.service) if window is not None else None
     names = state.secrets_restored_by(action.restored) if state is not None else ()
-    place = f": {join_with_and(list(names))}" if names else ""
+    names_suffix = f": {join_with_and(list(names))}" if names else ""
     return (
-        f"The undo restores earlier secrets of {action.service}{place}. "
+        f"The undo restores earlier secrets of {action.service}{names_suffix}. "
         "If they were rotated after a leak, the leaked values become valid again."
     )

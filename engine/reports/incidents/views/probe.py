@@ -5,7 +5,7 @@ from collections import deque
 import msgspec
 
 from engine.agents.analysis.burn_rate import BurnRate, FiringBurnRateRule
-from engine.observe.fleet.manifest import Objective
+from engine.observe.fleet.manifest import Slo
 from engine.observe.telemetry.request_counts import RequestCounts
 from engine.stream.state import SloRow
 
@@ -21,8 +21,8 @@ SILENT_MS = 5_000
 class TrafficBudget:
     """Tracks the error budget of one SLO. A request counts against it if it fails or is too slow."""
 
-    def __init__(self, objective: Objective) -> None:
-        self._budget = BurnRate(objective.availability_permille)
+    def __init__(self, slo: Slo) -> None:
+        self._budget = BurnRate(slo.availability_permille)
         self._counted_ms = 0
 
     @property
@@ -60,12 +60,12 @@ _decoder = msgspec.json.Decoder(ProbeSecond)
 class ProbeHistory:
     """The last two minutes of the SLO probe's log."""
 
-    def __init__(self, objective: Objective) -> None:
-        self._objective = objective
+    def __init__(self, slo: Slo) -> None:
+        self._slo = slo
         self._seconds: deque[ProbeSecond] = deque(maxlen=SECONDS)
         self._since_ms = 0
-        self._budget = BurnRate(objective.availability_permille)
-        self.traffic = TrafficBudget(objective)
+        self._budget = BurnRate(slo.availability_permille)
+        self.traffic = TrafficBudget(slo)
         """The error budget by real traffic, which replaces that by the probe once there is any."""
         self.malformed = 0
         """Number of log lines that could not be parsed."""
@@ -90,13 +90,13 @@ class ProbeHistory:
             return None
         newest = self._seconds[-1]
         recent = list(self._seconds)[-RECENT:]
-        asked = sum(second.good + second.bad for second in recent)
+        total = sum(second.good + second.bad for second in recent)
         good = sum(second.good for second in recent)
         return SloRow(
-            subject=self._objective.subject,
+            subject=self._slo.subject,
             green=newest.green,
             held_ms=max(0, newest.unix_ms + 1000 - self._since_ms),
-            success=good / asked if asked else 0.0,
+            success=good / total if total else 0.0,
             history=tuple(_permille(second) for second in self._seconds),
         )
 
@@ -109,8 +109,7 @@ class ProbeHistory:
         urgency = "page" if rule.page else "ticket"
         windows = f"{rule.long_min // 60} h and {rule.short_min} min"
         return (
-            f"{urgency}: the error budget of {self._objective.subject} burns at "
-            f"{burn:.1f}× ({windows})"
+            f"{urgency}: the error budget of {self._slo.subject} burns at {burn:.1f}× ({windows})"
         )
 
     def is_silent(self, now_ms: int) -> bool:
@@ -119,5 +118,5 @@ class ProbeHistory:
 
 
 def _permille(second: ProbeSecond) -> int:
-    asked = second.good + second.bad
-    return 1000 * second.good // asked if asked else 0
+    total = second.good + second.bad
+    return 1000 * second.good // total if total else 0

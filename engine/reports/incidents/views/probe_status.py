@@ -56,17 +56,21 @@ class UserProbeTracker:
         """Start with no results."""
         self._since: dict[Link, tuple[Health, int]] = {}
         self._tried: deque[AgentProbeReport] = deque(maxlen=MAX_AGENT_RESULTS)
-        self._well_ms: dict[Link, int] = {}
+        self._last_success_ms: dict[Link, int] = {}
         """The time of each probe's last success."""
-        self._told_ms = 0
+        self._updated_ms = 0
 
-    def hear(self, tried: AgentProbeReport) -> None:
+    def record(self, tried: AgentProbeReport) -> None:
         """Record an agent's probe result."""
         if tried not in self._tried:  # Agents repeat their results.
             self._tried.append(tried)
 
-    def told(
-        self, rows: Mapping[str, LinkRow], window: SlidingWindow, now_ms: int, liars: int = 0
+    def with_probe_status(
+        self,
+        rows: Mapping[str, LinkRow],
+        window: SlidingWindow,
+        now_ms: int,
+        max_byzantine: int = 0,
     ) -> dict[str, LinkRow]:
         """Return the UI's caller-callee rows with the status of the user-facing probes filled in.
 
@@ -76,18 +80,20 @@ class UserProbeTracker:
         found = dict(rows)
         if window.cadence.health_ms:
             return found
-        if self._told_ms and is_discontinuous(now_ms - self._told_ms):
-            self._since, self._well_ms = {}, {}
+        if self._updated_ms and is_discontinuous(now_ms - self._updated_ms):
+            self._since, self._last_success_ms = {}, {}
             self._tried.clear()
-        self._told_ms = now_ms
-        asked = {it: series for it, series in window.links.items() if window.is_own_page(it)}
-        self._since = {it: since for it, since in self._since.items() if it in asked}
-        self._well_ms = {it: at_ms for it, at_ms in self._well_ms.items() if it in asked}
-        for link, series in asked.items():
+        self._updated_ms = now_ms
+        probed_links = {it: series for it, series in window.links.items() if window.is_own_page(it)}
+        self._since = {it: since for it, since in self._since.items() if it in probed_links}
+        self._last_success_ms = {
+            it: at_ms for it, at_ms in self._last_success_ms.items() if it in probed_links
+        }
+        for link, series in probed_links.items():
             key = ">".join(link)
             if key not in found or not series.carries_requests:
                 continue
-            answers = self._answers_of(link, series, window, now_ms, liars + 1)
+            answers = self._answers_of(link, series, window, now_ms, max_byzantine + 1)
             word, since_ms = self._judged(link, answers, series, now_ms)
             health = _HEALTH[word]
             known, known_ms = self._since.get(link, (None, 0))
@@ -120,10 +126,10 @@ class UserProbeTracker:
             for it in self._tried
             if it.service == link[1] and now_ms - it.at_ms <= CHECK_VALID_MS
         ]
-        if window.hears_link(link, now_ms):
+        if window.is_link_current(link, now_ms):
             own, newest = recent_streak(series, 0, now_ms), series.newest
             took_ms = newest.counts.busy_ms if newest is not None else 0
-            failing_ms = own.asked_ms if own.errors else 0
+            failing_ms = own.probed_ms if own.errors else 0
             answers.append(_LatestProbe(series.last_ms or now_ms, failing_ms, took_ms, ""))
         return _agreeing_results(answers, enough)
 
@@ -135,18 +141,18 @@ class UserProbeTracker:
             return NO_DATA, series.last_ms or now_ms
         if answers[0].failing_ms:
             word = HANGING if answers[0].took_ms >= MIN_BLOCKED_MS else FAILING
-            well_ms = self._well_ms.get(link, 0)
+            last_success_ms = self._last_success_ms.get(link, 0)
             # A run of intermittent failures began before the last success: use the failed request.
             since_ms = min(
-                it.failing_ms if it.failing_ms >= well_ms else it.at_ms - it.took_ms
+                it.failing_ms if it.failing_ms >= last_success_ms else it.at_ms - it.took_ms
                 for it in answers
             )
-            return word, max(since_ms, well_ms)
+            return word, max(since_ms, last_success_ms)
         if now_ms - answers[0].at_ms > MAX_SUCCESS_AGE_MS:
             return NO_DATA, answers[0].at_ms
-        self._well_ms[link] = max(self._well_ms.get(link, 0), answers[0].at_ms)
+        self._last_success_ms[link] = max(self._last_success_ms.get(link, 0), answers[0].at_ms)
         own = recent_streak(series, 0, now_ms)
-        return (SLOW, own.asked_ms) if own.late else (HEALTHY, answers[-1].at_ms)
+        return (SLOW, own.probed_ms) if own.late else (HEALTHY, answers[-1].at_ms)
 
 
 def _requests_failed_ms(window: SlidingWindow, service: str, now_ms: int) -> int:
@@ -165,9 +171,9 @@ def _agreeing_results(answers: Iterable[_LatestProbe], enough: int) -> list[_Lat
     They must come from at least the required number of agents, or include the engine's own result.
     Otherwise the list is empty.
     """
-    well, ill = list[_LatestProbe](), list[_LatestProbe]()
+    healthy, unhealthy = list[_LatestProbe](), list[_LatestProbe]()
     for it in sorted(answers, key=lambda it: -it.at_ms):
-        alike = ill if it.failing_ms else well
+        alike = unhealthy if it.failing_ms else healthy
         alike.append(it)
         if not it.by or len({one.by for one in alike}) >= enough:
             return alike

@@ -101,7 +101,7 @@ class RepeatedCrashes:
 
     def warnings(
         self,
-        machine: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         window: SlidingWindow,
         resources: Mapping[str, Binding],
         now_ms: int,
@@ -110,8 +110,10 @@ class RepeatedCrashes:
 
         Kubernetes workloads are left out, because they have their own warning.
         """
-        manifest = machine.manifest
-        incidents = [it for it in machine.open_incidents if it.status is not IncidentStatus.CLAIMED]
+        manifest = state_machine.manifest
+        incidents = [
+            it for it in state_machine.open_incidents if it.status is not IncidentStatus.CLAIMED
+        ]
         troubled = {name for it in incidents for name in (it.subject, *causes_of(it))}
         known, self._histories = self._histories, {}
         found = []
@@ -124,7 +126,7 @@ class RepeatedCrashes:
                 history = _RestartHistory(status)
             self._histories[spec.name] = history
             is_held = status.life is not None and bool(status.life.hold)
-            is_counted = not is_held and spec.name not in machine.planned
+            is_counted = not is_held and spec.name not in state_machine.planned
             history.observe(status, now_ms, is_counted=is_counted and history.is_current)
             history.is_current = window.knows_status(spec.name, now_ms)
             if not history.restarts:
@@ -133,19 +135,19 @@ class RepeatedCrashes:
                 history.mark_reported(now_ms)
             else:
                 history.drop_resolved()
-            is_server = window.is_asked(spec.name) or manifest.is_server(spec.name)
+            is_server = window.has_health_checks(spec.name) or manifest.is_server(spec.name)
             if restarts := history.repeated(now_ms, is_server=is_server):
                 unreported = sum(not it.is_reported for it in restarts)
                 is_incident = spec.name in troubled or unreported < MIN_UNREPORTED
                 key = f"{REPEATED_CRASH_CHECK} {spec.name}"
-                finding = _finding(key, spec, label(machine, spec.name), restarts, binding)
-                is_muted = is_incident or spec.name in machine.planned
+                finding = _finding(key, spec, label(state_machine, spec.name), restarts, binding)
+                is_muted = is_incident or spec.name in state_machine.planned
                 found.append(ActiveWarning(key, finding, is_muted, is_incident))
         return tuple(found[:MAX_WARNINGS])
 
 
 def _release_of(status: ServiceStatus) -> str:
-    return status.generation.release if status.generation is not None else ""
+    return status.process_instance.release if status.process_instance is not None else ""
 
 
 def _finding(
@@ -164,6 +166,6 @@ def _finding(
         past_summary=f"{name} has {'crashed' if is_crash(how) else 'exited'} and restarted {count}.",
         next_command=binding.recent_log_line if isinstance(binding, OrchestratorBinding) else "",
         service=spec.name,
-        node=spec.place,
+        node=spec.node,
         since_ms=restarts[0].at_ms,
     )

@@ -31,32 +31,32 @@ class ReplayOverlay:
         self._trends.see(seen)
         self._seen = seen
 
-    def beside(self, folded: ScreenState, now_ms: int) -> ScreenState:
+    def beside(self, replayed: ScreenState, now_ms: int) -> ScreenState:
         """Merge the UI state derived from the ledger with the replay's current stored snapshot.
 
         The ledger's values take precedence. The snapshot supplies the rest, such as health and traffic.
         """
         seen = self._seen
         if seen is _NO_STATE:
-            return folded
+            return replayed
         agents = {
-            name: replace(row, vote=known.vote, convicted=known.convicted)
-            if (known := folded.agents.get(name)) is not None
+            name: replace(row, vote=known.vote, quarantined=known.quarantined)
+            if (known := replayed.agents.get(name)) is not None
             else row
             for name, row in seen.agents.items()
         }
         swarm = seen.swarm
-        if swarm is not None and folded.swarm is not None:
-            swarm = replace(swarm, executed=folded.swarm.executed, frozen=folded.swarm.frozen)
+        if swarm is not None and replayed.swarm is not None:
+            swarm = replace(swarm, executed=replayed.swarm.executed, frozen=replayed.swarm.frozen)
         return replace(
-            folded,
+            replayed,
             at_ms=now_ms,
-            swarm=swarm or folded.swarm,
+            swarm=swarm or replayed.swarm,
             slo=seen.slo and replace(seen.slo, history=tuple(self._slo)),
             drill=seen.drill,
-            services=seen.services or folded.services,
-            links=seen.links or folded.links,
-            agents=agents or folded.agents,
+            services=seen.services or replayed.services,
+            links=seen.links or replayed.links,
+            agents=agents or replayed.agents,
             notices=seen.notices,
             warnings=seen.warnings,
             sources=seen.sources,

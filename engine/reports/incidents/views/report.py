@@ -58,7 +58,7 @@ class IncidentReportRow(msgspec.Struct):
     """Whether the swarm itself has acted."""
     own_pids: frozenset[int] = frozenset()
     """The IDs of the processes that the swarm started."""
-    said: tuple[str, ...] = ()
+    notes: tuple[str, ...] = msgspec.field(name="said", default=())
     """The operators' notes and commands during the incident."""
     failed: bool = False
     """Whether the swarm tried to act and failed."""
@@ -83,35 +83,37 @@ class IncidentReportRow(msgspec.Struct):
 class IncidentReportBuilder:
     """Builds one report row per incident while the ledger is replayed."""
 
-    def __init__(self, council: IncidentStateMachine, resources: Mapping[str, Binding]) -> None:
+    def __init__(
+        self, state_machine: IncidentStateMachine, resources: Mapping[str, Binding]
+    ) -> None:
         """Store the state machine to follow, and the source of the commands that each plan would run."""
-        self._council = council
+        self._state_machine = state_machine
         self._resources = resources
         self.found: dict[IncidentKey, IncidentReportRow] = {}
 
-    def ordered(self, happenings: Iterable[StateEvent], received_ms: int) -> None:
+    def ordered(self, events: Iterable[StateEvent], received_ms: int) -> None:
         """Update the report rows with the state machine events of the next ledger entry."""
-        for it in happenings:
+        for it in events:
             if (
                 isinstance(it.operation, AutomationFrozen | AutomationUnfrozen)
                 and it.kind != "ignored"
             ):
-                for held in self._council.open_incidents:
-                    self._hear(self.found.get(held.key), it)
-            incident = self._council.incidents.get(it.incident) if it.incident else None
+                for held in self._state_machine.open_incidents:
+                    self._update_row(self.found.get(held.key), it)
+            incident = self._state_machine.incidents.get(it.incident) if it.incident else None
             if incident is None or it.kind in ("ignored", "probe-summary", "impact-measured"):
                 continue
             account = self.found.get(incident.key)
             if account is None:
                 account = self.found[incident.key] = IncidentReportRow(incident.key, received_ms)
-            self._tell(account, incident, it, received_ms)
+            self._apply_event(account, incident, it, received_ms)
             account.is_unverified = incident.status.is_closed and has_recovery_status(
-                self._council, incident.key, RecoveryStatus.UNVERIFIED
+                self._state_machine, incident.key, RecoveryStatus.UNVERIFIED
             )
-        for incident in self._council.open_incidents:
+        for incident in self._state_machine.open_incidents:
             self._see(self.found.get(incident.key), incident)
 
-    def take(self, happenings: Sequence[StateEvent], time: Timestamp) -> None:
+    def take(self, events: Sequence[StateEvent], time: Timestamp) -> None:
         """Update the report rows with the events of the next ledger entry, recorded at ``time``.
 
         If the system clock jumped before that entry, the times of open incidents are first shifted to match.
@@ -120,8 +122,8 @@ class IncidentReportBuilder:
             for account in (it for it in self.found.values() if not it.closed_ms):
                 account.opened_ms += time.step_ms
                 account.planned_ms += time.step_ms if account.planned_ms else 0
-        self.ordered(happenings, time.at_ms)
-        for it in happenings:
+        self.ordered(events, time.at_ms)
+        for it in events:
             if (
                 it.kind in ("opened", "incident-declared", "closed")
                 and it.incident
@@ -138,7 +140,7 @@ class IncidentReportBuilder:
             if (not it.closed_ms or it.closed_ms >= since_ms) and it.status not in unseen
         ]
 
-    def _tell(
+    def _apply_event(
         self,
         account: IncidentReportRow,
         incident: IncidentLifecycleState,
@@ -148,22 +150,22 @@ class IncidentReportBuilder:
         self._see(account, incident)
         if it.kind == "closed":
             account.closed_ms = max(account.opened_ms, at_ms)
-        chosen = proposal_to_show(incident, self._council)
+        chosen = proposal_to_show(incident, self._state_machine)
         if chosen is not None and (it.kind in _PLANNED or self._is_carried(chosen, it)):
             account.planned_ms = account.planned_ms or at_ms
             account.actions = chosen.plan.actions
-            account.plan = describe_proposed_fix(incident, self._council, self._resources)
-        self._hear(account, it)
+            account.plan = describe_proposed_fix(incident, self._state_machine, self._resources)
+        self._update_row(account, it)
 
     def _is_carried(self, chosen: ProposalState, it: StateEvent) -> bool:
         """Check whether the event is an agent's vote, and the given proposed fix now has enough votes.
 
         A freeze of automation delays the decision, but voting continues during it.
         """
-        return it.kind == "assessed" and has_passed(chosen, self._council.genesis)
+        return it.kind == "assessed" and has_passed(chosen, self._state_machine.genesis)
 
-    def _hear(self, account: IncidentReportRow | None, it: StateEvent) -> None:
-        is_order = it.author in self._council.genesis.operators
+    def _update_row(self, account: IncidentReportRow | None, it: StateEvent) -> None:
+        is_order = it.author in self._state_machine.genesis.operators
         if account is not None and it.operation is not None and is_order:
             verb = (
                 "reported that"
@@ -171,16 +173,18 @@ class IncidentReportBuilder:
                 else it.kind
             )
             words = f"{it.author}: {verb} {describe(it.operation)}".rstrip()
-            account.said = (*account.said, words)[-MAX_OPERATOR_NOTES:]
+            account.notes = (*account.notes, words)[-MAX_OPERATOR_NOTES:]
 
     def _see(self, account: IncidentReportRow | None, incident: IncidentLifecycleState) -> None:
         if account is None:
             return
-        account.status, account.title = incident.status, title_of(incident, self._council)
+        account.status, account.title = incident.status, title_of(incident, self._state_machine)
         account.done = any(map(completed_actions, incident.attempts))
         account.failed = not account.done and any(map(failed_actions, incident.attempts))
         account.own_pids = frozenset(
-            run.pid for attempt in incident.attempts for run in attempt.generations.values()
+            process_instance.pid
+            for attempt in incident.attempts
+            for process_instance in attempt.process_instances.values()
         )
 
 
@@ -254,11 +258,11 @@ class PlanAccuracy(msgspec.Struct):
 
 
 def tally_plan_accuracy(
-    told: Iterable[tuple[IncidentReportRow, ActualOutcome]],
+    outcomes: Iterable[tuple[IncidentReportRow, ActualOutcome]],
 ) -> dict[tuple[str, str], PlanAccuracy]:
     """Count how often the swarm's plan was right, by service and kind of fix."""
     found: dict[tuple[str, str], PlanAccuracy] = {}
-    for account, other in told:
+    for account, other in outcomes:
         for action in account.actions:
             fit = found.setdefault((action.service, tag_of(action)), PlanAccuracy())
             if other.fits is None:

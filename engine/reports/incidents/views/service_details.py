@@ -57,10 +57,10 @@ def _replicas(row: ServiceRow, status: ServiceStatus | None) -> Iterator[Replica
         return
     for it in status.replicas:
         yield ReplicaDetails(it.name, *_REPLICA_HEALTH[it.health])
-    if not status.replicas and status.generation is not None:
+    if not status.replicas and status.process_instance is not None:
         restarts = f"restarts: {status.restarts}" if status.restarts else ""
         note = "; ".join(filter(None, (row.note, restarts)))
-        yield ReplicaDetails(describe_process_instance(status.generation), row.health, note)
+        yield ReplicaDetails(describe_process_instance(status.process_instance), row.health, note)
 
 
 def findings_in_state(service: str, state: ScreenState) -> tuple[ShownFinding, ...]:

@@ -70,7 +70,7 @@ from engine.reports.incidents.views.alarms import (
     fault_limit_alarms,
     freeze_alarms,
 )
-from engine.reports.incidents.views.blockers import UNDER_WAY, blocking_reason
+from engine.reports.incidents.views.blockers import AWAITING_ACTUATOR, blocking_reason
 from engine.reports.incidents.views.change_facts import (
     change_facts,
     undo_step,
@@ -123,8 +123,8 @@ _PLAN_CHOSEN = frozenset(
 _SYMPTOM_KINDS = frozenset({FaultKind.ERRORS, FaultKind.HANG, FaultKind.SLOW})
 
 
-def troubles(
-    council: IncidentStateMachine,
+def open_problems(
+    state_machine: IncidentStateMachine,
     window: SlidingWindow | None,
     opened_ms: Mapping[IncidentKey, int],
     resources: Mapping[str, Binding] = NO_BINDINGS,
@@ -137,13 +137,18 @@ def troubles(
     The alarms go to the targets in the ``[handover]`` settings section. ``feelings`` tracks how
     many user requests have failed since each incident began, and ``timelines`` has the notes.
     """
-    alarms = [*escalation_alarms(council, window, now_ms, resources), *fault_limit_alarms(council)]
-    waiting = [it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED]
+    alarms = [
+        *escalation_alarms(state_machine, window, now_ms, resources),
+        *fault_limit_alarms(state_machine),
+    ]
+    waiting = [it for it in state_machine.open_incidents if it.status is not IncidentStatus.CLAIMED]
     accounts: dict[str, IncidentSummary] = {
-        it.key: open_incident_summary(it, council, window, opened_ms, feelings, now_ms)
+        it.key: open_incident_summary(it, state_machine, window, opened_ms, feelings, now_ms)
         for it in waiting
     }
-    alarms += freeze_alarms(council, {key for key, it in accounts.items() if it.felt.well_since_ms})
+    alarms += freeze_alarms(
+        state_machine, {key for key, it in accounts.items() if it.user_impact.healthy_since_ms}
+    )
     alarms = [_with_undo_step(it, accounts.get(it.incident)) for it in alarms]
     history = feelings.change_history if feelings is not None else None
     by_incident = {alarm.incident: alarm for alarm in alarms if alarm.incident}
@@ -151,14 +156,14 @@ def troubles(
         _build_failure(
             incident,
             by_incident.get(incident.key),
-            council,
+            state_machine,
             window,
             resources,
             accounts[incident.key],
             why_no_plan(incident, window, now_ms),
             now_ms,
             current_failures(
-                *(incident, council, window, accounts[incident.key]),
+                *(incident, state_machine, window, accounts[incident.key]),
                 *(opened_ms.get(incident.key, 0), now_ms, feelings),
             ),
             feelings.evidence.get(incident.key, "") if feelings is not None else "",
@@ -167,7 +172,7 @@ def troubles(
         for incident in waiting
     ]
     texts = feelings.proposal_texts if feelings is not None else {}
-    found = [_with_notes(_with_proposer(it, council, texts), timelines) for it in found]
+    found = [_with_notes(_with_proposer(it, state_machine, texts), timelines) for it in found]
     quiet = {it.key for it in found if it.never_pages}
     alarms = [it for it in alarms if it.incident not in quiet]
     own = (
@@ -192,11 +197,11 @@ def troubles(
 
 
 def _with_proposer(
-    problem: OpenProblem, council: IncidentStateMachine, texts: Mapping[bytes, str]
+    problem: OpenProblem, state_machine: IncidentStateMachine, texts: Mapping[bytes, str]
 ) -> OpenProblem:
     """Return ``problem`` with the origin of the plan that awaits approval, if an API client proposed it."""
-    incident = council.incidents[IncidentKey(problem.key)]
-    origin = proposal_origin(incident, incident.attempt.number, council, texts)
+    incident = state_machine.incidents[IncidentKey(problem.key)]
+    origin = proposal_origin(incident, incident.attempt.number, state_machine, texts)
     if origin is None or problem.stage is not NotificationStage.ASKS:
         return problem
     values = {
@@ -228,83 +233,85 @@ def _with_notes(problem: OpenProblem, timelines: IncidentTimelines | None) -> Op
     )
 
 
-def _with_undo_step(alarm: EscalationAlarm, account: IncidentSummary | None) -> EscalationAlarm:
+def _with_undo_step(alarm: EscalationAlarm, summary: IncidentSummary | None) -> EscalationAlarm:
     """Return ``alarm`` with the undo of the blamed change as its manual fix, if there is one."""
     is_escalated = alarm.kind == "handed-over" and alarm.why != FROZEN
-    if account is None or not is_escalated or not (step := undo_step(account)):
+    if summary is None or not is_escalated or not (step := undo_step(summary)):
         return alarm
-    return replace(alarm, remedy=step, ends_with_command=undo_step_ends_with_command(account))
+    return replace(alarm, remedy=step, ends_with_command=undo_step_ends_with_command(summary))
 
 
-def _with_finding(alarm: EscalationAlarm, account: IncidentSummary | None) -> EscalationAlarm:
-    if account is None:
+def _with_finding(alarm: EscalationAlarm, summary: IncidentSummary | None) -> EscalationAlarm:
+    if summary is None:
         return alarm
-    return replace(alarm, cause_status=account.cause_status, finding=account.finding)
+    return replace(alarm, cause_status=summary.cause_status, finding=summary.finding)
 
 
 def _build_failure(
     incident: IncidentLifecycleState,
     alarm: EscalationAlarm | None,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow | None,
     resources: Mapping[str, Binding],
-    account: IncidentSummary,
+    summary: IncidentSummary,
     no_plan: str = "",
     now_ms: int = 0,
     failures: tuple[Failure, ...] = (),
     evidence: str = "",
     history: ChangeHistory | None = None,
 ) -> OpenProblem:
-    proposal, undone = proposal_to_show(incident, council), ""
+    proposal, undone = proposal_to_show(incident, state_machine), ""
     if proposal is not None and history is not None:
-        undone = describe_undo_plan(proposal.plan, council, history.changes)
+        undone = describe_undo_plan(proposal.plan, state_machine, history.changes)
     stage = (
         NotificationStage.PEOPLE if alarm is not None and alarm.why == FROZEN else _stage(incident)
     )
-    activity = _activity(incident, stage, alarm, council, no_plan)
-    is_revised = incident.attempt.number in council.follow_up_of(incident.key).revised
-    if is_revised and stage is NotificationStage.MENDING and incident.status not in _PLAN_CHOSEN:
+    activity = _activity(incident, stage, alarm, state_machine, no_plan)
+    is_revised = incident.attempt.number in state_machine.follow_up_of(incident.key).revised
+    if is_revised and stage is NotificationStage.FIXING and incident.status not in _PLAN_CHOSEN:
         stage = NotificationStage.PEOPLE  # A plan that fails the vote must not page a second time.
-    step = _first_step(incident, stage, alarm, council, account, undone)
+    step = _first_step(incident, stage, alarm, state_machine, summary, undone)
     remedy = (
         NextStep(alarm.remedy, ends_with_command=alarm.ends_with_command) if alarm else NextStep()
     )
-    if not (council.frozen or undo_step(account)) and walk_advice(account):
-        remedy = NextStep(walk_advice(account))
+    if not (state_machine.frozen or undo_step(summary)) and walk_advice(summary):
+        remedy = NextStep(walk_advice(summary))
     actions = _suggested_actions(
-        incident, stage, remedy, council, resources, window, now_ms, undone
+        incident, stage, remedy, state_machine, resources, window, now_ms, undone
     )
-    if account.declared_by and 0 < account.severity <= MAX_PAGING_SEVERITY:
+    if summary.declared_by and 0 < summary.severity <= MAX_PAGING_SEVERITY:
         # A person has asked for help, so the page does not wait for the agents.
-        stage = NotificationStage.PEOPLE if stage is NotificationStage.MENDING else stage
-    if (advice := manual_advice(incident, council)) is not None:
+        stage = NotificationStage.PEOPLE if stage is NotificationStage.FIXING else stage
+    if (advice := manual_advice(incident, state_machine)) is not None:
         activity = f"is waiting for an operator: {advice[0]}"
         step = NextStep(capitalize_first(advice[1]), ends_with_command=True)
-    has_returned = bool(relapsed_incidents(council, incident)) and not is_forecast_leak(incident)
+    has_returned = bool(relapsed_incidents(state_machine, incident)) and not is_forecast_leak(
+        incident
+    )
     # Drills inject the same fault into the demo shop again and again.
     if has_returned and not (window is not None and window.is_rehearsal):
         if (returned := describe_approval_reason(FAULT_RETURNED)) not in activity:
             activity += f"; {returned}"
-        if stage is NotificationStage.MENDING and _is_fixed_unattended(incident):
+        if stage is NotificationStage.FIXING and _is_fixed_unattended(incident):
             # No request for approval has paged anybody.
             stage = NotificationStage.PEOPLE
-            service = account.suspects[0].name if account.suspects else account.subject_name
+            service = summary.suspects[0].name if summary.suspects else summary.subject_name
             step = NextStep(
-                capitalize_first(walk_advice(account))
+                capitalize_first(walk_advice(summary))
                 or f"Check the log of {service} for why the fault has returned after its fix"
             )
-    joined = [label(council, it) for it in joined_subjects(incident, council)]
+    joined = [label(state_machine, it) for it in joined_subjects(incident, state_machine)]
     more = f" (and {pluralize(len(joined), 'more service')})" if joined else ""
     facts = [
-        *change_facts(account, is_for_person=stage is NotificationStage.PEOPLE),
-        *_impact(incident, council, account),
+        *change_facts(summary, is_for_person=stage is NotificationStage.PEOPLE),
+        *_impact(incident, state_machine, summary),
         *((NotificationField(FieldLabel.ALSO_AFFECTED, ", ".join(joined)),) if joined else ()),
-        *failed_checks(incident, account, window),
-        *_cause(account),
-        *_findings(account),
-        *(_failover(account) if stage is NotificationStage.PEOPLE else ()),
-        *_evidence(account, evidence),
-        *_log_line(incident, account, window, now_ms),
+        *failed_checks(incident, summary, window),
+        *_cause(summary),
+        *_findings(summary),
+        *(_failover(summary) if stage is NotificationStage.PEOPLE else ()),
+        *_evidence(summary, evidence),
+        *_log_line(incident, summary, window, now_ms),
         NotificationField(
             FieldLabel.STATUS,
             f"Incident Commander {activity}",
@@ -317,47 +324,53 @@ def _build_failure(
         person, until_ms = timed.order.person or timed.operator, timed.order.until_ms
     elif incident.status is IncidentStatus.TAKEN_OVER:
         person = "an operator"
-    asked = proposal if stage is NotificationStage.ASKS else None
+    pending_proposal = proposal if stage is NotificationStage.ASKS else None
     has_plan = proposal is not None and _is_awaiting_person(incident, stage)
-    has_news = has_returned or advice is not None or _has_status_news(incident, council, asked)
+    has_news = (
+        has_returned
+        or advice is not None
+        or _has_status_news(incident, state_machine, pending_proposal)
+    )
     return OpenProblem(
         key=incident.key,
         subject=incident.subject,
-        title=headline(account) + more,
-        short_title=short_headline(account),
+        title=headline(summary) + more,
+        short_title=short_headline(summary),
         stage=stage,
         facts=tuple(facts),
-        since_ms=account.since_ms,
+        since_ms=summary.since_ms,
         acknowledged=person,
-        is_planned=council.worked_on(incident) is not None,
+        is_planned=state_machine.worked_on(incident) is not None,
         do=step.text,
         ends_with_command=step.ends_with_command,
-        fault=_fault_key(account),
+        fault=_fault_key(summary),
         acknowledged_until_ms=until_ms,
-        well_since_ms=account.felt.well_since_ms,
-        waits_until_ms=asked.plan.not_after_ms if asked is not None else 0,
+        healthy_since_ms=summary.user_impact.healthy_since_ms,
+        waits_until_ms=pending_proposal.plan.not_after_ms if pending_proposal is not None else 0,
         approved=sum(
             it.approval is not None
             for attempt in incident.attempts
             for it in attempt.proposals.values()
         ),
-        is_undiagnosed=not account.suspects and not account.declared_by,
-        template=account.suspects[0].line if account.suspects else "",
+        is_undiagnosed=not summary.suspects and not summary.declared_by,
+        template=summary.suspects[0].line if summary.suspects else "",
         failures=failures,
-        cause_status=account.cause_status,
-        finding=account.finding,
-        what_changed=account.what_changed,
-        severity=account.severity,
-        never_pages=never_pages(incident, council),
-        symptoms=current_symptoms(incident, council, window, now_ms) if window is not None else (),
+        cause_status=summary.cause_status,
+        finding=summary.finding,
+        what_changed=summary.what_changed,
+        severity=summary.severity,
+        never_pages=never_pages(incident, state_machine),
+        symptoms=current_symptoms(incident, state_machine, window, now_ms)
+        if window is not None
+        else (),
         has_returned=has_returned,
-        awaits_requests=has_recovery_status(council, incident.key, RecoveryStatus.AWAITED)
-        or has_recovery_status(council, incident.key, RecoveryStatus.POSTPONED)
+        awaits_requests=has_recovery_status(state_machine, incident.key, RecoveryStatus.AWAITED)
+        or has_recovery_status(state_machine, incident.key, RecoveryStatus.POSTPONED)
         or _awaits_late_data(incident, window),
-        cause=_stated_cause(account),
-        sites=() if account.declared_title else tuple(affected_sites(account)),
-        is_revised=bool(council.follow_up_of(incident.key).revised),
-        page=page_outline(account, stage, step, has_plan=has_plan, has_news=has_news),
+        cause=_stated_cause(summary),
+        sites=() if summary.declared_title else tuple(affected_sites(summary)),
+        is_revised=bool(state_machine.follow_up_of(incident.key).revised),
+        page=page_outline(summary, stage, step, has_plan=has_plan, has_news=has_news),
     )
 
 
@@ -368,16 +381,18 @@ def _awaits_late_data(incident: IncidentLifecycleState, window: SlidingWindow | 
 
 
 def _has_status_news(
-    incident: IncidentLifecycleState, machine: IncidentStateMachine, asked: ProposalState | None
+    incident: IncidentLifecycleState,
+    state_machine: IncidentStateMachine,
+    proposal: ProposalState | None,
 ) -> bool:
     """Check whether the status tells of a fix that was tried, or of what holds one back."""
-    if asked is not None:
-        return bool(asked.plan.approval_reasons)
+    if proposal is not None:
+        return bool(proposal.plan.approval_reasons)
     return (
-        incident.status is not IncidentStatus.HANDED_OVER
+        incident.status is not IncidentStatus.ESCALATED
         or any(it.proposals for it in incident.attempts)
-        or bool(machine.frozen or blocking_reason(incident, machine))
-        or has_recovery_status(machine, incident.key, RecoveryStatus.AWAITED)
+        or bool(state_machine.frozen or blocking_reason(incident, state_machine))
+        or has_recovery_status(state_machine, incident.key, RecoveryStatus.AWAITED)
     )
 
 
@@ -385,7 +400,7 @@ def _stated_cause(summary: IncidentSummary) -> StatedCause | None:
     if not summary.suspects:
         return None
     first = summary.suspects[0]
-    return StatedCause(first.service, first.kind, first.told or first.complaint_kind)
+    return StatedCause(first.service, first.kind, first.cause_id or first.finding_kind)
 
 
 def _is_fixed_unattended(incident: IncidentLifecycleState) -> bool:
@@ -395,77 +410,78 @@ def _is_fixed_unattended(incident: IncidentLifecycleState) -> bool:
     return is_certified and all(it.approval is None for it in proposals)
 
 
-def _fault_key(account: IncidentSummary) -> str:
+def _fault_key(summary: IncidentSummary) -> str:
     """Return a key for the fault that is the same if the fault recurs."""
-    if account.suspects:
-        best = account.suspects[0]
+    if summary.suspects:
+        best = summary.suspects[0]
         check = best.finding.check if best.finding is not None else ""
         stop = ExitKind.STOPPED if best.exit_kind is ExitKind.STOPPED else ""
         return " ".join(filter(None, (best.service, best.kind, logged_cause_id(best), check, stop)))
-    if account.declared_by:
-        return account.incident  # A declaration is never a repeat.
-    return " ".join(sorted(it.name for it in account.alerts)) or account.subject
+    if summary.declared_by:
+        return summary.incident  # A declaration is never a repeat.
+    return " ".join(sorted(it.name for it in summary.alerts)) or summary.subject
 
 
 def _stage(incident: IncidentLifecycleState) -> NotificationStage:
     if incident.status is IncidentStatus.AWAITING_APPROVAL:
         return NotificationStage.ASKS
-    return NotificationStage.MENDING if incident.status.is_automatic else NotificationStage.PEOPLE
+    return NotificationStage.FIXING if incident.status.is_automatic else NotificationStage.PEOPLE
 
 
 # --- Symptoms and impact --------------------------------------------------------------------------
 
 
 def _impact(
-    incident: IncidentLifecycleState, council: IncidentStateMachine, account: IncidentSummary
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine, summary: IncidentSummary
 ) -> Iterator[NotificationField]:
-    if symptoms := symptom_texts(account):
+    if symptoms := symptom_texts(summary):
         yield NotificationField(FieldLabel.SYMPTOM, "; ".join(symptoms))
-    subject = council.manifest.objective.subject
+    subject = state_machine.manifest.slo.subject
     callers = [
-        label(council, it) for it in council.manifest.callers_of(incident.subject)[:MAX_NAMED]
+        label(state_machine, it)
+        for it in state_machine.manifest.callers_of(incident.subject)[:MAX_NAMED]
     ]
-    if sites_with_error_page(account.findings):
+    if sites_with_error_page(summary.findings):
         # Neither the access log nor the probe of the user-facing URL shows these users.
-        sites = name_sites(failing_sites(account.findings))
+        sites = name_sites(failing_sites(summary.findings))
         yield NotificationField(FieldLabel.AFFECTED, f"users of {sites}")
-    elif account.felt.subject or incident.subject == subject:
+    elif summary.user_impact.subject or incident.subject == subject:
         yield NotificationField(
             FieldLabel.AFFECTED,
-            _affected_users(account) if subject == EXTERNAL_CALLER else f"users of {subject}",
+            _affected_users(summary) if subject == EXTERNAL_CALLER else f"users of {subject}",
         )
     elif callers:
         is_one = len(callers) == 1 and callers[0] != EXTERNAL_CALLER
         yield NotificationField(
             FieldLabel.AFFECTED,
-            f"{', '.join(callers)}, which depend{'s' if is_one else ''} on {account.subject_name}",
+            f"{', '.join(callers)}, which depend{'s' if is_one else ''} on {summary.subject_name}",
         )
 
 
-def _affected_users(account: IncidentSummary) -> str:
+def _affected_users(summary: IncidentSummary) -> str:
     """Name the affected users. A failing probe or route does not show that all users are affected."""
-    if routes := failing_routes(account.findings):
+    if routes := failing_routes(summary.findings):
         return f"users of {', '.join(routes[:MAX_NAMED])}"
-    return "users of the probed URL" if account.felt.is_probe_only else "users"
+    return "users of the probed URL" if summary.user_impact.is_probe_only else "users"
 
 
 # --- Cause ----------------------------------------------------------------------------------------
 
 
-def _cause(account: IncidentSummary) -> Iterator[NotificationField]:
-    if account.alerts:
-        yield NotificationField("Alert", ", ".join(it.name for it in account.alerts))
-    if not account.suspects:
-        if account.finding is not None and account.finding.check in WORK_CHECK_IDS:
+def _cause(summary: IncidentSummary) -> Iterator[NotificationField]:
+    if summary.alerts:
+        yield NotificationField("Alert", ", ".join(it.name for it in summary.alerts))
+    if not summary.suspects:
+        if summary.finding is not None and summary.finding.check in WORK_CHECK_IDS:
             yield NotificationField(FieldLabel.CAUSE, "see the finding")
-        elif account.signs or not account.declared_by:
+        elif summary.signs or not summary.declared_by:
             yield NotificationField(FieldLabel.CAUSE, "unknown")
         return
-    best = account.suspects[0]
+    best = summary.suspects[0]
     # Errors, hangs and slowness of one service are one suspicion, so only the likeliest is named.
     others = (
         it
-        for it in account.suspects[1:]
+        for it in summary.suspects[1:]
         if it.service != best.service or not {it.kind, best.kind} <= _SYMPTOM_KINDS
     )
     named = [best] if best.is_sure else [best, *others]
@@ -473,42 +489,42 @@ def _cause(account: IncidentSummary) -> Iterator[NotificationField]:
         FieldLabel.CONFIRMED if best.is_confirmed else FieldLabel.SUSPECTED,
         ", or ".join(dict.fromkeys(broke(it, over=False) for it in named)),
     )
-    if best.complaint:
-        yield NotificationField(FieldLabel.ORCHESTRATOR, best.complaint)
+    if best.orchestrator_finding:
+        yield NotificationField(FieldLabel.ORCHESTRATOR, best.orchestrator_finding)
 
 
-def _findings(account: IncidentSummary) -> Iterator[NotificationField]:
+def _findings(summary: IncidentSummary) -> Iterator[NotificationField]:
     """Yield the first finding other than the confirmed cause, and the command to run next."""
-    cause = account.suspects[0].finding if account.suspects else None
-    if other := next((it for it in account.findings if it != cause), None):
+    cause = summary.suspects[0].finding if summary.suspects else None
+    if other := next((it for it in summary.findings if it != cause), None):
         yield NotificationField(FieldLabel.FINDING, other.statement)
-    if hops := failing_hop(account):
+    if hops := failing_hop(summary):
         yield NotificationField(FieldLabel.REQUEST_PATH, "\n".join(hops))
     details = cause.details if cause is not None and cause.check == SATURATION.id else ()
     yield from (NotificationField("Rule", it) for it in rules_in(details))
-    if command := next_command(account):
+    if command := next_command(summary):
         yield NotificationField(FieldLabel.NEXT_COMMAND, command)
 
 
-def _failover(account: IncidentSummary) -> Iterator[NotificationField]:
+def _failover(summary: IncidentSummary) -> Iterator[NotificationField]:
     """Yield the state of each replica that has lost its primary, and the command that promotes it."""
-    for number, it in enumerate(account.failover, 1):
+    for number, it in enumerate(summary.failover, 1):
         # The labels are keys in a webhook's body, so they must differ.
-        suffix = f" {number}" if account.failover[1:] else ""
+        suffix = f" {number}" if summary.failover[1:] else ""
         yield NotificationField(f"{FieldLabel.FAILOVER}{suffix}", it.statement)
         for command in it.details[:1]:
             yield NotificationField(f"{FieldLabel.PROMOTE_COMMAND}{suffix}", uncut_command(command))
 
 
-def _evidence(account: IncidentSummary, sentence: str) -> Iterator[NotificationField]:
+def _evidence(summary: IncidentSummary, sentence: str) -> Iterator[NotificationField]:
     """Yield a sentence from the incident's snapshot of evidence, unless the cause is confirmed."""
-    if sentence and not (account.suspects and account.suspects[0].is_confirmed):
+    if sentence and not (summary.suspects and summary.suspects[0].is_confirmed):
         yield NotificationField(FieldLabel.EVIDENCE, sentence)
 
 
 def _log_line(
     incident: IncidentLifecycleState,
-    account: IncidentSummary,
+    summary: IncidentSummary,
     window: SlidingWindow | None,
     now_ms: int,
 ) -> Iterator[NotificationField]:
@@ -516,7 +532,7 @@ def _log_line(
 
     The field is labeled as a past error if the line is no longer logged or users are no longer affected.
     """
-    line = account.suspects[0].line if account.suspects else ""
+    line = summary.suspects[0].line if summary.suspects else ""
     diagnosis = incident.last_conclusive_diagnosis
     if not line or window is None or diagnosis is None:
         return
@@ -526,7 +542,7 @@ def _log_line(
         for service in {it.signal.service for it in cited if it.template == line}
         for it in window.logs(service, max(0, now_ms - CURRENT_LINE_MS), 1 << 62)
     )
-    is_current = is_logged and not account.felt.well_since_ms
+    is_current = is_logged and not summary.user_impact.healthy_since_ms
     yield NotificationField(LOG_LINE if is_current else OLD_LOG_LINE, f"“{line}”")
 
 
@@ -537,48 +553,48 @@ def _activity(
     incident: IncidentLifecycleState,
     stage: NotificationStage,
     alarm: EscalationAlarm | None,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     no_plan: str,
 ) -> str:
     """Return what Incident Commander is doing about ``incident``, or why it is not fixing it."""
-    if (service := council.worked_on(incident)) is not None:
-        return f"is waiting: {label(council, service)} is in a maintenance window"
-    if has_recovery_status(council, incident.key, RecoveryStatus.AWAITED):
+    if (service := state_machine.worked_on(incident)) is not None:
+        return f"is waiting: {label(state_machine, service)} is in a maintenance window"
+    if has_recovery_status(state_machine, incident.key, RecoveryStatus.AWAITED):
         return "cannot verify a recovery yet: too few requests have arrived where requests failed"
-    if has_recovery_status(council, incident.key, RecoveryStatus.POSTPONED):
+    if has_recovery_status(state_machine, incident.key, RecoveryStatus.POSTPONED):
         return "has only postponed the failure: the usage has not levelled off since the fix"
-    if has_recovery_status(council, incident.key, RecoveryStatus.UNACCEPTED):
+    if has_recovery_status(state_machine, incident.key, RecoveryStatus.UNACCEPTED):
         return "may not see a recovery: the symptom has become the baseline, so resolve it by hand"
-    if council.frozen:
+    if state_machine.frozen:
         return "applies no fixes: all automation is frozen"
     if incident.status is IncidentStatus.DIAGNOSED and no_plan:
         return f"is waiting: {no_plan}"
-    if stage is NotificationStage.MENDING:
-        return _progress(incident, council)
+    if stage is NotificationStage.FIXING:
+        return _progress(incident, state_machine)
     if incident.status is IncidentStatus.TAKEN_OVER:
         return "only observes: an operator has taken over the incident"
     if alarm is not None and alarm.kind != "asks":
         return f"has not fixed this: {alarm.why}"
-    proposal = proposal_to_show(incident, council)
+    proposal = proposal_to_show(incident, state_machine)
     reasons = proposal.plan.approval_reasons if proposal is not None else ()
     why = "; ".join(map(describe_approval_reason, reasons))
     return f"is waiting for approval: {why}" if why else "is waiting for approval"
 
 
-def _progress(incident: IncidentLifecycleState, council: IncidentStateMachine) -> str:
+def _progress(incident: IncidentLifecycleState, state_machine: IncidentStateMachine) -> str:
     """Return the current step of an automatic fix, with the chosen plan or what is blocking it."""
-    held = blocking_reason(incident, council)
-    if held and incident.status in UNDER_WAY:
+    held = blocking_reason(incident, state_machine)
+    if held and incident.status in AWAITING_ACTUATOR:
         return f"is waiting: {held}"
     step = _PROGRESS_TEXTS.get(incident.status, "is working on it")
     chosen = incident.attempt.live if incident.status in _PLAN_CHOSEN else None
-    detail = held or (_plan_steps(chosen, council) if chosen is not None else "")
+    detail = held or (_plan_steps(chosen, state_machine) if chosen is not None else "")
     return f"{step}: {detail}" if detail else step
 
 
-def _plan_steps(proposal: ProposalState, council: IncidentStateMachine) -> str:
+def _plan_steps(proposal: ProposalState, state_machine: IncidentStateMachine) -> str:
     return ", then ".join(
-        describe_action(labelled(council, it), over=False) for it in proposal.plan.actions
+        describe_action(labelled(state_machine, it), over=False) for it in proposal.plan.actions
     )
 
 
@@ -594,28 +610,28 @@ def _first_step(
     incident: IncidentLifecycleState,
     stage: NotificationStage,
     alarm: EscalationAlarm | None,
-    council: IncidentStateMachine,
-    account: IncidentSummary,
+    state_machine: IncidentStateMachine,
+    summary: IncidentSummary,
     undone: str = "",
 ) -> NextStep:
     """Return the action that the paged person should take first. It is empty if there is none.
 
     ``undone`` describes the incident's plan if that undoes changes.
     """
-    if stage is NotificationStage.MENDING:
+    if stage is NotificationStage.FIXING:
         return NextStep()
-    proposal = proposal_to_show(incident, council)
+    proposal = proposal_to_show(incident, state_machine)
     if proposal is not None and _is_awaiting_person(incident, stage):
-        plan = undone or _plan_steps(proposal, council)
+        plan = undone or _plan_steps(proposal, state_machine)
         return NextStep(
             f"Approval required: {plan}"
             if stage is NotificationStage.ASKS
             else capitalize_first(plan)
         )
     return manual_step(
-        account,
+        summary,
         alarm.remedy if alarm else "",
-        is_frozen=bool(council.frozen),
+        is_frozen=bool(state_machine.frozen),
         ends_with_command=alarm is not None and alarm.ends_with_command,
     )
 
@@ -624,24 +640,24 @@ def _suggested_actions(
     incident: IncidentLifecycleState,
     stage: NotificationStage,
     remedy: NextStep,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     resources: Mapping[str, Binding],
     window: SlidingWindow | None,
     now_ms: int,
     undone: str,
 ) -> Iterator[NotificationField]:
-    if stage is NotificationStage.MENDING:
+    if stage is NotificationStage.FIXING:
         return
-    proposal = proposal_to_show(incident, council)
+    proposal = proposal_to_show(incident, state_machine)
     if proposal is not None and _is_awaiting_person(incident, stage):
-        yield from _plan(proposal, resources, council, window, now_ms, undone)
+        yield from _plan(proposal, resources, state_machine, window, now_ms, undone)
         if stage is NotificationStage.ASKS:
             yield NotificationField(
                 FieldLabel.NEXT_STEP,
                 f"press a to approve or r to reject in the console. To open it, run {CONSOLE}",
             )
         else:
-            service = command_name(council.manifest, proposal.plan.actions[0].service)
+            service = command_name(state_machine.manifest, proposal.plan.actions[0].service)
             again = f"To be asked for approval next time, run {COMMAND} policy trust {service} ask"
             yield NotificationField(FieldLabel.NEXT_STEP, f"apply the plan manually. {again}")
         return
@@ -659,7 +675,7 @@ def _suggested_actions(
 def _plan(
     proposal: ProposalState,
     resources: Mapping[str, Binding],
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow | None,
     now_ms: int,
     undone: str,
@@ -667,10 +683,10 @@ def _plan(
     """Yield the facts that a person needs before approving a plan."""
     plan = proposal.plan
     more = f" and {plan.reached_unnamed} more" if plan.reached_unnamed else ""
-    details = plan_details(plan, council, resources, window, now_ms)
+    details = plan_details(plan, state_machine, resources, window, now_ms)
     yield NotificationField("Plan", undone or details.line)
     if warning := details.warning_line:
         yield NotificationField("Warning", warning)
-    reached = ", ".join(label(council, it) for it in plan.reached[:MAX_NAMED])
+    reached = ", ".join(label(state_machine, it) for it in plan.reached[:MAX_NAMED])
     yield NotificationField(FieldLabel.BLAST_RADIUS, f"{reached or 'nothing else'}{more}")
     yield NotificationField(FieldLabel.DIGEST, plan_digest(plan).hex()[:12])

@@ -105,7 +105,7 @@ class Projection:
 
     def __init__(
         self,
-        council: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         window: SlidingWindow,
         resources: Mapping[str, Binding] = NO_BINDINGS,
         register: SourceRegister | None = None,
@@ -114,7 +114,7 @@ class Projection:
         """Set up the sources from which the UI state is built.
 
         Args:
-            council: The state machine.
+            state_machine: The state machine.
             window: The sliding window of recent telemetry.
             resources: The services' resource bindings.
             register: The status of each telemetry source.
@@ -122,15 +122,15 @@ class Projection:
         """
         self._register = register or SourceRegister()
         self._sources: tuple[int, dict[str, SourceRow]] = (0, {})
-        self.questions = UnknownNameQuestions(self._register.strangers)
+        self.questions = UnknownNameQuestions(self._register.unknown_services)
         """The questions to the user about unknown service names in the telemetry."""
-        self._council = council
+        self._state_machine = state_machine
         self._window = window
-        self.story = IncidentTimelines(council, resources, after)
+        self.timelines = IncidentTimelines(state_machine, resources, after)
         """The incident timelines, which are derived from the log alone."""
-        self._probe = ProbeHistory(council.manifest.objective)
-        self._heard: dict[AgentId, ReceivedVitals] = {}
-        self._agents = frozenset(member.id for member in council.genesis.agents)
+        self._probe = ProbeHistory(state_machine.manifest.slo)
+        self._received_vitals: dict[AgentId, ReceivedVitals] = {}
+        self._agents = frozenset(member.id for member in state_machine.genesis.agents)
         self._fleet: tuple[int, dict[str, ServiceRow], dict[str, LinkRow]] | None = None
         self.findings: FindingsByIncident = {}
         """The findings of each incident with their texts, by incident key."""
@@ -146,38 +146,36 @@ class Projection:
     @property
     def resources(self) -> Mapping[str, Binding]:
         """The services' current resource bindings."""
-        return self.story.resources
+        return self.timelines.resources
 
     @resources.setter
     def resources(self, resources: Mapping[str, Binding]) -> None:
-        self.story.resources = resources
+        self.timelines.resources = resources
 
     # --- Input ------------------------------------------------------------------------------------
 
-    def ordered(
-        self, entry: LedgerEntry, happenings: Sequence[StateEvent], received_ms: int
-    ) -> None:
+    def ordered(self, entry: LedgerEntry, events: Sequence[StateEvent], received_ms: int) -> None:
         """Process the next ledger entry and the events that the state machine produced for it."""
-        self.story.ordered(entry, happenings, received_ms)
+        self.timelines.ordered(entry, events, received_ms)
 
     def probed(self, line: bytes) -> None:
         """Process one line of the SLO probe's log."""
         self._probe.add(line)
 
-    def heard(self, vitals: Vitals, now_ms: int) -> None:
+    def record_vitals(self, vitals: Vitals, now_ms: int) -> None:
         """Record an agent's periodic status report. Reports from unknown agents are ignored."""
         if vitals.agent in self._agents:
-            self._heard[vitals.agent] = ReceivedVitals(vitals, now_ms)
+            self._received_vitals[vitals.agent] = ReceivedVitals(vitals, now_ms)
 
     def tried(self, tried: AgentProbeReport) -> None:
         """Record an agent's result for a user-facing probe."""
         if tried.agent in self._agents:
-            self._served.hear(tried)
+            self._served.record(tried)
 
     def news(self) -> list[LaneEvent]:
         """Return and clear the timeline entries and ledger rows added since the last call, oldest first."""
-        news = list(self.story.news)
-        self.story.news.clear()
+        news = list(self.timelines.news)
+        self.timelines.news.clear()
         return news
 
     # --- Output -----------------------------------------------------------------------------------
@@ -193,37 +191,43 @@ class Projection:
         ledger_fault: tuple[str, str] | None = None,
     ) -> ScreenState:
         """Return the state that UI clients should show now."""
-        council, story = self._council, self.story
+        state_machine, timelines = self._state_machine, self.timelines
         self._window.forget_alerts(now_ms)
         self._probe.traffic.update(self._window.checks.requests, now_ms)
         services, links = self._fleet_rows(now_ms)
         failing = {it.callee for it in links.values() if it.health is Health.BROKEN}
-        incident = incident_to_show(council, story, now_ms, failing)
-        proposal = proposal_to_show(incident, council) if incident is not None else None
+        incident = incident_to_show(state_machine, timelines, now_ms, failing)
+        proposal = proposal_to_show(incident, state_machine) if incident is not None else None
         running = {
             it.name: AgentProcessInfo(it.pid, it.restarts, it.started_ms) for it in processes
         }
-        agents = agent_rows(council, self._heard, running, proposal, now_ms)
+        agents = agent_rows(state_machine, self._received_vitals, running, proposal, now_ms)
         swarm = swarm_row(
-            council,
-            self._heard,
+            state_machine,
+            self._received_vitals,
             agents.values(),
             bus_dropped=bus_dropped,
             trace_dropped=trace.dropped if trace is not None else 0,
         )
         swarm = self._damped(swarm, now_ms)
         alarms = [
-            with_undo_notice(it, council)
-            for it in escalation_alarms(council, self._window, now_ms, self.resources)
+            with_undo_notice(it, state_machine)
+            for it in escalation_alarms(state_machine, self._window, now_ms, self.resources)
         ]
-        alarms = [replace(it, service=label(council, it.service)) for it in alarms]
+        alarms = [replace(it, service=label(state_machine, it.service)) for it in alarms]
         approvals = {it.incident: it.in_words for it in alarms if it.kind == "asks"}
         # The engine removes the quoted log line from a notice once it has an example.
         stated = {it.incident: replace(it, line="").in_words for it in alarms}
 
         def row_of(it: IncidentLifecycleState) -> IncidentRow:
             row = incident_row(
-                *(it, proposal_to_show(it, council), council, story, self.resources),
+                *(
+                    it,
+                    proposal_to_show(it, state_machine),
+                    state_machine,
+                    timelines,
+                    self.resources,
+                ),
                 *(self._window, now_ms, failing, self.findings.get(it.key, ())),
             )
             return replace(row, approval_notice=approvals.get(it.key), notice=stated.get(it.key))
@@ -233,18 +237,18 @@ class Projection:
             swarm=replace(swarm, ledger_fault=ledger_fault and tuple(ledger_fault)),
             slo=None if self._probe.is_silent(now_ms) else self._probe.row(),
             incident=row_of(incident) if incident is not None else None,
-            beside={it.key: row_of(it) for it in other_open_incidents(incident, council)},
+            beside={it.key: row_of(it) for it in other_open_incidents(incident, state_machine)},
             services=services,
             links=links,
             agents=agents,
-            timeline=story.timeline(incident.key) if incident is not None else (),
-            ledger=story.ledger(),
+            timeline=timelines.timeline(incident.key) if incident is not None else (),
+            ledger=timelines.ledger(),
             notices=(*notices, *self._notices(swarm, alarms, now_ms))[:MAX_NOTICES],
             sources=self._source_rows(now_ms),
             warnings=self.warnings,
             mutes=self.mutes,
             mute_targets=self.mute_targets,
-            questions=self.questions.rows(council.manifest, now_ms),
+            questions=self.questions.rows(state_machine.manifest, now_ms),
         )
 
     def _source_rows(self, now_ms: int) -> dict[str, SourceRow]:
@@ -264,8 +268,11 @@ class Projection:
                 with_coverage(
                     service_rows(self._window, now_ms), self._window, self.resources, now_ms
                 ),
-                self._served.told(
-                    link_rows(self._window, now_ms), self._window, now_ms, self._council.genesis.f
+                self._served.with_probe_status(
+                    link_rows(self._window, now_ms),
+                    self._window,
+                    now_ms,
+                    self._state_machine.genesis.f,
                 ),
             )
         return self._fleet[1], self._fleet[2]
@@ -293,7 +300,7 @@ class Projection:
         notices += self._planned_work()
         notices += [
             f"incident #{key.rpartition('#')[2]} does not page, because {it.kind} "
-            f"{label(self._council, it.name) if it.kind == MuteKind.SERVICE else it.name} is muted"
+            f"{label(self._state_machine, it.name) if it.kind == MuteKind.SERVICE else it.name} is muted"
             for it in self.mutes.values()
             for key in it.incidents
         ]
@@ -306,23 +313,23 @@ class Projection:
         notices += [it.in_words for it in alarms if it.line or it.remedy]
         notices += [
             f"{alarm.why}; an operator must investigate"
-            for alarm in fault_limit_alarms(self._council)
+            for alarm in fault_limit_alarms(self._state_machine)
         ]
-        notices += [f"{agent} is quarantined" for agent in sorted(self._council.proven)]
+        notices += [f"{agent} is quarantined" for agent in sorted(self._state_machine.proven)]
         notices += self._forecasts()
         return tuple(notices)
 
     def _planned_work(self) -> list[str]:
         """Return one UI notice for each active maintenance window."""
-        orders = {id(timed): timed for timed in self._council.planned.values()}
+        orders = {id(timed): timed for timed in self._state_machine.planned.values()}
         return [
-            f"{it.operator}: {describe(labelled_operation(self._council, it.order))}"
+            f"{it.operator}: {describe(labelled_operation(self._state_machine, it.order))}"
             for it in orders.values()
         ]
 
     def _forecasts(self) -> list[str]:
         """Return a notice for each forecast that no fix has made obsolete."""
-        incidents = self._council.incidents.values()
+        incidents = self._state_machine.incidents.values()
         fixed = {
             it.key
             for it in incidents
@@ -330,7 +337,7 @@ class Projection:
         }
         warned = {
             usage_in_words(warning.signal)
-            for key, warnings in self._council.warnings.items()
+            for key, warnings in self._state_machine.warnings.items()
             for warning in warnings.values()
             if key not in fixed
         }

@@ -52,7 +52,7 @@ from engine.reports.incidents.views.undo_commands import permissions_command, un
 
 def step_command(
     action: Repair,
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     resources: Mapping[str, Binding],
     window: SlidingWindow | None = None,
     now_ms: int = 0,
@@ -67,7 +67,7 @@ def step_command(
             return permissions_command(action, window.changes.reports.values() if window else ())
         case RevertChange():
             reported = window.changes.by_id if window is not None else {}
-            return undo_command(action, binding, machine, reported)
+            return undo_command(action, binding, state_machine, reported)
         case FreeDiskSpace():
             cleanup = cleanup_of(action, window, now_ms) if window is not None else None
             return cleanup_command(action, cleanup)
@@ -76,7 +76,7 @@ def step_command(
             return certificate_command(action, binding, fix)
         case StopQuery() | CloseIdleConnections():
             reading = reading_for(action, window, now_ms) if window is not None else None
-            spec = machine.manifest.spec(action.service)
+            spec = state_machine.manifest.spec(action.service)
             store_type = reading.target.store_type if reading is not None else ""
             return session_command(action, store_type or (spec.kind if spec is not None else ""))
         case RestartReplica():
@@ -144,8 +144,10 @@ def cleanup_command(action: FreeDiskSpace, cleanup: Cleanup | None) -> str:
             prune_command(f"<the cache's size minus up to {format_size(action.max_bytes)}>")
         )
     if action.category == Category.JOURNAL:
-        place = shlex.quote(directory) if directory else "<the journal's directory>"
-        return " ".join(vacuum_command(place, f"<all but the {count or 'listed'} oldest>"))
+        quoted_directory = shlex.quote(directory) if directory else "<the journal's directory>"
+        return " ".join(
+            vacuum_command(quoted_directory, f"<all but the {count or 'listed'} oldest>")
+        )
     if cleanup is not None and count == 1 and cleanup.lines:
         return f"delete {cleanup.lines[0]}"
     files = (

@@ -77,52 +77,53 @@ MAX_CLOSED_INCIDENTS = 16
 
 
 def closed_incident_summaries(
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     timelines: IncidentTimelines | None = None,
     feelings: ImpactTracker | None = None,
 ) -> tuple[IncidentResolution, ...]:
     """Return the outcomes of the most recently closed incidents. ``timelines`` supplies times and notes."""
-    closed = [it for it in council.incidents.values() if it.status.is_closed]
+    closed = [it for it in state_machine.incidents.values() if it.status.is_closed]
     newest = sorted(closed, key=lambda it: it.closed_at)[-MAX_CLOSED_INCIDENTS:]
     return tuple(
-        _resolution(closed_incident_summary(it, council, timelines, feelings)) for it in newest
+        _resolution(closed_incident_summary(it, state_machine, timelines, feelings))
+        for it in newest
     )
 
 
-def _resolution(account: IncidentSummary) -> IncidentResolution:
+def _resolution(summary: IncidentSummary) -> IncidentResolution:
     return IncidentResolution(
-        account.incident,
-        describe_response(account),
-        f"{headline(account).rstrip('.')}. The service was removed"
-        if account.is_removed
-        else headline(account),
-        follow_up_task(account),
-        account.ended_ms,
-        account.is_unverified,
-        account.served_ms,
+        summary.incident,
+        describe_response(summary),
+        f"{headline(summary).rstrip('.')}. The service was removed"
+        if summary.is_removed
+        else headline(summary),
+        follow_up_task(summary),
+        summary.ended_ms,
+        summary.is_unverified,
+        summary.served_ms,
     )
 
 
 def closed_incident_summary(
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     timelines: IncidentTimelines | None,
     feelings: ImpactTracker | None,
 ) -> IncidentSummary:
     """Return the summary of a closed incident, with its total impact and what was done."""
     key = incident.key
-    before = feelings.told.get(key) if feelings is not None else None
+    before = feelings.last_summaries.get(key) if feelings is not None else None
     known = before.suspects if before is not None else ()
-    read = {it.complaint: "" for it in known} | {it.line: it.told for it in known}
+    read = {it.orchestrator_finding: "" for it in known} | {it.line: it.cause_id for it in known}
     timeline = timelines.timeline(key) if timelines is not None else ()
     closed_ms = timelines.closed_ms.get(key, 0) if timelines is not None else 0
     if feelings is not None and before is not None:
-        before = feelings.told[key] = _with_last_changes(
-            before, incident, council, feelings, closed_ms
+        before = feelings.last_summaries[key] = _with_last_changes(
+            before, incident, state_machine, feelings, closed_ms
         )
-    felt = _total_impact(incident, council, feelings)
+    impact = _total_impact(incident, state_machine, feelings)
     if feelings is not None and (measured := feelings.measured.get(key)) is not None:
-        felt = measured.with_logged_duration(felt, closed_ms, council.genesis.f)
+        impact = measured.with_logged_duration(impact, closed_ms, state_machine.genesis.f)
     opened_ms = timelines.opened_ms.get(key, 0) if timelines is not None else 0
     failures = MeasuredFailures(
         timelines.site_outages.get(key, ()) if timelines is not None else ()
@@ -136,24 +137,24 @@ def closed_incident_summary(
         )
     acted_ms = max([opened_ms, *(it.at_ms for it in timeline if it.kind == "acted")])
     seen = SummaryContext(
-        since_ms=_since_ms(key, opened_ms, felt, feelings),
-        served_ms=failures.served_ms(acted_ms, closed_ms, council.genesis.f),
+        since_ms=_since_ms(key, opened_ms, impact, feelings),
+        served_ms=failures.served_ms(acted_ms, closed_ms, state_machine.genesis.f),
         site_outages=failures.sites,
         noticed_ms=opened_ms,
         ended_ms=closed_ms,
-        felt=felt,
+        user_impact=impact,
         alerts=before.alerts if before is not None else (),
-        said=notes_in(timeline),
+        notes=notes_in(timeline),
         commits=feelings.commits if feelings is not None else (),
         approved_by=approved_in(timeline),
-        thawed_by=unfrozen_by_in(timeline),
+        unfrozen_by=unfrozen_by_in(timeline),
         taken_over_by=taken_over_in(timeline),
-        was_handed_over=was_escalated_in(timeline),
+        was_escalated=was_escalated_in(timeline),
         findings=feelings.findings.get(key, ()) if feelings is not None else (),
         what_changed=before.what_changed if before is not None else None,
     )
     # Use a log line that agents quote only if the engine saw it too while the incident was open.
-    summary = build_summary(incident, council, seen, lambda it: read.get(it.template))
+    summary = build_summary(incident, state_machine, seen, lambda it: read.get(it.template))
     if feelings is not None:
         feelings.served[key] = summary.served_ms
     suspects = with_observed_exits(summary.suspects, None, known)
@@ -163,7 +164,7 @@ def closed_incident_summary(
 def _with_last_changes(
     before: IncidentSummary,
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     feelings: ImpactTracker,
     closed_ms: int,
 ) -> IncidentSummary:
@@ -176,13 +177,13 @@ def _with_last_changes(
     if not made:
         return replace(before, what_changed=listed)
     history = replace(history, changes=made)
-    current = what_changed(incident, council, history, before.suspects, before.since_ms)
+    current = what_changed(incident, state_machine, history, before.suspects, before.since_ms)
     return replace(before, what_changed=with_later_changes(listed, current, closed_ms))
 
 
 def recorded_summary(
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     timelines: IncidentTimelines,
     feelings: ImpactTracker,
     details: OffLedgerDetails,
@@ -190,8 +191,8 @@ def recorded_summary(
 ) -> IncidentSummary:
     """Return an incident's summary at ``now_ms`` of a replay, where ``details`` replaces telemetry."""
     if incident.status.is_closed:
-        return closed_incident_summary(incident, council, timelines, feelings)
-    felt = _current_impact(incident, council, feelings)
+        return closed_incident_summary(incident, state_machine, timelines, feelings)
+    impact = _current_impact(incident, state_machine, feelings)
     opened_ms = timelines.opened_ms.get(incident.key, 0)
     changed = details.what_changed
     if changed is not None:
@@ -202,23 +203,23 @@ def recorded_summary(
             blamed, others = [], [*blamed, *others]
         changed = replace(changed, blamed=tuple(blamed), others=tuple(others))
     seen = SummaryContext(
-        since_ms=_since_ms(incident.key, opened_ms, felt, feelings),
+        since_ms=_since_ms(incident.key, opened_ms, impact, feelings),
         noticed_ms=opened_ms,
-        felt=felt,
-        signs=agreed_anomalies(incident, council)[:MAX_ANOMALIES],
+        user_impact=impact,
+        anomalies=agreed_anomalies(incident, state_machine)[:MAX_ANOMALIES],
         alerts=details.alerts,
         findings=feelings.findings.get(incident.key, ()),
         commits=details.commits,
         what_changed=changed,
     )
-    account = build_summary(incident, council, seen, recorded_classifier(details))
-    feelings.told[incident.key] = account
-    return account
+    summary = build_summary(incident, state_machine, seen, recorded_classifier(details))
+    feelings.last_summaries[incident.key] = summary
+    return summary
 
 
 def open_incident_summary(
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow | None,
     opened_ms: Mapping[IncidentKey, int],
     feelings: ImpactTracker | None,
@@ -230,58 +231,62 @@ def open_incident_summary(
     """
     if window is not None and feelings is not None:
         is_entry = window.checks.requests.is_entry
-        feelings.has_access_log = any(is_entry(it.name) for it in council.manifest.service)
-    felt = _current_impact(incident, council, feelings)
+        feelings.has_access_log = any(is_entry(it.name) for it in state_machine.manifest.service)
+    impact = _current_impact(incident, state_machine, feelings)
     if window is not None and feelings is not None:
-        felt = _with_real_traffic(felt, incident, council, window, feelings, now_ms)
-    before = feelings.told.get(incident.key) if feelings is not None else None
+        impact = _with_real_traffic(impact, incident, state_machine, window, feelings, now_ms)
+    before = feelings.last_summaries.get(incident.key) if feelings is not None else None
     noticed_ms = opened_ms.get(incident.key, 0)
     seen = SummaryContext(
         since_ms=_since_ms(
-            incident.key, noticed_ms, felt, feelings, _exits_ms(incident, council, window, now_ms)
+            incident.key,
+            noticed_ms,
+            impact,
+            feelings,
+            _exits_ms(incident, state_machine, window, now_ms),
         ),
         noticed_ms=noticed_ms,
-        felt=felt,
-        signs=agreed_anomalies(incident, council)[:MAX_ANOMALIES],
-        alerts=_alerts(incident, council, window),
+        user_impact=impact,
+        anomalies=agreed_anomalies(incident, state_machine)[:MAX_ANOMALIES],
+        alerts=_alerts(incident, state_machine, window),
         findings=feelings.findings.get(incident.key, ()) if feelings is not None else (),
         commits=feelings.commits if feelings is not None else (),
     )
     # The cause must not change when its log line leaves the window, or a count in its finding changes.
     known = before.suspects if before is not None else ()
-    earlier = {it.complaint: "" for it in known if it.complaint}
-    earlier |= {it.line: it.told for it in known if it.line}
+    earlier = {it.orchestrator_finding: "" for it in known if it.orchestrator_finding}
+    earlier |= {it.line: it.cause_id for it in known if it.line}
 
     def reads(evidence: HypothesisEvidence) -> str | None:
         found = cause_from_log_line(window, evidence)
         return earlier.get(evidence.template) if found is None else found
 
     if feelings is not None and feelings.change_history is not None:
-        suspects = tuple(suspects_of(incident, council, reads))
+        suspects = tuple(suspects_of(incident, state_machine, reads))
         since_ms = seen.since_ms or now_ms
-        found = what_changed(incident, council, feelings.change_history, suspects, since_ms)
+        found = what_changed(incident, state_machine, feelings.change_history, suspects, since_ms)
         seen = replace(seen, what_changed=found)
-    account = build_summary(incident, council, seen, reads)
-    account = replace(account, suspects=with_observed_exits(account.suspects, window, known))
-    if window is not None and not failing_sites(account.findings):
-        account = replace(
-            account, down_sites=down_sites(incident, council, window, noticed_ms, now_ms)
+    summary = build_summary(incident, state_machine, seen, reads)
+    summary = replace(summary, suspects=with_observed_exits(summary.suspects, window, known))
+    if window is not None and not failing_sites(summary.findings):
+        summary = replace(
+            summary, down_sites=down_sites(incident, state_machine, window, noticed_ms, now_ms)
         )
     if (
         window is not None
-        and not felt.is_kept
-        and (felt.subject or not is_about_findings(incident))
+        and not impact.is_kept
+        and (impact.subject or not is_about_findings(incident))
     ):
-        account = replace(account, site=only_site(incident, council, window))
+        summary = replace(summary, site=only_site(incident, state_machine, window))
     if feelings is not None:
-        feelings.told[incident.key] = account
-    return account
+        feelings.last_summaries[incident.key] = summary
+    return summary
 
 
 def _since_ms(
     key: str,
     opened_ms: int,
-    felt: UserImpact,
+    impact: UserImpact,
     feelings: ImpactTracker | None,
     exits_ms: Iterable[int] = (),
 ) -> int:
@@ -290,14 +295,16 @@ def _since_ms(
     The start never moves later than in the incident's previous summary, even if another incident
     may now explain that impact.
     """
-    before = feelings.told.get(key) if feelings is not None else None
-    told_ms = before.since_ms if before is not None else 0
+    before = feelings.last_summaries.get(key) if feelings is not None else None
+    previous_since_ms = before.since_ms if before is not None else 0
     findings = feelings.findings.get(key, ()) if feelings is not None else ()
     onsets = (*exits_ms, *(it.since_ms for it in findings if it.check == SITE_DOWN.id))
     # An older failure was muted, planned or part of an earlier incident.
     earliest_ms = max(opened_ms - LEAD_MS, feelings.closed_ms if feelings is not None else 0)
     own = (it for it in onsets if it > earliest_ms)
-    since_ms = min(filter(None, (opened_ms, felt.since_ms, told_ms, *own))) if opened_ms else 0
+    since_ms = (
+        min(filter(None, (opened_ms, impact.since_ms, previous_since_ms, *own))) if opened_ms else 0
+    )
     if feelings is not None:
         feelings.began[key] = since_ms if since_ms < opened_ms else 0
     return since_ms
@@ -305,43 +312,51 @@ def _since_ms(
 
 def _exits_ms(
     incident: IncidentLifecycleState,
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow | None,
     now_ms: int,
 ) -> Iterator[int]:
     """Yield when each service in which the incident was detected has exited, if it is still down."""
-    for name in initial_services(incident, machine.manifest) if incident.anomalies else ():
+    for name in initial_services(incident, state_machine.manifest) if incident.anomalies else ():
         if window is not None and window.dead_for(name, now_ms)[0] and (view := window.life(name)):
             yield view.life.since_ms
 
 
 def _is_shared(
-    incident: IncidentLifecycleState, council: IncidentStateMachine, feelings: ImpactTracker | None
+    incident: IncidentLifecycleState,
+    state_machine: IncidentStateMachine,
+    feelings: ImpactTracker | None,
 ) -> bool:
     """Check whether the user impact may have another cause, such as another open incident."""
-    if is_apart_from_users(incident, council, feelings.probed if feelings else ()):
+    if is_apart_from_users(incident, state_machine, feelings.probed if feelings else ()):
         return True
-    others = [it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED]
-    is_about_users = incident.subject == council.manifest.objective.subject
+    others = [it for it in state_machine.open_incidents if it.status is not IncidentStatus.CLAIMED]
+    is_about_users = incident.subject == state_machine.manifest.slo.subject
     return not is_about_users and any(it.key != incident.key for it in others)
 
 
 def _total_impact(
-    incident: IncidentLifecycleState, council: IncidentStateMachine, feelings: ImpactTracker | None
+    incident: IncidentLifecycleState,
+    state_machine: IncidentStateMachine,
+    feelings: ImpactTracker | None,
 ) -> UserImpact:
     if feelings is None:
         return UserImpact()
-    is_shared = _is_shared(incident, council, feelings)
-    subject = council.manifest.objective.subject
-    felt = feelings.end(incident.key, subject, is_shared=is_shared)
+    is_shared = _is_shared(incident, state_machine, feelings)
+    subject = state_machine.manifest.slo.subject
+    impact = feelings.end(incident.key, subject, is_shared=is_shared)
     measured = feelings.measured.get(incident.key)
-    return felt if measured is None else measured.applied_to(felt, subject, council.genesis.f)
+    return (
+        impact
+        if measured is None
+        else measured.applied_to(impact, subject, state_machine.genesis.f)
+    )
 
 
 def _with_real_traffic(
     probed: UserImpact,
     incident: IncidentLifecycleState,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow,
     feelings: ImpactTracker,
     now_ms: int,
@@ -349,30 +364,32 @@ def _with_real_traffic(
     """Return an open incident's user impact according to access logs or, failing that, to probes."""
     closed_ms = min(now_ms, feelings.closed_ms)
     steps = window.checks.requests.since(max(now_ms - WINDOW_MS, closed_ms))
-    services = _own_services(incident, council)
+    services = _own_services(incident, state_machine)
     real = current_traffic_impact(steps, services, feelings.traffic.get(incident.key), closed_ms)
     if real is None:
         return probed
     feelings.traffic[incident.key] = real
-    is_probe_failing = bool(probed.subject) and not probed.well_since_ms
-    if real.permille < MIN_IMPACT_PERMILLE or (real.well_since_ms and is_probe_failing):
+    is_probe_failing = bool(probed.subject) and not probed.healthy_since_ms
+    if real.permille < MIN_IMPACT_PERMILLE or (real.healthy_since_ms and is_probe_failing):
         return probed  # A proxy that is down logs nothing.
     return replace(
         real,
-        subject=council.manifest.objective.subject,
+        subject=state_machine.manifest.slo.subject,
         since_ms=probed.since_ms,
         # A request that hangs is logged late, or as a success.
         is_lower_bound=is_probe_failing and real.permille < probed.permille,
     )
 
 
-def _own_services(incident: IncidentLifecycleState, council: IncidentStateMachine) -> set[str]:
+def _own_services(
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
+) -> set[str]:
     """Return the services whose failed requests belong to ``incident`` and to no other one.
 
     An incident that users noticed takes precedence, and then the newer one.
     """
-    manifest = council.manifest
-    others = [it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED]
+    manifest = state_machine.manifest
+    others = [it for it in state_machine.open_incidents if it.status is not IncidentStatus.CLAIMED]
     taken: set[str] = set()
     for it in sorted(others, key=lambda it: is_user_facing(it, manifest))[::-1]:
         scope = scope_of(it, manifest)
@@ -384,7 +401,7 @@ def _own_services(incident: IncidentLifecycleState, council: IncidentStateMachin
                 for name in scope.shows_at
                 if not scope.causes.isdisjoint(with_dependencies((name,), manifest))
             }
-        if not services and incident_cause(council, it).finding is not None:
+        if not services and incident_cause(state_machine, it).finding is not None:
             services = {spec.name for spec in manifest.service}  # A machine has the fault.
         if it.key == incident.key:
             return services - taken
@@ -393,32 +410,36 @@ def _own_services(incident: IncidentLifecycleState, council: IncidentStateMachin
 
 
 def _current_impact(
-    incident: IncidentLifecycleState, council: IncidentStateMachine, feelings: ImpactTracker | None
+    incident: IncidentLifecycleState,
+    state_machine: IncidentStateMachine,
+    feelings: ImpactTracker | None,
 ) -> UserImpact:
     """Return the incident's current user impact, or none if another incident may be its cause."""
-    subject = council.manifest.objective.subject
-    if _is_shared(incident, council, feelings):
+    subject = state_machine.manifest.slo.subject
+    if _is_shared(incident, state_machine, feelings):
         return UserImpact()
-    felt = feelings.of(incident.key, subject) if feelings is not None else UserImpact(subject)
-    probe = council.probes.get(subject)
+    impact = feelings.of(incident.key, subject) if feelings is not None else UserImpact(subject)
+    probe = state_machine.probes.get(subject)
     is_broken = probe is not None and not probe.green
-    return felt if is_broken or felt.permille >= MIN_IMPACT_PERMILLE else UserImpact()
+    return impact if is_broken or impact.permille >= MIN_IMPACT_PERMILLE else UserImpact()
 
 
 def _alerts(
-    incident: IncidentLifecycleState, council: IncidentStateMachine, window: SlidingWindow | None
+    incident: IncidentLifecycleState,
+    state_machine: IncidentStateMachine,
+    window: SlidingWindow | None,
 ) -> tuple[ExternalAlert, ...]:
     """Return the external alerts for ``incident`` that enough agents cited to be trusted.
 
     That takes more agents than the number that may be faulty.
     """
-    case = council.cases.get(incident.key)
+    case = state_machine.cases.get(incident.key)
     if window is None:
         return ()
     cited = {
         (source.service, source.digest)
-        for source, voices in (case.sources.items() if case is not None else ())
-        if source.kind is SourceKind.ALERT and council.says_enough(voices)
+        for source, voters in (case.sources.items() if case is not None else ())
+        if source.kind is SourceKind.ALERT and state_machine.includes_honest_agent(voters)
     }
     services = {service for service, _ in cited}
     found = (
@@ -431,16 +452,16 @@ def _alerts(
 
 
 def agreed_anomalies(
-    incident: IncidentLifecycleState, council: IncidentStateMachine
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
 ) -> Sequence[Anomaly]:
     """Return the incident's anomalies that enough agents reported to be trusted, most likely first.
 
     That takes more agents than the number that may be faulty. Each anomaly has the values of the
     agent with the median measurement.
     """
-    known = {spec.name for spec in council.manifest.service}
-    callers = {call.caller for call in council.manifest.call} | known | {""}
-    voices = Counter(
+    known = {spec.name for spec in state_machine.manifest.service}
+    callers = {call.caller for call in state_machine.manifest.call} | known | {""}
+    votes = Counter(
         signal for seen in incident.witnesses.values() for signal in {it.signal for it in seen}
     )
     found: dict[object, list[Anomaly]] = {}
@@ -450,7 +471,7 @@ def agreed_anomalies(
             named = signal.service in known and (
                 signal.caller in callers or is_visitors(signal.caller)
             )
-            if named and voices[signal] > council.genesis.f:
+            if named and votes[signal] > state_machine.genesis.f:
                 found.setdefault(signal, []).append(it)
     # Use the median of the agents' measurements.
     middle = [
@@ -470,8 +491,8 @@ def cause_from_log_line(window: SlidingWindow | None, evidence: HypothesisEviden
     service, text = ServiceName(evidence.signal.service), evidence.template
     if evidence.signal.kind is SignalKind.EVENTS:
         status = window.status(service)
-        told = status.complaints if status is not None else ()
-        return "" if any(it.in_words == in_current_wording(text) for it in told) else None
+        findings = status.findings if status is not None else ()
+        return "" if any(it.in_words == in_current_wording(text) for it in findings) else None
     # A template such as "request failed" may have had another cause in an earlier incident.
     from_ms = (window.last_logged_ms(service, text) or 0) - SAME_FAILURE_MS
     causes = [it.cause for it in window.logs(service, from_ms, 1 << 62) if it.template == text]

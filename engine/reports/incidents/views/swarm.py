@@ -31,24 +31,24 @@ class AgentProcessInfo(NamedTuple):
 
 
 def agent_rows(
-    council: IncidentStateMachine,
-    heard: Mapping[AgentId, ReceivedVitals],
+    state_machine: IncidentStateMachine,
+    received_vitals: Mapping[AgentId, ReceivedVitals],
     processes: Mapping[str, AgentProcessInfo],
     proposal: ProposalState | None,
     now_ms: int,
 ) -> dict[str, AgentRow]:
     """Return a UI row for each agent that is currently a member of the swarm."""
-    view = agreed_view(council, heard)
-    primary = primary_of(council, view)
-    proven, places = council.proven, amendments_of(council.genesis).places
+    view = agreed_view(state_machine, received_vitals)
+    primary = primary_of(state_machine, view)
+    proven, nodes = state_machine.proven, amendments_of(state_machine.genesis).nodes
     rows = {}
-    for member in council.genesis.agents:
-        word = heard.get(member.id)
+    for member in state_machine.genesis.agents:
+        word = received_vitals.get(member.id)
         process = processes.get(member.id)
         rows[str(member.id)] = AgentRow(
             id=member.id,
             role=member.role,
-            health=_health(member.id, council, word, process, now_ms),
+            health=_health(member.id, state_machine, word, process, now_ms),
             primary=member.id == primary,
             view=word.vitals.view if word is not None else 0,
             executed=word.vitals.executed if word is not None else 0,
@@ -57,24 +57,24 @@ def agent_rows(
             restarts=process.restarts if process is not None else 0,
             age_s=_age_s(word, now_ms),
             key=member.public_key.hex(),
-            convicted=member.id in proven,
-            place=places.get(member.id, ""),
+            quarantined=member.id in proven,
+            node_name=nodes.get(member.id, ""),
         )
     return rows
 
 
 def swarm_row(
-    council: IncidentStateMachine,
-    heard: Mapping[AgentId, ReceivedVitals],
+    state_machine: IncidentStateMachine,
+    received_vitals: Mapping[AgentId, ReceivedVitals],
     agents: Iterable[AgentRow],
     *,
     bus_dropped: int,
     trace_dropped: int,
 ) -> SwarmRow:
     """Return the row that summarises the whole swarm."""
-    genesis = council.genesis
-    view = agreed_view(council, heard)
-    well = sum(agent.health is Health.OK for agent in agents)
+    genesis = state_machine.genesis
+    view = agreed_view(state_machine, received_vitals)
+    healthy_count = sum(agent.health is Health.OK for agent in agents)
     return SwarmRow(
         cluster=genesis.cluster.hex()[:12],
         epoch=genesis.epoch,
@@ -82,40 +82,43 @@ def swarm_row(
         f=genesis.f,
         quorum=genesis.quorum,
         view=view,
-        primary=primary_of(council, view),
-        executed=council.sequence_number,
-        budget=min(genesis.f, max(0, well - genesis.quorum)),
-        frozen=council.frozen,
-        policy=council.law.in_words(),
-        bus_dropped=bus_dropped + sum(word.vitals.bus_dropped for word in heard.values()),
-        trace_dropped=trace_dropped + sum(word.vitals.trace_dropped for word in heard.values()),
-        ready=well >= genesis.quorum,
+        primary=primary_of(state_machine, view),
+        executed=state_machine.sequence_number,
+        budget=min(genesis.f, max(0, healthy_count - genesis.quorum)),
+        frozen=state_machine.frozen,
+        policy=state_machine.effective_policy.in_words(),
+        bus_dropped=bus_dropped + sum(word.vitals.bus_dropped for word in received_vitals.values()),
+        trace_dropped=trace_dropped
+        + sum(word.vitals.trace_dropped for word in received_vitals.values()),
+        ready=healthy_count >= genesis.quorum,
     )
 
 
-def agreed_view(council: IncidentStateMachine, heard: Mapping[AgentId, ReceivedVitals]) -> int:
+def agreed_view(
+    state_machine: IncidentStateMachine, received_vitals: Mapping[AgentId, ReceivedVitals]
+) -> int:
     """Return the current consensus view number (leader term), based on the agents' status reports.
 
     This is the highest view reached by more agents than may be faulty, so at least one correct
     agent has reached it.
     """
-    views = sorted((word.vitals.view for word in heard.values()), reverse=True)
-    return views[council.genesis.f] if len(views) > council.genesis.f else 0
+    views = sorted((word.vitals.view for word in received_vitals.values()), reverse=True)
+    return views[state_machine.genesis.f] if len(views) > state_machine.genesis.f else 0
 
 
-def primary_of(council: IncidentStateMachine, view: int) -> AgentId:
+def primary_of(state_machine: IncidentStateMachine, view: int) -> AgentId:
     """Return the agent that is the primary (leader) in the consensus view number ``view``."""
-    return council.genesis.agents[view % council.genesis.n].id
+    return state_machine.genesis.agents[view % state_machine.genesis.n].id
 
 
 def _health(
     agent: AgentId,
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     word: ReceivedVitals | None,
     process: AgentProcessInfo | None,
     now_ms: int,
 ) -> Health:
-    if agent in council.convicted or (process is not None and process.pid == 0):
+    if agent in state_machine.quarantined or (process is not None and process.pid == 0):
         return Health.BROKEN
     if word is None:
         return Health.UNKNOWN

@@ -139,7 +139,7 @@ def _declared_map(manifest: Manifest) -> SystemMap:
     calls = (it for it in manifest.call if manifest.spec(it.caller) is not None)
     return SystemMap(
         services=tuple(
-            Service(it.name, it.kind, bool(it.job), node=it.place) for it in manifest.service
+            Service(it.name, it.kind, bool(it.job), node=it.node) for it in manifest.service
         ),
         connections=tuple(known_connections((it.caller, it.callee, it.known_by) for it in calls)),
     )
@@ -242,8 +242,8 @@ def _site_rows(
 
 def _is_recent(health: SiteHealth, now_ms: int) -> bool:
     """Check whether a probe's result is current. After a restart, reports have the stored results."""
-    pause_ms = 0 if health.has_worked else KNOWN_PROBLEM_INTERVAL_MS
-    return not health.probed_ms or now_ms - health.probed_ms <= MAX_GAP_MS + pause_ms
+    interval_ms = 0 if health.has_worked else KNOWN_PROBLEM_INTERVAL_MS
+    return not health.probed_ms or now_ms - health.probed_ms <= MAX_GAP_MS + interval_ms
 
 
 def _failing_services(
@@ -266,6 +266,6 @@ def _with_roles(
         it.service: replace(row, role=it.role)
         for node, report in reports.items()
         for it in report.roles
-        if (row := services.get(it.service)) and row.place == node and it.role in tuple(Role)
+        if (row := services.get(it.service)) and row.node_name == node and it.role in tuple(Role)
     }
     return services | marked if marked else services

@@ -39,13 +39,13 @@ def outcome_of(operation: Operation | None) -> str:
             return ""
 
 
-def title_of(operation: Operation | None, machine: IncidentStateMachine) -> str:
+def title_of(operation: Operation | None, state_machine: IncidentStateMachine) -> str:
     """Return the top suspect of a diagnosis or the actions of a proposal, or "" for other operations."""
     match operation:
         case IncidentDiagnosed() if operation.hypotheses:
-            return hypothesis_in_words(labelled(machine, operation.hypotheses[0]))
+            return hypothesis_in_words(labelled(state_machine, operation.hypotheses[0]))
         case PlanProposed():
-            actions = (labelled(machine, it) for it in operation.plan.actions)
+            actions = (labelled(state_machine, it) for it in operation.plan.actions)
             return ", then ".join(describe_action(it, over=False) for it in actions)
         case _:
             return ""
@@ -74,8 +74,8 @@ def subjects_of(operation: Operation | None) -> tuple[str, ...]:
     return tuple(dict.fromkeys(names))
 
 
-def convicted_by(
-    happenings: Sequence[StateEvent], before: frozenset[AgentId], after: frozenset[AgentId]
+def quarantined_by(
+    events: Sequence[StateEvent], before: frozenset[AgentId], after: frozenset[AgentId]
 ) -> tuple[str, ...]:
     """Return the agents that a ledger entry quarantined without an explicit proof of misbehaviour.
 
@@ -83,15 +83,15 @@ def convicted_by(
     quarantined agents before and after the entry.
     """
     named = {
-        happening.operation.culprit
-        for happening in happenings
-        if isinstance(happening.operation, EquivocationProven)
+        event.operation.culprit
+        for event in events
+        if isinstance(event.operation, EquivocationProven)
     }
     return tuple(sorted(after - before - named))
 
 
-def _of_signals(said: Iterable[Anomaly | HypothesisEvidence]) -> list[str]:
-    return [name for it in said for name in _of_signal(it.signal)]
+def _of_signals(evidence: Iterable[Anomaly | HypothesisEvidence]) -> list[str]:
+    return [name for it in evidence for name in _of_signal(it.signal)]
 
 
 def _of_signal(signal: SignalId) -> list[str]:

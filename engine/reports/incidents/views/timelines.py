@@ -56,8 +56,8 @@ from engine.reports.incidents.views.commands import NO_BINDINGS, describe_propos
 from engine.reports.incidents.views.later_text import external_author
 from engine.reports.incidents.views.operation_text import describe
 from engine.reports.incidents.views.timeline_fields import (
-    convicted_by,
     outcome_of,
+    quarantined_by,
     subjects_of,
     title_of,
 )
@@ -139,32 +139,32 @@ class IncidentTimelines:
 
     def __init__(
         self,
-        council: IncidentStateMachine,
+        state_machine: IncidentStateMachine,
         resources: Mapping[str, Binding] = NO_BINDINGS,
         after: Epochs | None = None,
-        most: int = MAX_INCIDENTS,
+        max_timelines: int = MAX_INCIDENTS,
         *,
         is_dated: bool = False,
     ) -> None:
-        """Follow the entries that ``council`` applies.
+        """Follow the entries that ``state_machine`` applies.
 
         Args:
-            council: The state machine.
+            state_machine: The state machine.
             resources: The services' resource bindings.
-            after: The current log position, if ``council`` has already applied entries.
-            most: The maximum number of closed incidents whose timelines are kept.
+            after: The current log position, if ``state_machine`` has already applied entries.
+            max_timelines: The maximum number of closed incidents whose timelines are kept.
             is_dated: Whether entries arrive with their final times, which need no correction.
         """
         self._is_dated = is_dated
         self._reports: Reports = {}
         self._applied: dict[int, Timestamp] = {}
         """The time currently assigned to each recent entry."""
-        self._council = council
-        self._most = most
+        self._state_machine = state_machine
+        self._max_timelines = max_timelines
         self.resources = resources
         """The services' current resource bindings."""
         self._epochs = (
-            Epochs(Committee(council.genesis, council.verifier))
+            Epochs(Committee(state_machine.genesis, state_machine.verifier))
             if after is None
             else Epochs(after.committees[0], head=after.head, kept=after.kept())
         )
@@ -172,9 +172,9 @@ class IncidentTimelines:
         self._timelines: dict[IncidentKey, deque[TimelineEntry]] = {}
         self._proven: frozenset[AgentId] = frozenset()
         """The agents that were quarantined before the current entry."""
-        self._convicted: tuple[str, ...] = ()
+        self._quarantined: tuple[str, ...] = ()
         """The agents that the current entry quarantines implicitly."""
-        self._quarantines: deque[TimelineEntry] = deque(maxlen=council.genesis.n)
+        self._quarantines: deque[TimelineEntry] = deque(maxlen=state_machine.genesis.n)
         """The quarantines that no timeline has yet. A snapshot does not have them."""
         self._batches: deque[LedgerRow] = deque(maxlen=MAX_BATCHES)
         self.opened_ms: dict[IncidentKey, int] = {}
@@ -188,31 +188,36 @@ class IncidentTimelines:
         self.certificates: dict[IncidentKey, Digest] = {}
         """The digest of each incident's newest complete certificate."""
 
-    def ordered(
-        self, entry: LedgerEntry, happenings: Sequence[StateEvent], received_ms: int
-    ) -> None:
+    def ordered(self, entry: LedgerEntry, events: Sequence[StateEvent], received_ms: int) -> None:
         """Process the next ledger entry and the events that the state machine produced for it."""
         self._epochs.take(entry)
-        if not self._is_dated and self._council.law.fold >= EntryTimes.SINCE:
+        if (
+            not self._is_dated
+            and self._state_machine.effective_policy.format_version >= EntryTimes.SINCE
+        ):
             self._take_times(entry, received_ms)
         batch = LedgerRow(
             entry.sequence_number,
             entry.view,
             received_ms,
-            _operations(happenings),
+            _operations(events),
             self._epochs.head[1].hex()[:12],
         )
         self._batches.append(batch)
         self.news.append(LaneEvent(Lane.LEDGER, ledger=batch))
-        proven = self._council.proven
-        self._convicted = convicted_by(happenings, self._proven, proven)
+        proven = self._state_machine.proven
+        self._quarantined = quarantined_by(events, self._proven, proven)
         self._proven = proven
-        for happening in happenings:
-            self._tell(happening, received_ms)
-        for it in (it for it in self._council.open_incidents if it.key in self._timelines):
+        for event in events:
+            self._apply_event(event, received_ms)
+        for it in (it for it in self._state_machine.open_incidents if it.key in self._timelines):
             before = self.site_outages.get(it.key, ())
-            self.site_outages[it.key] = follow_site_outages(before, it, self._council, received_ms)
-            if it.key not in self.with_failing_visits and has_failing_visits(it, self._council):
+            self.site_outages[it.key] = follow_site_outages(
+                before, it, self._state_machine, received_ms
+            )
+            if it.key not in self.with_failing_visits and has_failing_visits(
+                it, self._state_machine
+            ):
                 self.with_failing_visits.add(it.key)
 
     def timeline(self, key: IncidentKey) -> tuple[TimelineEntry, ...]:
@@ -228,7 +233,9 @@ class IncidentTimelines:
 
         The agents report their timestamps for a ledger entry shortly after the entry itself.
         """
-        closings = (it.closed_at for it in self._council.incidents.values() if it.status.is_closed)
+        closings = (
+            it.closed_at for it in self._state_machine.incidents.values() if it.status.is_closed
+        )
         times = (self._applied.get(number) for number in closings)
         return any(
             it is not None and not it.is_observed and 0 <= now_ms - it.at_ms < AWAIT_TIMES_MS
@@ -238,13 +245,13 @@ class IncidentTimelines:
     # --- Time correction --------------------------------------------------------------------------
 
     def _take_times(self, entry: LedgerEntry, received_ms: int) -> None:
-        genesis = self._council.genesis
+        genesis = self._state_machine.genesis
         for number in collect(self._reports, entry, genesis):
             time, old = agreed_timestamp(self._reports[number], genesis), self._applied.get(number)
             if time is None or old is None:
                 continue
             # An incident's duration must equal that in the history, which has the agents' times.
-            incidents = self._council.incidents.values()
+            incidents = self._state_machine.incidents.values()
             is_limit = any(number in (it.opened_at, it.closed_at) for it in incidents)
             if abs(time.at_ms - old.at_ms) <= TOLERANCE_MS and not is_limit:
                 time = time._replace(at_ms=old.at_ms)
@@ -261,15 +268,15 @@ class IncidentTimelines:
         """Shift the displayed time of the ledger entry ``number`` and its timeline rows by ``by_ms``."""
         for key in self._timelines:
             self._move_incident(key, range(number, number + 1), by_ms)
-        for place, batch in enumerate(tuple(self._batches)):
+        for index, batch in enumerate(tuple(self._batches)):
             if batch.sequence_number == number:
-                self._batches[place] = replace(batch, at_ms=batch.at_ms + by_ms)
-        for place in range(-1, -len(self.news) - 1, -1):
-            event = self.news[place]
+                self._batches[index] = replace(batch, at_ms=batch.at_ms + by_ms)
+        for index in range(-1, -len(self.news) - 1, -1):
+            event = self.news[index]
             if _sequence_number_of(event) < number:
                 break
             if _sequence_number_of(event) == number:
-                self.news[place] = _moved(event, by_ms)
+                self.news[index] = _moved(event, by_ms)
 
     def _step_clock(self, number: int, step_ms: int) -> None:
         """Correct the timelines after the system clock jumped by ``step_ms``.
@@ -277,7 +284,7 @@ class IncidentTimelines:
         The jump happened just before the ledger entry ``number``. The earlier times of each
         incident that was open then are shifted by the same amount.
         """
-        for key, incident in self._council.incidents.items():
+        for key, incident in self._state_machine.incidents.items():
             is_open = not incident.status.is_closed or incident.closed_at >= number
             if key in self._timelines and incident.opened_at < number and is_open:
                 self._move_incident(key, range(number), step_ms)
@@ -285,10 +292,10 @@ class IncidentTimelines:
 
     def _move_incident(self, key: IncidentKey, numbers: range, by_ms: int) -> None:
         timeline = self._timelines[key]
-        for place, row in enumerate(tuple(timeline)):
+        for index, row in enumerate(tuple(timeline)):
             if row.sequence_number in numbers:
-                timeline[place] = replace(row, at_ms=row.at_ms + by_ms)
-        if (incident := self._council.incidents.get(key)) is None:
+                timeline[index] = replace(row, at_ms=row.at_ms + by_ms)
+        if (incident := self._state_machine.incidents.get(key)) is None:
             return
         if key in self.opened_ms and incident.opened_at in numbers:
             self.opened_ms[key] += by_ms
@@ -330,36 +337,39 @@ class IncidentTimelines:
             setattr(self, name, part)
         for key, timeline in self._timelines.items():
             self._timelines[key] = deque(map(_migrated, timeline), maxlen=timeline.maxlen)
-        told = {
+        events_by_row = {
             row: LaneEvent(Lane.TIMELINE, key, timeline=row)
             for key, timeline in self._timelines.items()
             for row in timeline
         }
-        events = [*(LaneEvent(Lane.LEDGER, ledger=row) for row in self._batches), *told.values()]
+        events = [
+            *(LaneEvent(Lane.LEDGER, ledger=row) for row in self._batches),
+            *events_by_row.values(),
+        ]
         self.news = deque(sorted(events, key=_sequence_number_of), maxlen=MAX_PENDING_EVENTS)
 
     # --- Timeline entries -------------------------------------------------------------------------
 
-    def _tell(self, happening: StateEvent, at_ms: int) -> None:
-        if happening.kind in _NOT_SHOWN:
+    def _apply_event(self, event: StateEvent, at_ms: int) -> None:
+        if event.kind in _NOT_SHOWN:
             return
-        key = self._incident_of(happening)
+        key = self._incident_of(event)
         if key is not None:
-            self._note_times(happening, key, at_ms)
-        said = self._said(happening, key)
-        if said is None:
+            self._note_times(event, key, at_ms)
+        description = self._describe_event(event, key)
+        if description is None:
             return
-        kind, who, text = said
-        outcome, concerned = self._meaning(happening, key)
-        title = title_of(happening.operation, self._council)
+        kind, who, text = description
+        outcome, concerned = self._meaning(event, key)
+        title = title_of(event.operation, self._state_machine)
         note = None
-        if isinstance(happening.operation, ExternalNoteAdded):
-            written = (external_author(happening.operation) or who, happening.operation.text)
-            note = (who, text) if happening.kind == "ignored" else written
+        if isinstance(event.operation, ExternalNoteAdded):
+            written = (external_author(event.operation) or who, event.operation.text)
+            note = (who, text) if event.kind == "ignored" else written
         row = TimelineEntry(
-            at_ms, happening.sequence_number, kind, who, text, outcome, concerned, title, note
+            at_ms, event.sequence_number, kind, who, text, outcome, concerned, title, note
         )
-        everywhere = key is None and happening.kind in _GLOBAL_EVENT_KINDS
+        everywhere = key is None and event.kind in _GLOBAL_EVENT_KINDS
         timelines = self._where(key, everywhere=everywhere)
         for timeline in timelines:
             if not timeline:
@@ -368,31 +378,29 @@ class IncidentTimelines:
                 )
                 self._quarantines.clear()
             timeline.append(row)
-        if happening.kind == "convicted" and not timelines:
+        if event.kind == "convicted" and not timelines:
             self._quarantines.append(row)
         self.news.append(LaneEvent(Lane.TIMELINE, key or "", timeline=row))
 
-    def _meaning(
-        self, happening: StateEvent, key: IncidentKey | None
-    ) -> tuple[str, tuple[str, ...]]:
+    def _meaning(self, event: StateEvent, key: IncidentKey | None) -> tuple[str, tuple[str, ...]]:
         """Return an event's outcome and the services or agents that it concerns."""
-        operation = happening.operation
-        incident = self._council.incidents.get(key) if key is not None else None
+        operation = event.operation
+        incident = self._state_machine.incidents.get(key) if key is not None else None
         if isinstance(operation, StepExecuted) and incident is not None:
             certificate = incident.acting_attempt.certificate
             steps = certificate.plan.actions[operation.step :] if certificate else ()
             return outcome_of(operation), tuple(action.service for action in steps[:1])
         if operation is not None:
             return outcome_of(operation), subjects_of(operation)
-        if happening.kind == "closed" and incident is not None:
+        if event.kind == "closed" and incident is not None:
             return str(incident.status), ()
-        return "", self._convicted if happening.kind == "convicted" else ()
+        return "", self._quarantined if event.kind == "convicted" else ()
 
     def _where(self, key: IncidentKey | None, *, everywhere: bool) -> list[deque[TimelineEntry]]:
         if everywhere:
             return [
                 self._timelines[incident.key]
-                for incident in self._council.open_incidents
+                for incident in self._state_machine.open_incidents
                 if incident.key in self._timelines
             ]
         if key is None:
@@ -400,9 +408,9 @@ class IncidentTimelines:
         if key not in self._timelines:
             self._timelines[key] = deque(maxlen=MAX_ENTRIES)
             # An open incident keeps its timeline. The state machine limits how many are open.
-            kept = {key, *(it.key for it in self._council.open_incidents)}
+            kept = {key, *(it.key for it in self._state_machine.open_incidents)}
             closed = [it for it in self._timelines if it not in kept]
-            for old in closed[: max(0, len(closed) + 1 - self._most)]:
+            for old in closed[: max(0, len(closed) + 1 - self._max_timelines)]:
                 self._forget(old)
         return [self._timelines[key]]
 
@@ -415,120 +423,126 @@ class IncidentTimelines:
         for digest in [digest for digest, its in self._by_certificate.items() if its == key]:
             del self._by_certificate[digest]
 
-    def _incident_of(self, happening: StateEvent) -> IncidentKey | None:
+    def _incident_of(self, event: StateEvent) -> IncidentKey | None:
         if isinstance(
-            happening.operation,
+            event.operation,
             StepStarted | StepExecuted | StepFailureExplained | UndoStepExecuted,
         ):
-            return self._by_certificate.get(happening.operation.certificate)
-        if happening.kind == "ignored" and happening.incident not in self._timelines:
+            return self._by_certificate.get(event.operation.certificate)
+        if event.kind == "ignored" and event.incident not in self._timelines:
             return None
-        return happening.incident
+        return event.incident
 
-    def _note_times(self, happening: StateEvent, key: IncidentKey, at_ms: int) -> None:
-        if happening.kind in ("opened", "open"):  # A declared incident has only the second event.
+    def _note_times(self, event: StateEvent, key: IncidentKey, at_ms: int) -> None:
+        if event.kind in ("opened", "open"):  # A declared incident has only the second event.
             self.opened_ms.setdefault(key, at_ms)
-        elif happening.kind == "closed":
+        elif event.kind == "closed":
             self.closed_ms[key] = at_ms
-        incident = self._council.incidents.get(key)
+        incident = self._state_machine.incidents.get(key)
         if incident is None:
             return
         attempt = incident.attempt
-        if happening.kind == "decided" and attempt.body is not None:
+        if event.kind == "decided" and attempt.body is not None:
             self._by_certificate[certificate_digest(attempt.body)] = key
-        elif happening.kind == "certificate" and attempt.certificate is not None:
+        elif event.kind == "certificate" and attempt.certificate is not None:
             self.certificates[key] = certificate_digest(attempt.certificate.body)
-        elif happening.kind == "undoing" and attempt.body is not None:
+        elif event.kind == "undoing" and attempt.body is not None:
             # The undo of a closed incident's action is recorded in a new incident.
             self._by_certificate[certificate_digest(attempt.body)] = key
 
-    def _said(self, happening: StateEvent, key: IncidentKey | None) -> tuple[str, str, str] | None:
+    def _describe_event(
+        self, event: StateEvent, key: IncidentKey | None
+    ) -> tuple[str, str, str] | None:
         """Return the kind, author and text with which an event appears in the timeline.
 
         Return None if the event is not shown.
         """
-        kind, who, operation = happening.kind, str(happening.author), happening.operation
+        kind, who, operation = event.kind, str(event.author), event.operation
         if kind in _SHOWN_BY_EFFECT or isinstance(operation, AttributeReported):
             return None
         if self._is_only_explained(operation):
             return None
         if kind == "attribute":
-            text = _ATTRIBUTE_TEXTS.get(happening.note)
+            text = _ATTRIBUTE_TEXTS.get(event.note)
             return (RECOVERY, "council", text) if text else None
         if kind == "ignored":
             # Late operations from agents are routine, but an operator must see that a command had
             # no effect.
-            if operation is None or happening.author not in self._council.genesis.operators:
+            if operation is None or event.author not in self._state_machine.genesis.operators:
                 return None
-            return _kind_of(operation), who, f"had no effect: {happening.note}"
+            return _kind_of(operation), who, f"had no effect: {event.note}"
         if operation is not None:
-            incident = self._council.incidents.get(key) if key is not None else None
+            incident = self._state_machine.incidents.get(key) if key is not None else None
             if incident is not None and isinstance(
                 operation, IncidentRecovered | IncidentWorsened | AttemptApproved | StepTimedOut
             ):
                 operation = replace(operation, attempt=_shown_number(incident, operation.attempt))
-            return _kind_of(operation), who, describe(labelled_operation(self._council, operation))
-        if kind == "attempt" and happening.note == _NO_PLAN:
+            return (
+                _kind_of(operation),
+                who,
+                describe(labelled_operation(self._state_machine, operation)),
+            )
+        if kind == "attempt" and event.note == _NO_PLAN:
             return None  # Nothing was tried. Only the escalation is worth showing.
-        return _SHORTER.get(kind, kind), "council", self._consequence(happening, key)
+        return _SHORTER.get(kind, kind), "council", self._consequence(event, key)
 
     def _is_only_explained(self, operation: Operation | None) -> bool:
         """Check whether ``operation`` is a detail that only ``incident explain`` shows."""
         if isinstance(operation, AssessmentExplained):
-            incident = self._council.incidents.get(operation.incident)
+            incident = self._state_machine.incidents.get(operation.incident)
             return incident is None or not any(
                 (it := request.proposal_in(incident)) and it.digest == operation.proposal
-                for request in self._council.handling_of(incident.key).requests
+                for request in self._state_machine.handling_of(incident.key).requests
             )
         return isinstance(operation, FactsRecorded) and operation.kind in RECORD_KINDS
 
-    def _consequence(self, happening: StateEvent, key: IncidentKey | None) -> str:  # noqa: C901 -- one case for each event
-        incident = self._council.incidents.get(key) if key is not None else None
+    def _consequence(self, event: StateEvent, key: IncidentKey | None) -> str:  # noqa: C901 -- one case for each event
+        incident = self._state_machine.incidents.get(key) if key is not None else None
         if incident is None:
-            return happening.note
-        match happening.kind:
-            case "open" if (declared := self._council.declaration_of(incident.key)) is not None:
+            return event.note
+        match event.kind:
+            case "open" if (
+                declared := self._state_machine.declaration_of(incident.key)
+            ) is not None:
                 return f"declared by {declared.operator}"
             case "severity":
-                return f"the severity is now SEV{happening.note}"
+                return f"the severity is now SEV{event.note}"
             case "open":
                 return f"confirmed by {len(incident.witnesses)} agents"
             case "awaiting approval":
-                return f"enough agents accept; {approval_reason(incident, self._council)}"
+                return f"enough agents accept; {approval_reason(incident, self._state_machine)}"
             case "decided":
                 return self._counted(incident)
             case "observed":
                 return (
-                    f"{describe_proposed_fix(incident, self._council, self.resources)}; the "
+                    f"{describe_proposed_fix(incident, self._state_machine, self.resources)}; the "
                     "policy is observe-only"
                 )
             case "certificate":
-                attempt, genesis = incident.attempt, self._council.genesis
+                attempt, genesis = incident.attempt, self._state_machine.genesis
                 name = self.certificates.get(incident.key, b"").hex()[:12]
                 return f"{name} signed by {len(attempt.signatures)} of {genesis.n}"
             case "joined":
                 return (
-                    f"{happening.note} is also affected, and was added to this incident "
+                    f"{event.note} is also affected, and was added to this incident "
                     "because too many are open"
                 )
             case "attempt":
-                return (
-                    f"attempt {_shown_number(incident, incident.attempt.number)}: {happening.note}"
-                )
+                return f"attempt {_shown_number(incident, incident.attempt.number)}: {event.note}"
             case "closed" if has_recovery_status(
-                self._council, incident.key, RecoveryStatus.UNVERIFIED
+                self._state_machine, incident.key, RecoveryStatus.UNVERIFIED
             ):
                 return UNVERIFIED_STATUS
             case "undoing":
                 return "the undo has started"
-            case "handed over" if happening.note == _NO_PLAN:
+            case "handed over" if event.note == _NO_PLAN:
                 return "no known fix applies; a person must take over"
             case _:
-                return happening.note
+                return event.note
 
     def _counted(self, incident: IncidentLifecycleState) -> str:
         proposal = incident.attempt.live
-        genesis = self._council.genesis
+        genesis = self._state_machine.genesis
         if proposal is None:
             return ""
         needed = voting.threshold_of(proposal.plan.risk, genesis)
@@ -561,12 +575,12 @@ def _sequence_number_of(event: LaneEvent) -> int:
     return row.sequence_number
 
 
-def _operations(happenings: Sequence[StateEvent]) -> tuple[str, ...]:
+def _operations(events: Sequence[StateEvent]) -> tuple[str, ...]:
     named = [
         ListedOperation(
             it.author, str(it.operation.__struct_config__.tag), it.kind == "ignored"
         ).text
-        for it in happenings
+        for it in events
         if it.operation is not None
     ]
     if len(named) > MAX_OPERATIONS:

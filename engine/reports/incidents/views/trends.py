@@ -159,8 +159,10 @@ def impact_service(
     callers = [name for it in own if fleet.spec(it) for name in fleet.callers_of(it)]
     entries = [it.callee for it in fleet.call if fleet.spec(it.caller) is None]
     related = [it for it in entries if it in (*own, *callers)]
-    ordered = (*related, *entries, *own) if summary.felt.subject else (*own, *related, *entries)
+    ordered = (
+        (*related, *entries, *own) if summary.user_impact.subject else (*own, *related, *entries)
+    )
     best = next((it for it in (*ordered, *callers) if it in trends), "")
     # The probe of the user-facing URL may request another site, or accept an error page.
-    is_missed = not summary.felt.subject or sites_with_error_page(summary.findings)
+    is_missed = not summary.user_impact.subject or sites_with_error_page(summary.findings)
     return "" if best and trends[best].is_probe and down_site_names(summary) and is_missed else best

@@ -24,7 +24,7 @@ MAX_LISTED_STEPS = 6
 def undo_command(
     action: RevertChange,
     binding: Binding | None,
-    machine: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     reported: Mapping[Digest, Change],
 ) -> str:
     """Return the restored parts, their validation, and the restart or reload that follows.
@@ -33,7 +33,7 @@ def undo_command(
     """
     changes = [
         reported.get(it.id) or _from_ledger(it.record)
-        for it in changes_reverted_by(machine, action)
+        for it in changes_reverted_by(state_machine, action)
         if isinstance(it.record, ChangeObserved)
     ]
     return describe_undo(action, binding, changes)

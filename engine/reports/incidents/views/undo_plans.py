@@ -18,7 +18,7 @@ MAX_EDIT_CHARS = 140
 
 
 def describe_undo_plan(
-    plan: RemediationPlan, machine: IncidentStateMachine, changes: Iterable[ShownChange]
+    plan: RemediationPlan, state_machine: IncidentStateMachine, changes: Iterable[ShownChange]
 ) -> str:
     """Return what a plan of reverts undoes, or "" for another plan or if ``changes`` lacks a change.
 
@@ -28,7 +28,7 @@ def describe_undo_plan(
     if not reverts or len(reverts) < len(plan.actions):
         return ""
     ids = [it.change for it in reverts]
-    ids += [it.id for action in reverts for it in changes_reverted_by(machine, action)]
+    ids += [it.id for action in reverts for it in changes_reverted_by(state_machine, action)]
     known = {it.id: it for it in changes}
     if any(it.hex() not in known for it in ids):
         return ""
@@ -37,7 +37,7 @@ def describe_undo_plan(
     named = phrases[:MAX_NAMED_EDITS]
     if more := len(phrases) - len(named):
         named.append(f"undo {pluralize(more, 'more change')}")
-    services = [with_node(machine.manifest, it.service) for it in reverts]
+    services = [with_node(state_machine.manifest, it.service) for it in reverts]
     has_migration = any(it.has_migration for it in reverts)
     schema = ", but keep the changed database schema" if has_migration else ""
     secrets = " (restores earlier secrets)" if any(it.restores_secret for it in reverts) else ""

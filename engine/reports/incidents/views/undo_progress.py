@@ -18,7 +18,7 @@ from engine.reports.incidents.views.blockers import (
 )
 from engine.stream.changes import ShownChange
 
-MEASURED_WITHIN_MS = 10_000
+MEASUREMENT_TIMEOUT_MS = 10_000
 """A loaded change normally has readings after this time."""
 
 
@@ -42,9 +42,9 @@ class UndoProgress(msgspec.Struct, frozen=True):
     incident: str = ""
 
 
-def undo_progress(change: ShownChange, machine: IncidentStateMachine) -> UndoProgress:
+def undo_progress(change: ShownChange, state_machine: IncidentStateMachine) -> UndoProgress:
     """Return how far the agents have come with undoing ``change``."""
-    incident = _incident_of(change, machine)
+    incident = _incident_of(change, state_machine)
     key = incident.key if incident is not None else ""
     details = f" For details, run: {COMMAND} incident show {key.rpartition('#')[2]}" if key else ""
     if change.reverted_ms:
@@ -55,10 +55,10 @@ def undo_progress(change: ShownChange, machine: IncidentStateMachine) -> UndoPro
             return UndoProgress(UndoStage.CHECKING, message, key)
         message = f"Change {change.short_id} is undone, but the incident is still open.{details}"
         return UndoProgress(UndoStage.DONE, message, key)
-    if machine.frozen:
+    if state_machine.frozen:
         message = f"All automation is frozen. To resume, run: {COMMAND} unfreeze"
         return UndoProgress(UndoStage.NOT_DONE, message, key)
-    if change.service in machine.planned:
+    if change.service in state_machine.planned:
         message = (
             f"{change.label} is in a maintenance window. To end it, run: {COMMAND} maintenance "
             f"end {change.command_name}"
@@ -68,7 +68,7 @@ def undo_progress(change: ShownChange, machine: IncidentStateMachine) -> UndoPro
         return UndoProgress(UndoStage.WAITING, "Waiting for the agents to propose the undo.")
     if incident.status is IncidentStatus.AWAITING_APPROVAL:
         message = (
-            f"Approval required for {key}: {approval_reason(incident, machine)}. To approve, "
+            f"Approval required for {key}: {approval_reason(incident, state_machine)}. To approve, "
             f"run {CONSOLE_COMMAND} and press a."
         )
         return UndoProgress(UndoStage.NEEDS_APPROVAL, message, key)
@@ -78,7 +78,7 @@ def undo_progress(change: ShownChange, machine: IncidentStateMachine) -> UndoPro
             f"policy trust {change.command_name} ask"
         )
         return UndoProgress(UndoStage.NOT_DONE, message, key)
-    held = blocking_reason(incident, machine)
+    held = blocking_reason(incident, state_machine)
     if incident.status.is_automatic:
         message = f"The agents are working on {key}{f': {held}' if held else ''}."
         return UndoProgress(UndoStage.WAITING, message, key)
@@ -105,19 +105,19 @@ def undo_obstacle(change: ShownChange, reports: ChangeReports, now_ms: int) -> s
     )
     if not change.loaded_ms:
         return f"{change.label} has not loaded the change, so it has no effect yet. To discard it, {manual}"
-    if readings is None and now_ms - change.loaded_ms < MEASURED_WITHIN_MS:
+    if readings is None and now_ms - change.loaded_ms < MEASUREMENT_TIMEOUT_MS:
         return "The agents have not received the change yet. Try again in a few seconds."
     why = "A newer change has followed it" if readings else "The agents no longer watch it"
     return f"{why}. To undo it anyway, {manual}"
 
 
 def _incident_of(
-    change: ShownChange, machine: IncidentStateMachine
+    change: ShownChange, state_machine: IncidentStateMachine
 ) -> IncidentLifecycleState | None:
     """Return the incident in which the agents undo ``change``, or else an open one of its service."""
     planned = [
         incident
-        for incident in machine.incidents.values()
+        for incident in state_machine.incidents.values()
         for attempt in incident.attempts
         for proposal in attempt.proposals.values()
         for it in proposal.plan.actions
@@ -125,9 +125,9 @@ def _incident_of(
     ]
     related = [
         it
-        for it in machine.open_incidents
+        for it in state_machine.open_incidents
         if it.status is not IncidentStatus.CLAIMED
-        and change.service in scope_of(it, machine.manifest).suspects
+        and change.service in scope_of(it, state_machine.manifest).suspects
     ]
     related.sort(key=lambda it: not it.status.is_automatic)
     found = (*(it for it in planned if not it.status.is_closed), *related, *reversed(planned))

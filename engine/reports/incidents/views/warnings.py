@@ -22,7 +22,7 @@ MAX_WARNINGS = 64
 
 
 def active_warnings(
-    council: IncidentStateMachine,
+    state_machine: IncidentStateMachine,
     window: SlidingWindow,
     texts: Mapping[str, ShownFinding],
     now_ms: int,
@@ -31,25 +31,27 @@ def active_warnings(
 
     That takes one more agent than the number that may be faulty.
     """
-    recorded = active_findings(council)
+    recorded = active_findings(state_machine)
     if not recorded:
         return ()
-    incidents = [it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED]
-    cited = {finding_digest(it) for one in incidents for it in ledger_findings(one, council)}
-    troubled = {name for it in incidents for name in scope_of(it, council.manifest).shows_at}
+    incidents = [
+        it for it in state_machine.open_incidents if it.status is not IncidentStatus.CLAIMED
+    ]
+    cited = {finding_digest(it) for one in incidents for it in ledger_findings(one, state_machine)}
+    troubled = {name for it in incidents for name in scope_of(it, state_machine.manifest).shows_at}
     # A failing job explains no other warning of its machine.
     subjects = {
         one.subject
         for one in incidents
-        if not any(it.check in JOB_CHECK_IDS for it in ledger_findings(one, council))
+        if not any(it.check in JOB_CHECK_IDS for it in ledger_findings(one, state_machine))
     }
     found: dict[str, ActiveWarning] = {}
-    cleared = cleared_ids(council, window, now_ms)
+    cleared = cleared_ids(state_machine, window, now_ms)
     for digest, finding in sorted(
         recorded.items(), key=lambda it: (it[0].hex() in cleared, it[1].since_ms, it[0])
     ):
         shown = texts.get(digest.hex()) or labelled_finding(
-            council.manifest, registry_finding(finding)
+            state_machine.manifest, registry_finding(finding)
         )
         check, node, key = CHECKS.get(finding.check), finding.object.node, warning_key(finding)
         is_incident = digest in cited or (
@@ -59,7 +61,7 @@ def active_warnings(
             is_incident
             or finding.service in troubled
             or (not finding.service and machine_subject(node) in subjects)
-            or _is_in_maintenance(shown, council)
+            or _is_in_maintenance(shown, state_machine)
             # The clearing of such a warning ends an incident.
             or (finding.check in POSTPONED_LEAKS and digest.hex() in cleared)
         )
@@ -67,22 +69,24 @@ def active_warnings(
     return tuple(found.values())[:MAX_WARNINGS]
 
 
-def _is_in_maintenance(finding: ShownFinding, council: IncidentStateMachine) -> bool:
+def _is_in_maintenance(finding: ShownFinding, state_machine: IncidentStateMachine) -> bool:
     """Check whether a maintenance window covers the service that a health check finding is about.
 
     For a finding about a machine, all of the machine's services must be covered.
     """
-    services = [it.name for it in council.manifest.service if it.place == finding.node]
+    services = [it.name for it in state_machine.manifest.service if it.node == finding.node]
     concerned = [finding.service] if finding.service else services
-    return bool(concerned) and all(it in council.planned for it in concerned)
+    return bool(concerned) and all(it in state_machine.planned for it in concerned)
 
 
-def cleared_ids(council: IncidentStateMachine, window: SlidingWindow, now_ms: int) -> set[str]:
+def cleared_ids(
+    state_machine: IncidentStateMachine, window: SlidingWindow, now_ms: int
+) -> set[str]:
     """Return the ids of the findings that the ledger still has, but that their checks no longer report.
 
     The agents withdraw a warning only after a minute, so that it does not flap in notifications.
     """
-    recorded = active_findings(council).items()
+    recorded = active_findings(state_machine).items()
     return {digest.hex() for digest, it in recorded if window.checks.has_cleared(it, now_ms)}
 
 

@@ -15,15 +15,15 @@ def nats_after(bursts: list[int], last: int, kinds: int = 3) -> float:
 
     The lengths in ``bursts`` are also in bins. The bursts rotate through the kinds of request.
     """
-    rows, place = CusumTable(), 0
-    for turn, length in enumerate([*bursts, last]):
+    rows, bin_index = CusumTable(), 0
+    for burst_index, length in enumerate([*bursts, last]):
         for bad in [False] * FINE + [True] * length:
             for kind in range(kinds):
                 row = CusumKey("pay", FAILED, str(kind))
                 for _ in range(3):
-                    rows.add(place * BIN_S, row, wrong=bad and kind == turn % kinds)
-            place += 1
-    return max((each.nats for each in rows.broken(place * BIN_S)), default=0.0)
+                    rows.add(bin_index * BIN_S, row, wrong=bad and kind == burst_index % kinds)
+            bin_index += 1
+    return max((each.nats for each in rows.broken(bin_index * BIN_S)), default=0.0)
 
 
 def test_a_burst_as_long_as_earlier_ones_is_not_an_anomaly() -> None:
@@ -51,6 +51,6 @@ def test_the_order_in_which_bursts_end_does_not_matter() -> None:
     one.learn()
     other.learn()
 
-    said = [one.news(length) for length in range(2 * MAX_BURST_BINS)]
-    assert said == [other.news(length) for length in range(2 * MAX_BURST_BINS)]
-    assert all(0.0 <= nats <= MAX_NATS_PER_BIN for nats in said)
+    scores = [one.news(length) for length in range(2 * MAX_BURST_BINS)]
+    assert scores == [other.news(length) for length in range(2 * MAX_BURST_BINS)]
+    assert all(0.0 <= nats <= MAX_NATS_PER_BIN for nats in scores)

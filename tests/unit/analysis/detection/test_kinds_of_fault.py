@@ -24,25 +24,25 @@ from tests.little_system import (
     records,
 )
 
-Told = Iterable[Record]
+Records = Iterable[Record]
 
 
-def noticed(told: Told) -> tuple[list[ReplayAlarm], str]:
+def noticed(telemetry: Records) -> tuple[list[ReplayAlarm], str]:
     """Return the alarms, and the top suspect five minutes after the first alarm."""
     recording = TelemetryRecording(
         Path(), "made", STEP_S, 0.0, END_S, SERVICES, CALLS, page=None, changes=(), limits=()
     )
     system, history = MultiServiceDetector(recording), History(SERVICES, CALLS)
     alarms: list[ReplayAlarm] = []
-    for record in told:
+    for record in telemetry:
         history.add(record)
         system.take(record)
-        alarms += system.look(known_at_s(record))
+        alarms += system.poll(known_at_s(record))
     if not alarms:
         return [], ""
     first = alarms[0]
     since_s = first.at_s if first.since_s is None else first.since_s
-    found = find_root_cause(history, since_s, END_S, None, told=True)
+    found = find_root_cause(history, since_s, END_S, None, is_onset_known=True)
     return alarms, found.ranking.suspects[0].service if found.conclusive else ""
 
 
@@ -124,7 +124,7 @@ def test_exceptions_that_appear_only_in_logs_are_detected(
     assert suspect == service
 
 
-KINDS: dict[str, tuple[str, Callable[[], Told]]] = {
+KINDS: dict[str, tuple[str, Callable[[], Records]]] = {
     "network delay": ("store", lambda: records(ServiceFailure("store", "way"))),
     "cpu": ("pay", lambda: records(ServiceFailure("pay", "hot"))),
     "cpu, metrics only": (
@@ -141,9 +141,9 @@ KINDS: dict[str, tuple[str, Callable[[], Told]]] = {
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_fault_is_noticed_and_its_service_named(kind: str) -> None:
-    service, told = KINDS[kind]
+    service, make_records = KINDS[kind]
 
-    alarms, suspect = noticed(told())
+    alarms, suspect = noticed(make_records())
 
     assert alarms
     assert ONSET_S < alarms[0].at_s < ONSET_S + 180.0
@@ -186,14 +186,14 @@ def counters(reset_step: int, fault: bool) -> Iterator[Record]:
     for step in range(80):
         at_s = step * STEP_S
         for service in SERVICES:
-            asked, failed = counted[service]
+            requests, failed = counted[service]
             if service == "pay" and step == reset_step:
-                asked = failed = 0.0
+                requests = failed = 0.0
             is_bad = fault and service == "pay" and at_s >= ONSET_S
-            asked += 300.0 * rng.uniform(0.95, 1.05)
+            requests += 300.0 * rng.uniform(0.95, 1.05)
             failed += (90.0 if is_bad else 3.0) * rng.uniform(0.9, 1.1)
-            counted[service] = asked, failed
-            yield MetricPoint(at_s, service, "requests_total", asked)
+            counted[service] = requests, failed
+            yield MetricPoint(at_s, service, "requests_total", requests)
             yield MetricPoint(at_s, service, "errors_total", failed)
 
 

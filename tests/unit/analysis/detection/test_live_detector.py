@@ -16,18 +16,20 @@ BELIEVED = 0.95
 
 
 def watched(
-    told: Callable[[random.Random, str, int], Iterator[MetricPoint]], steps: int, seed: int = 1
+    make_points: Callable[[random.Random, str, int], Iterator[MetricPoint]],
+    steps: int,
+    seed: int = 1,
 ) -> list[tuple[int, str, SignalKind]]:
     """Return the anomalies confirmed after each step, as (step, service, kind)."""
     watch, rng = LiveDetector(NAMES, ()), random.Random(seed)
     found = []
     for step in range(steps):
         for name in NAMES:
-            for point in told(rng, name, step):
+            for point in make_points(rng, name, step):
                 watch.take(point)
         for second in range(1, 15):
-            signs = watch.standing(step * STEP_S + second)
-        found += [(step, it.service, it.kind) for it in signs if it.likelihood >= BELIEVED]
+            anomalies = watch.active_anomalies(step * STEP_S + second)
+        found += [(step, it.service, it.kind) for it in anomalies if it.likelihood >= BELIEVED]
     return found
 
 
@@ -38,12 +40,12 @@ def ordinary(
 
 
 def test_latency_that_lasts_for_minutes_is_confirmed_and_clears_soon_after_it_ends() -> None:
-    def told(rng: random.Random, name: str, step: int) -> Iterator[MetricPoint]:
+    def make_points(rng: random.Random, name: str, step: int) -> Iterator[MetricPoint]:
         point = ordinary(rng, name, step)
         is_slow = name == "s2" and 60 <= step < 90
         yield MetricPoint(point.t, name, point.metric, point.value * (10.0 if is_slow else 1.0))
 
-    found = watched(told, 110)
+    found = watched(make_points, 110)
 
     assert {(service, kind) for _, service, kind in found} == {("s2", SignalKind.LATENCY)}
     steps = [step for step, _, _ in found]
@@ -71,13 +73,13 @@ def test_occasional_bursts_in_a_healthy_fleet_are_not_confirmed(seed: int) -> No
 def test_a_storm_of_failures_is_confirmed_whichever_metric_counts_them() -> None:
     counted = dict.fromkeys(NAMES, 0.0)
 
-    def told(rng: random.Random, name: str, step: int) -> Iterator[MetricPoint]:
+    def make_points(rng: random.Random, name: str, step: int) -> Iterator[MetricPoint]:
         counted[name] += 400.0 if name == "s4" and step >= 60 else rng.randrange(3)
         yield MetricPoint(
             step * STEP_S, name, "payments.declined.errors", counted[name], MetricKind.COUNTER
         )
 
-    found = watched(told, 70)
+    found = watched(make_points, 70)
 
     assert {(service, kind) for _, service, kind in found} == {("s4", SignalKind.ERRORS)}
 
@@ -89,18 +91,18 @@ def served(step: int, second: float, *, failed: bool) -> TraceSpan:
 
 def test_a_failure_anomaly_clears_once_requests_stop() -> None:
     watch = LiveDetector(NAMES, ())
-    standing = []
+    active_by_step = []
     for step in range(70):
         for second in range(14):
             if step < 60:
                 watch.take(served(step, second, failed=step >= 40))
-        standing.append(
-            any(it.likelihood >= BELIEVED for it in watch.standing((step + 1) * STEP_S))
+        active_by_step.append(
+            any(it.likelihood >= BELIEVED for it in watch.active_anomalies((step + 1) * STEP_S))
         )
 
-    assert not any(standing[:45])
-    assert all(standing[50:60])
-    assert not any(standing[65:])
+    assert not any(active_by_step[:45])
+    assert all(active_by_step[50:60])
+    assert not any(active_by_step[65:])
 
 
 def test_an_error_log_spike_is_reported_as_a_log_anomaly() -> None:
@@ -111,19 +113,19 @@ def test_an_error_log_spike_is_reported_as_a_log_anomaly() -> None:
         if step >= 40:
             watch.take(LogRecord(at_s + 1.0, "s5", "error", "the ledger is out of balance"))
 
-    (sign, *_) = watch.standing(60 * STEP_S)
+    (anomaly, *_) = watch.active_anomalies(60 * STEP_S)
 
-    assert (sign.service, sign.kind) == ("s5", SignalKind.LOGS)
-    assert sign.likelihood >= BELIEVED
-    assert sign.since_s == pytest.approx(40 * STEP_S, abs=2 * STEP_S)
+    assert (anomaly.service, anomaly.kind) == ("s5", SignalKind.LOGS)
+    assert anomaly.likelihood >= BELIEVED
+    assert anomaly.since_s == pytest.approx(40 * STEP_S, abs=2 * STEP_S)
 
 
 def test_many_series_are_evaluated_in_groups_and_dropped_series_are_counted() -> None:
     names = [f"s{number}" for number in range(8)]
     groups = MetricGroups(names, (), STEP_S)
     for step in range(2):
-        for place, name in enumerate(names):
-            for number in range(400 if place else MAX_GROUP_SIGNALS + 50):
+        for index, name in enumerate(names):
+            for number in range(400 if index else MAX_GROUP_SIGNALS + 50):
                 groups.add(step * STEP_S, (name, f"latency_{number}"), 1.0)
 
     judged = list(groups.judged())
@@ -133,12 +135,12 @@ def test_many_series_are_evaluated_in_groups_and_dropped_series_are_counted() ->
 
 
 def test_an_anomaly_stays_active_until_it_eases_even_if_the_baseline_adapts() -> None:
-    def told(rng: random.Random, name: str, step: int) -> Iterator[MetricPoint]:
+    def make_points(rng: random.Random, name: str, step: int) -> Iterator[MetricPoint]:
         point = ordinary(rng, name, step)
         is_slow = name == "s2" and 60 <= step < 130
         yield MetricPoint(point.t, name, point.metric, point.value * (10.0 if is_slow else 1.0))
 
-    steps = [step for step, _, _ in watched(told, 150)]
+    steps = [step for step, _, _ in watched(make_points, 150)]
 
     assert set(range(70, 130)) <= set(steps)
     assert steps[-1] <= 131
@@ -154,7 +156,7 @@ def test_a_change_of_the_fleet_keeps_the_baselines_of_the_other_services(changes
             point = ordinary(rng, name, step)
             factor = 10.0 if name in ("s0", "s2") and step >= 60 else 1.0
             watch.take(MetricPoint(point.t, name, point.metric, point.value * factor))
-        signs = watch.standing(step * STEP_S + 1)
-        confirmed[step] = {it.service for it in signs if it.likelihood >= BELIEVED}
+        anomalies = watch.active_anomalies(step * STEP_S + 1)
+        confirmed[step] = {it.service for it in anomalies if it.likelihood >= BELIEVED}
 
     assert [confirmed[it] for it in range(75, 90)] == [{"s2"}] * 15

@@ -25,52 +25,59 @@ def rows(count: int, seed: int = 1) -> list[dict[tuple[str, str], float]]:
     ]
 
 
-def crowd(told: list[dict[tuple[str, str], float]]) -> list[list[ServiceOutlier]]:
+def crowd(metric_rows: list[dict[tuple[str, str], float]]) -> list[list[ServiceOutlier]]:
     judge = MultivariateDetector(SERVICES)
-    return [judge.step(row) for row in told]
+    return [judge.step(row) for row in metric_rows]
 
 
 def test_the_service_whose_metrics_leave_their_baseline_is_the_outlier() -> None:
-    told = rows(60)
-    for row in told[50:]:
+    metric_rows = rows(60)
+    for row in metric_rows[50:]:
         row["pay", "cpu"] *= 4.0
         row["pay", "p50"] *= 5.0
 
-    found = crowd(told)
+    found = crowd(metric_rows)
 
-    loudest = max((said[0] for said in found[50:56] if said), key=lambda said: said.nats)
+    loudest = max(
+        (outliers[0] for outliers in found[50:56] if outliers), key=lambda outliers: outliers.nats
+    )
     assert loudest.service == "pay"
     assert loudest.nats > METRIC_THRESHOLD_NATS
-    assert all(not said or said[0].nats < 3.0 for said in found[:50])
+    assert all(not outliers or outliers[0].nats < 3.0 for outliers in found[:50])
 
 
 def test_one_extreme_sample_is_not_an_outlier() -> None:
-    told = rows(60)
+    metric_rows = rows(60)
     for metric in METRICS:
-        told[50]["pay", metric] = 10_000.0
+        metric_rows[50]["pay", metric] = 10_000.0
 
-    assert all(not said or said[0].nats <= MAX_NATS_PER_BIN for said in crowd(told))
+    assert all(
+        not outliers or outliers[0].nats <= MAX_NATS_PER_BIN for outliers in crowd(metric_rows)
+    )
 
 
 @pytest.mark.parametrize("value", [float("inf"), -1.7e308, 1e150])
 def test_detection_continues_after_an_arbitrarily_large_sample(value: float) -> None:
-    told = rows(110)
-    for row in told[40:100:2]:
+    metric_rows = rows(110)
+    for row in metric_rows[40:100:2]:
         row["pay", "cpu"] = value
-    for row in told[100:]:
+    for row in metric_rows[100:]:
         row["cart", "p50"] *= 5.0
         row["cart", "cpu"] *= 4.0
 
-    assert crowd(told)[105][0].service == "cart"
+    assert crowd(metric_rows)[105][0].service == "cart"
 
 
 def test_different_kinds_of_metric_score_higher_together_than_one_alone() -> None:
     def nats(*metrics: str) -> float:
-        told = rows(60)
-        for row in told[50:54]:
+        metric_rows = rows(60)
+        for row in metric_rows[50:54]:
             for metric in metrics:
                 row["pay", metric] *= 3.3
-        return max((said.nats for said in crowd(told)[53] if said.service == "pay"), default=0.0)
+        return max(
+            (outlier.nats for outlier in crowd(metric_rows)[53] if outlier.service == "pay"),
+            default=0.0,
+        )
 
     assert nats("cpu", "p50") > METRIC_THRESHOLD_NATS > nats("cpu")
     assert nats("cpu", "memory") == pytest.approx(nats("cpu"), abs=0.5)
@@ -81,53 +88,55 @@ def test_nothing_is_reported_during_warm_up() -> None:
 
 
 def test_units_order_and_gaps_do_not_matter() -> None:
-    told = rows(60)
-    for row in told[50:]:
+    metric_rows = rows(60)
+    for row in metric_rows[50:]:
         row["pay", "cpu"] *= 4.0
         row["pay", "p50"] *= 5.0
     scaled = [
-        {signal: value * 1_000.0 for signal, value in reversed(list(row.items()))} for row in told
+        {signal: value * 1_000.0 for signal, value in reversed(list(row.items()))}
+        for row in metric_rows
     ]
 
-    one, other = crowd(told)[55][0], crowd(scaled)[55][0]
+    one, other = crowd(metric_rows)[55][0], crowd(scaled)[55][0]
 
     assert (one.service, round(one.nats, 6)) == (other.service, round(other.nats, 6))
-    for row in told[10:40:5]:
+    for row in metric_rows[10:40:5]:
         del row["pay", "cpu"]
-    assert crowd(told)[55][0].service == "pay"
+    assert crowd(metric_rows)[55][0].service == "pay"
 
 
 def test_a_metric_that_names_another_service_is_attributed_to_the_callee() -> None:
-    told = rows(60)
-    for place, row in enumerate(told):
-        loud = 8.0 if place >= 50 else 1.0
-        row["web", "edge_s.to.pay"] = loud * (10.0 + place % 3)
-        row["stock", "edge_s.to.cart"] = 10.0 + place % 3
+    metric_rows = rows(60)
+    for index, row in enumerate(metric_rows):
+        factor = 8.0 if index >= 50 else 1.0
+        row["web", "edge_s.to.pay"] = factor * (10.0 + index % 3)
+        row["stock", "edge_s.to.cart"] = 10.0 + index % 3
 
     judge = MultivariateDetector(SERVICES, [("web", "pay"), ("stock", "cart")])
-    early = [said for row in told for said in judge.step(row)][-40:]
+    early = [outlier for row in metric_rows for outlier in judge.step(row)][-40:]
 
-    assert {said.service for said in early if said.nats > 5.0} == {"pay"}
+    assert {outlier.service for outlier in early if outlier.nats > 5.0} == {"pay"}
 
 
 def test_the_incident_of_half_an_hour_ago_does_not_hide_the_next() -> None:
-    told = rows(90)
-    for row in told[45:51]:
+    metric_rows = rows(90)
+    for row in metric_rows[45:51]:
         row["pay", "p50"] *= 500.0
-    for row in told[80:84]:
+    for row in metric_rows[80:84]:
         row["pay", "p50"] *= 5.0
 
     assert (
-        max(said.nats for said in crowd(told)[83] if said.service == "pay") > METRIC_THRESHOLD_NATS
+        max(outlier.nats for outlier in crowd(metric_rows)[83] if outlier.service == "pay")
+        > METRIC_THRESHOLD_NATS
     )
 
 
 def test_a_new_level_becomes_the_baseline() -> None:
-    told = rows(140)
-    for row in told[50:]:
+    metric_rows = rows(140)
+    for row in metric_rows[50:]:
         row["pay", "cpu"] *= 4.0
 
-    assert all(said.nats < 1.0 for said in crowd(told)[-1])
+    assert all(outlier.nats < 1.0 for outlier in crowd(metric_rows)[-1])
 
 
 @pytest.mark.parametrize(
@@ -137,11 +146,13 @@ def test_a_new_level_becomes_the_baseline() -> None:
 def test_only_a_change_in_the_harmful_direction_is_reported(
     metric: str, factor: float, speaks: bool
 ) -> None:
-    told = [{(s, metric): value for (s, m), value in row.items() if m == "p50"} for row in rows(60)]
-    for row in told[50:55]:
+    metric_rows = [
+        {(s, metric): value for (s, m), value in row.items() if m == "p50"} for row in rows(60)
+    ]
+    for row in metric_rows[50:55]:
         row["pay", metric] *= factor
 
-    assert any(said.nats > 5.0 for said in crowd(told)[54]) is speaks
+    assert any(outlier.nats > 5.0 for outlier in crowd(metric_rows)[54]) is speaks
 
 
 def test_evidence_near_an_open_incident_joins_it() -> None:

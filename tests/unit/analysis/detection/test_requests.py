@@ -37,7 +37,7 @@ END_S = BROKEN_S + 120.0
 def request(
     at_s: float,
     rng: random.Random,
-    way_ms: float = 0.0,
+    network_ms: float = 0.0,
     work_ms: float = 0.0,
     error: bool = False,
     calls_bank: bool = True,
@@ -50,7 +50,7 @@ def request(
         yield TraceSpan(at_s, "pay", "call bank", trace, "3", "2", bank_ms + 4.0, error=False)
     pay_ms = own + (bank_ms + 4.0 if calls_bank else 0.0)
     yield TraceSpan(at_s, "pay", "pay", trace, "2", "1", pay_ms, error=error)
-    web_ms = pay_ms + 5.0 + way_ms
+    web_ms = pay_ms + 5.0 + network_ms
     yield TraceSpan(at_s, "web", "call pay", trace, "1", "0", web_ms, error=False)
     yield TraceSpan(at_s, "web", "GET /", trace, "0", "", web_ms + 3.0, error=False)
 
@@ -59,11 +59,11 @@ def broken(
     fault: dict[str, float | bool], from_s: float = BROKEN_S, every: int = 1
 ) -> list[CusumKey]:
     rows, rng = CusumTable(), random.Random(1)
-    requests, found, place = RequestMonitor(rows), [], 0
+    requests, found, index = RequestMonitor(rows), [], 0
     at_s = 0.0
     while at_s < END_S:
-        place += 1
-        is_hit = at_s >= from_s and place % every == 0
+        index += 1
+        is_hit = at_s >= from_s and index % every == 0
         for span in request(at_s, rng, **fault if is_hit else {}):  # type: ignore[arg-type]
             requests.add(span)
         found += [each.row for each in rows.broken(at_s)]
@@ -100,12 +100,12 @@ def test_a_constant_failure_rate_is_the_baseline() -> None:
 
 def bins(wrong: list[float], trials: int = 6) -> list[float]:
     """Return the score in nats after each bin of ``trials`` trials, given each bin's failure share."""
-    row, said = FailureCusum(), []
+    row, scores = FailureCusum(), []
     for share in wrong:
-        for place in range(trials):
-            row.add(wrong=place < share * trials)
-        said.append(row.close())
-    return said
+        for index in range(trials):
+            row.add(wrong=index < share * trials)
+        scores.append(row.close())
+    return scores
 
 
 def test_a_burst_within_one_bin_has_a_capped_score() -> None:
@@ -113,10 +113,10 @@ def test_a_burst_within_one_bin_has_a_capped_score() -> None:
 
 
 def test_a_new_baseline_is_eventually_accepted() -> None:
-    said = bins([0.0] * 20 + [1.0] * 400)
+    scores = bins([0.0] * 20 + [1.0] * 400)
 
-    assert max(said) >= THRESHOLD
-    assert said[-1] == 0.0
+    assert max(scores) >= THRESHOLD
+    assert scores[-1] == 0.0
 
 
 @given(st.lists(st.tuples(st.integers(0, 50), st.integers(0, 50)), max_size=300))
@@ -134,7 +134,7 @@ def test_scores_stay_within_bounds_for_any_input(told: list[tuple[int, int]]) ->
 
 
 def crying(
-    loud_from_s: float, template: str = "request {} failed", usual: float = 0.0
+    spike_from_s: float, template: str = "request {} failed", usual: float = 0.0
 ) -> list[CusumKey]:
     rows, rng, found = CusumTable(), random.Random(2), []
     surges, at_s = LogSurges(rows), 0.0
@@ -142,7 +142,7 @@ def crying(
         surges.add(LogRecord(at_s, "pay", "INFO", f"paid {rng.randrange(10**6)}"))
         if rng.random() < usual:
             surges.add(LogRecord(at_s, "pay", "ERROR", "cache miss"))
-        if at_s >= loud_from_s and rng.random() < 0.7:
+        if at_s >= spike_from_s and rng.random() < 0.7:
             line = template.format(rng.randrange(10**6))
             surges.add(LogRecord(at_s, "pay", "ERROR", line))
         found += [each.row for each in rows.broken(at_s)]
@@ -165,8 +165,8 @@ def test_a_log_that_always_had_many_errors_is_not_a_spike() -> None:
 
 def test_two_rows_below_the_threshold_do_not_add_up() -> None:
     rows = CusumTable()
-    for place in range(44):
+    for index in range(44):
         for signal in (FAILED, ERROR_LOG_SPIKE):
-            rows.add(place * BIN_S, CusumKey("pay", signal), wrong=place >= 40)
+            rows.add(index * BIN_S, CusumKey("pay", signal), wrong=index >= 40)
 
     assert not rows.broken(44 * BIN_S)

@@ -12,11 +12,11 @@ SIGNALS = [(service, metric) for service in "abc" for metric in ("cpu", "p50", "
 
 def rows_of(samples: list[tuple[float, tuple[str, str]]], every_s: float = 5.0) -> list[Row]:
     """Return the rows, polled every ``every_s`` seconds."""
-    gathering, found, asked_s = RowAssembler(STEP_S), [], 0.0
+    gathering, found, polled_s = RowAssembler(STEP_S), [], 0.0
     for at_s, signal in sorted(samples):
-        if at_s // every_s != asked_s:
+        if at_s // every_s != polled_s:
             found += [row for _, row in gathering.done()]
-            asked_s = at_s // every_s
+            polled_s = at_s // every_s
         gathering.add(at_s, signal, at_s)
     return found
 
@@ -47,9 +47,9 @@ def test_a_complete_row_is_emitted_before_the_next_step() -> None:
 def test_infrequent_or_silent_signals_do_not_delay_rows() -> None:
     gathering, done = RowAssembler(STEP_S), []
     for step in range(40):
-        told = [s for s in SIGNALS if step < 20 or s[0] != "c"]
-        told += [("a", "hourly")] if step % 7 == 3 else []
-        for signal in told:
+        signals = [s for s in SIGNALS if step < 20 or s[0] != "c"]
+        signals += [("a", "hourly")] if step % 7 == 3 else []
+        for signal in signals:
             gathering.add(step * STEP_S, signal, 1.0)
         done += gathering.done()
 

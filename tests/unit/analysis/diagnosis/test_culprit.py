@@ -26,10 +26,10 @@ def deploy(
     ]
 
 
-def blamed(*changes: list[ChangeEvent], trouble: ServiceFailure | None = None) -> str | None:
-    seen = history(trouble or ServiceFailure("pay", "slow"))
+def blamed(*changes: list[ChangeEvent], failure: ServiceFailure | None = None) -> str | None:
+    seen = history(failure or ServiceFailure("pay", "slow"))
     seen.changes = tuple(change for pair in changes for change in pair)
-    found = find_root_cause(seen, PAGE.at_s, END_S, PAGE, told=False)
+    found = find_root_cause(seen, PAGE.at_s, END_S, PAGE, is_onset_known=False)
     began_s = onset_s(seen, found.ranking.suspects, PAGE, found.stretch)
     return blame(seen, found.ranking, PAGE, began_s).ref
 
@@ -110,7 +110,7 @@ def test_a_library_upgrade_is_blamed_if_the_alert_names_the_library() -> None:
         seen = history(ServiceFailure("pay", "slow"))
         seen.changes = tuple(deploy(ONSET_S - 40, "pay", "bump", bump, "go.mod"))
         page = ExternalPage(PAGE.at_s, PAGE.service, PAGE.metric, summary)
-        found = find_root_cause(seen, page.at_s, END_S, page, told=False)
+        found = find_root_cause(seen, page.at_s, END_S, page, is_onset_known=False)
         return blame(seen, found.ranking, page, ONSET_S).ref
 
     assert with_page("pay fails to load protobuf") == "bump"

@@ -23,7 +23,7 @@ ROUND = DependencyGraph(dict.fromkeys(["front", "stock"], frozenset({"stock", "f
 def blamed(*facts: ServiceFacts, graph: DependencyGraph = CALLED) -> set[str]:
     by_name = {fact.service: fact for fact in facts}
     found = fact_reasons(by_name, symptoms_by_service(list(by_name), {}, 0), graph)
-    return {reason.service for reason in found if reason.ground is EvidenceKind.GONE}
+    return {reason.service for reason in found if reason.evidence_kind is EvidenceKind.GONE}
 
 
 def test_a_health_check_that_fails_together_with_a_dependency_blames_only_the_dependency() -> None:
@@ -49,13 +49,15 @@ def test_services_that_call_each_other_do_not_clear_each_other() -> None:
 
 def test_a_service_that_may_be_affected_by_another_ranks_below_it() -> None:
     ends = OrchestratorFinding(OrchestratorFindingKind.ENDS, "Deployment front")
-    suffers = OrchestratorFinding(OrchestratorFindingKind.ENDS, "Deployment front", suffers=True)
+    symptom = OrchestratorFinding(
+        OrchestratorFindingKind.ENDS, "Deployment front", may_be_symptom=True
+    )
     once = OrchestratorFinding(
         OrchestratorFindingKind.OUT_OF_MEMORY, "Deployment front", serves=True
     )
     stock = OrchestratorFinding(OrchestratorFindingKind.ENDS, "Deployment stock")
     assert weights(front=ends, stock=stock) == {"front": SYMPTOM, "stock": SYMPTOM}
-    assert weights(front=suffers, stock=stock) == {"front": MIN_FINDING_WEIGHT, "stock": SYMPTOM}
+    assert weights(front=symptom, stock=stock) == {"front": MIN_FINDING_WEIGHT, "stock": SYMPTOM}
     assert weights(front=once)["front"] == FINDING_WEIGHT
     assert weights(front=once, stock=stock)["front"] < SYMPTOM
 
@@ -67,24 +69,24 @@ def test_a_finding_that_explains_several_failures_outweighs_one_that_explains_on
     assert found["front"] == found["stock"] > found["mail"]
 
 
-def weights(**complaints: OrchestratorFinding) -> dict[str, float]:
+def weights(**findings: OrchestratorFinding) -> dict[str, float]:
     """Return the weight of each service's orchestrator finding when the call graph is unknown."""
-    facts = {name: ServiceFacts(name, complaints=(it,)) for name, it in complaints.items()}
+    facts = {name: ServiceFacts(name, findings=(it,)) for name, it in findings.items()}
     alone = DependencyGraph({name: frozenset({name}) for name in facts}, {})
     found = fact_reasons(facts, symptoms_by_service(list(facts), {}, 0), alone)
-    return {it.service: it.weight for it in found if it.ground is EvidenceKind.EVENTS}
+    return {it.service: it.weight for it in found if it.evidence_kind is EvidenceKind.EVENTS}
 
 
 def test_a_finding_beside_working_pods_neither_blames_nor_clears_a_service() -> None:
     ends = ServiceFacts(
-        "front", complaints=(OrchestratorFinding(OrchestratorFindingKind.ENDS, "Deployment front"),)
+        "front", findings=(OrchestratorFinding(OrchestratorFindingKind.ENDS, "Deployment front"),)
     )
     scaler = OrchestratorFinding(
         OrchestratorFindingKind.AILS_BESIDE, "HorizontalPodAutoscaler stock", serves=True
     )
-    facts = {"front": ends, "stock": ServiceFacts("stock", complaints=(scaler,))}
+    facts = {"front": ends, "stock": ServiceFacts("stock", findings=(scaler,))}
     found = fact_reasons(facts, symptoms_by_service(list(facts), {}, 0), CALLED)
-    weights = {it.service: it.weight for it in found if it.ground is EvidenceKind.EVENTS}
+    weights = {it.service: it.weight for it in found if it.evidence_kind is EvidenceKind.EVENTS}
     assert weights == {"front": SYMPTOM, "stock": MIN_FINDING_WEIGHT}
 
 
@@ -93,15 +95,15 @@ def test_a_release_stays_suspect_for_minutes_if_the_orchestrator_reports_all_rep
 ):
     """The orchestrator retries many times before it reports the failure."""
 
-    def is_blamed(after_ms: int, *complaints: OrchestratorFinding) -> bool:
-        fact = ServiceFacts("front", gone=2, gone_ms=after_ms, changed_ms=1, complaints=complaints)
+    def is_blamed(after_ms: int, *findings: OrchestratorFinding) -> bool:
+        fact = ServiceFacts("front", gone=2, gone_ms=after_ms, changed_ms=1, findings=findings)
         found = fact_reasons({"front": fact}, symptoms_by_service(["front"], {}, 0), CALLED)
-        return any(it.ground is EvidenceKind.CHANGE for it in found)
+        return any(it.evidence_kind is EvidenceKind.CHANGE for it in found)
 
     probe = OrchestratorFinding(OrchestratorFindingKind.FAILS_PROBE, "Deployment front")
-    told = ServiceFacts("front", changed_ms=20_000, complaints=(replace(probe, since_ms=9_000),))
-    assert follows_change(symptoms_by_service(["front"], {}, 0)["front"], told)
-    old = told._replace(changed_ms=900_000)
+    facts = ServiceFacts("front", changed_ms=20_000, findings=(replace(probe, since_ms=9_000),))
+    assert follows_change(symptoms_by_service(["front"], {}, 0)["front"], facts)
+    old = facts._replace(changed_ms=900_000)
     assert not follows_change(symptoms_by_service(["front"], {}, 0)["front"], old)
     assert is_blamed(30_000)
     assert not is_blamed(170_000)

@@ -14,12 +14,16 @@ BELOW = [name for name in SERVICES if name != "front"]
 CALLING = ["front", "shop"]
 
 
-def found(trouble: ServiceFailure, seed: int = 1) -> RootCauseResult:
-    return find_root_cause(history(trouble, seed), ONSET_S, END_S, None, told=True)
+def found(failure: ServiceFailure, seed: int = 1) -> RootCauseResult:
+    return find_root_cause(history(failure, seed), ONSET_S, END_S, None, is_onset_known=True)
 
 
 def grounds(finding: RootCauseResult) -> set[EvidenceKind]:
-    return {reason.ground for reason in finding.ranking.suspects[0].reasons if reason.weight > 0.5}
+    return {
+        reason.evidence_kind
+        for reason in finding.ranking.suspects[0].reasons
+        if reason.weight > 0.5
+    }
 
 
 @pytest.mark.parametrize("seed", [1, 2])
@@ -37,7 +41,7 @@ def test_metrics_alone_identify_the_slow_service(service: str) -> None:
     seen = history(ServiceFailure(service, "hot"), spans=False, logs=False)
 
     assert (
-        find_root_cause(seen, ONSET_S, END_S, None, told=True).ranking.suspects[0].service
+        find_root_cause(seen, ONSET_S, END_S, None, is_onset_known=True).ranking.suspects[0].service
         == service
     )
 
@@ -54,7 +58,9 @@ def test_a_failing_service_is_identified_by_its_errors_and_its_log(service: str)
     assert finding.ranking.suspects[0].service == service
     assert {EvidenceKind.FAILURES, EvidenceKind.LINES} <= grounds(finding)
     templates = {
-        r.signal for r in finding.ranking.suspects[0].reasons if r.ground is EvidenceKind.LINES
+        r.signal
+        for r in finding.ranking.suspects[0].reasons
+        if r.evidence_kind is EvidenceKind.LINES
     }
     assert templates == {"ledger <number> is out of balance"}
 
@@ -71,7 +77,7 @@ def test_a_service_that_stops_calling_is_identified_by_the_missing_calls(service
 def test_a_false_alert_yields_no_suspects(seed: int) -> None:
     page = ExternalPage(ONSET_S + 60, "shop", "request_latency_ms")
 
-    finding = find_root_cause(history(None, seed), page.at_s, END_S, page, told=False)
+    finding = find_root_cause(history(None, seed), page.at_s, END_S, page, is_onset_known=False)
 
     assert finding.ranking.suspects == ()
     assert finding.confidence == 0.0
@@ -81,7 +87,7 @@ def test_an_alert_is_traced_to_a_dependency_of_the_alerting_service() -> None:
     page = ExternalPage(ONSET_S + 60, "front", "request_latency_ms")
 
     finding = find_root_cause(
-        history(ServiceFailure("store", "slow")), page.at_s, END_S, page, told=False
+        history(ServiceFailure("store", "slow")), page.at_s, END_S, page, is_onset_known=False
     )
 
     assert finding.ranking.suspects[0].service == "store"
@@ -99,7 +105,8 @@ def test_a_drop_in_availability_is_detected_like_a_rise_in_other_metrics() -> No
     seen = history(ServiceFailure("pay", "failing"), 1, as_availability, spans=False, logs=False)
 
     assert (
-        find_root_cause(seen, ONSET_S, END_S, None, told=True).ranking.suspects[0].service == "pay"
+        find_root_cause(seen, ONSET_S, END_S, None, is_onset_known=True).ranking.suspects[0].service
+        == "pay"
     )
 
 
@@ -122,7 +129,7 @@ def test_undeclared_counters_are_evaluated_by_their_rate() -> None:
         return record
 
     seen = history(ServiceFailure(), 1, counting, spans=False, logs=False)
-    ranking = find_root_cause(seen, ONSET_S, END_S, None, told=True).ranking
+    ranking = find_root_cause(seen, ONSET_S, END_S, None, is_onset_known=True).ranking
 
     errors = [s.service for s in ranking.suspects if any("errors" in r.signal for r in s.reasons)]
     assert ranking.suspects[0].service == "store"
@@ -134,9 +141,9 @@ def test_a_service_uncorrelated_with_the_alert_is_not_blamed() -> None:
 
     def restless(record: Record) -> Record:
         if isinstance(record, MetricPoint) and record.service == "search" and record.t >= ONSET_S:
-            turn = int(record.t / STEP_S) % 4 < 2
+            is_high = int(record.t / STEP_S) % 4 < 2
             if record.metric == "request_latency_ms":
-                return MetricPoint(record.t, "search", record.metric, 9_000.0 if turn else 30.0)
+                return MetricPoint(record.t, "search", record.metric, 9_000.0 if is_high else 30.0)
         if isinstance(record, MetricPoint) and record.service in ("front", "shop", "store"):
             steps = (record.t - ONSET_S) / STEP_S
             if record.metric == "request_latency_ms" and steps >= 0:
@@ -146,7 +153,7 @@ def test_a_service_uncorrelated_with_the_alert_is_not_blamed() -> None:
     seen = history(ServiceFailure(), 1, restless, spans=False, logs=False)
     page = ExternalPage(ONSET_S + 60, "front", "request_latency_ms")
 
-    suspects = find_root_cause(seen, page.at_s, END_S, page, told=False).ranking.suspects
+    suspects = find_root_cause(seen, page.at_s, END_S, page, is_onset_known=False).ranking.suspects
 
     assert suspects[0].service == "store"
 
@@ -164,10 +171,10 @@ def test_silently_skipped_work_shows_as_fewer_log_lines_per_request(
         return record
 
     suspect = find_root_cause(
-        history(ServiceFailure(), seed, terse), ONSET_S, END_S, None, told=True
+        history(ServiceFailure(), seed, terse), ONSET_S, END_S, None, is_onset_known=True
     ).ranking
 
     assert suspect.suspects[0].service == "pay"
     assert (EvidenceKind.MISSING, LINES) in {
-        (r.ground, r.signal) for r in suspect.suspects[0].reasons
+        (r.evidence_kind, r.signal) for r in suspect.suspects[0].reasons
     }

@@ -10,9 +10,9 @@ opinions = st.dictionaries(names, st.floats(0, 1e6), max_size=4)
 
 
 def test_the_merged_ranking_follows_the_majority() -> None:
-    said = [{"a": 9.0, "b": 3.0}] * 3 + [{"b": 1.0}, {}]
+    rankings = [{"a": 9.0, "b": 3.0}] * 3 + [{"b": 1.0}, {}]
 
-    assert list(merge_rankings(said, 1)) == ["a", "b"]
+    assert list(merge_rankings(rankings, 1)) == ["a", "b"]
 
 
 def test_too_few_rankings_give_an_empty_result() -> None:
@@ -39,12 +39,12 @@ def test_with_one_byzantine_agent_of_five_every_score_stays_within_the_honest_ra
 
     alone = [merge_rankings([opinion] * 3, 1) for opinion in honest]
     for name, score in scores.items():
-        said = [each.get(name, 0.0) for each in alone]
-        assert min(said) - 1e-9 <= score <= max(said) + 1e-9
+        agent_scores = [each.get(name, 0.0) for each in alone]
+        assert min(agent_scores) - 1e-9 <= score <= max(agent_scores) + 1e-9
 
 
 @given(st.lists(opinions, min_size=5, max_size=5), st.permutations(range(5)))
 def test_the_order_of_agents_does_not_matter(
     said: list[dict[str, float]], order: list[int]
 ) -> None:
-    assert merge_rankings(said, 1) == merge_rankings([said[place] for place in order], 1)
+    assert merge_rankings(said, 1) == merge_rankings([said[index] for index in order], 1)

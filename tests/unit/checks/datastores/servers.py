@@ -60,9 +60,9 @@ def postgres():
     with tempfile.TemporaryDirectory() as name:
         home, port = Path(name), free_port()
         os.chown(home, OWNER.pw_uid, OWNER.pw_gid)
-        folder = postgres_bin_directory()
-        assert folder is not None
-        binaries = accessible_binaries(folder, home)
+        directory = postgres_bin_directory()
+        assert directory is not None
+        binaries = accessible_binaries(directory, home)
         data = home / "data"
         init = [binaries / "initdb", "-N", "-D", data, "-E", "UTF8", "--no-locale"]
         subprocess.run(init, check=True, capture_output=True, cwd=home, **AS_OWNER)

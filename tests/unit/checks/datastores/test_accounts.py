@@ -60,7 +60,7 @@ def test_yes_grants_the_right_to_end_sessions_only_where_fixes_may_run(tmp_path)
         postgres() as (process, port),
         pg8000.native.Connection(OWNER.pw_name, "127.0.0.1", "postgres", port) as admin,
     ):
-        found = [DiscoveredService(name="db", place="db", resource={}, pid=process.pid)]
+        found = [DiscoveredService(name="db", location="db", resource={}, pid=process.pid)]
         for at, (mode, is_node, is_granted) in enumerate(
             [("observe", False, False), ("ask", True, False), ("ask", False, True)]
         ):
@@ -78,7 +78,7 @@ def test_declining_the_account_names_the_login_that_is_used_instead(tmp_path, ca
     file, paths = tmp_path / "site.toml", DataPaths(tmp_path / "data")
     file.write_text('[[service]]\nname = "db"\n')
     with postgres() as (process, _):
-        found = [DiscoveredService(name="db", place="db", resource={}, pid=process.pid)]
+        found = [DiscoveredService(name="db", location="db", resource={}, pid=process.pid)]
         args = argparse.Namespace(yes=no_accounts, no_accounts=no_accounts)
         offer_monitoring_accounts(found, file, paths, args)
     assert "read it as its administrator" in capsys.readouterr().out
@@ -142,7 +142,9 @@ def test_the_account_is_stored_under_the_configured_name(tmp_path, written, name
     )
     resource = {"type": "systemd", "unit": f"{unit}.service"}
     with postgres() as (process, _):
-        found = [DiscoveredService(name=unit, place="systemd", resource=resource, pid=process.pid)]
+        found = [
+            DiscoveredService(name=unit, location="systemd", resource=resource, pid=process.pid)
+        ]
         offer_monitoring_accounts(found, file, paths, argparse.Namespace(yes=True), is_node=is_node)
         inspected = [ServiceTarget(name=unit, pids=(process.pid,), configured_name=name)]
         access = locate(unit, StoreType.POSTGRES, DatastoreConfig(), inspected, paths.credentials)

@@ -47,7 +47,7 @@ def block(server, held, waiting):
         (["LOCK TABLES posts WRITE"], "SELECT * FROM posts"),
     ],
 )
-def test_a_session_that_may_have_written_is_ended_only_if_the_plan_says_so(
+def test_a_session_that_may_have_written_is_ended_only_if_the_plan_allows_it(
     server, fixer, held, waiting
 ):
     if "UPDATE" in waiting and not server.shows_row_locks:

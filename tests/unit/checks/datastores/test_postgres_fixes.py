@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from engine.cli.common.finding import DoctorStatus
 from engine.cli.common.prompts import TerminalPrompter
 from engine.cli.connect.monitoring_accounts import offer_accounts
-from engine.cli.doctor.instance import database_rights
+from engine.cli.doctor.instance import database_permissions
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.core.types import CloseIdleConnections, ObjectRef, StopQuery
@@ -254,7 +254,7 @@ def test_doctor_reports_whether_sessions_may_be_ended(server, fixer, tmp_path):
         )
         await scheduler.run_once()
         async with serve_check_socket(paths.checks_socket, scheduler):
-            return await asyncio.to_thread(lambda: list(database_rights(paths)))
+            return await asyncio.to_thread(lambda: list(database_permissions(paths)))
 
     assert [it.status for it in asyncio.run(examine())] == [DoctorStatus.OK]
     server.admin.run("REVOKE pg_signal_backend FROM incident_commander")

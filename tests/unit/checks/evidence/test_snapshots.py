@@ -79,7 +79,7 @@ class Ledger:
         self.applied: list[Operation] = []
 
     async def submit(self, operations: Sequence[Operation]) -> int:
-        assert all(it.kind != "ignored" for it in self._court.say(ACTUATOR, *operations))
+        assert all(it.kind != "ignored" for it in self._court.submit(ACTUATOR, *operations))
         self.applied += operations
         return len(self.applied)
 
@@ -191,7 +191,10 @@ async def test_an_opened_incident_gets_one_snapshot_in_the_store_and_the_ledger(
     tmp_path: Path,
 ) -> None:
     harness, bus = ClusterHarness(), MemoryBus()
-    ledger, intake = Ledger(harness), EvidenceIntake(tmp_path / "ledger.sqlite", harness.council)
+    ledger, intake = (
+        Ledger(harness),
+        EvidenceIntake(tmp_path / "ledger.sqlite", harness.state_machine),
+    )
     harness.open()
     # The directory does not exist, so the actuator can write nothing, as on a full disk.
     recorder = recorder_of(tmp_path / "missing")
@@ -218,7 +221,9 @@ async def test_an_undelivered_snapshot_survives_a_restart_and_a_foreign_one_is_r
     SnapshotStore(own).save(encode_snapshot(EMPTY))
     async with asyncio.TaskGroup() as tasks:
         running = [
-            tasks.create_task(EvidenceIntake(tmp_path / "ledger.sqlite", harness.council).run(bus)),
+            tasks.create_task(
+                EvidenceIntake(tmp_path / "ledger.sqlite", harness.state_machine).run(bus)
+            ),
             tasks.create_task(recorder_of(own).run(bus, ACTUATOR, Ledger(harness), lambda: True)),
         ]
         await until(lambda: len(list(SnapshotStore(own).read())) < 2)
@@ -228,7 +233,7 @@ async def test_an_undelivered_snapshot_survives_a_restart_and_a_foreign_one_is_r
     assert [it for _, it in SnapshotStore(tmp_path).read()] == [EMPTY]
 
 
-def test_workers_at_one_place_are_counted_together_despite_different_outer_calls() -> None:
+def test_workers_at_one_location_are_counted_together_despite_different_outer_calls() -> None:
     inner = (
         StackFrame("send", "adapters.py", 9, is_library=True),
         StackFrame("news", "views.py", 41),
@@ -318,7 +323,7 @@ def test_descriptors_are_counted_by_type_and_sockets_by_state_without_client_add
 
 
 @pytest.mark.programs("node")
-async def test_a_runtime_without_a_stack_tool_says_how_to_get_a_stack(tmp_path: Path) -> None:
+async def test_a_runtime_without_a_stack_tool_explains_how_to_get_a_stack(tmp_path: Path) -> None:
     command = ["node", "-e", "console.log(); process.stdin.resume()"]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as node:  # noqa: ASYNC220
         node.stdout.readline()

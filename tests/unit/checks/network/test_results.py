@@ -8,7 +8,7 @@ from engine.observe.telemetry.network_results import NetworkResults
 from tests.unit.agents.checked_site import FLEET as SITE
 from tests.unit.checks.network.test_verdicts import LOST, NOW_MS, OK, REFUSED, machine, probe
 
-FLEET = replace(SITE, service=(ServiceSpec("pg", "postgres", "1", place="db"),))
+FLEET = replace(SITE, service=(ServiceSpec("pg", "postgres", "1", node="db"),))
 
 
 def checks(results, after_ms, *machines):

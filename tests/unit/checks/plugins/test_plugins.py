@@ -25,7 +25,7 @@ from engine.observe.checks.plugins.settings import CommandCheckConfig
 from engine.observe.checks.printing import report_data
 from engine.observe.checks.runner import CheckScheduler
 from engine.observe.checks.settings import ChecksConfig
-from engine.observe.fleet.manifest import EXTERNAL_CALLER, Manifest, Objective
+from engine.observe.fleet.manifest import EXTERNAL_CALLER, Manifest, Slo
 from engine.observe.host.local import HOST
 from engine.observe.host.procfs import read_process_state
 from engine.observe.telemetry.check_results import CheckResults
@@ -155,7 +155,7 @@ async def test_the_report_has_the_performance_data_and_no_secret():
 
 @pytest.mark.parametrize(("codes", "is_cleared"), [((0, 3), True), ((3, 0), False)])
 async def test_only_its_own_plugin_decides_whether_a_problem_has_ended(codes, is_cleared):
-    manifest, results = Manifest("own", Objective(EXTERNAL_CALLER, 1_000, 1, 1), ()), CheckResults()
+    manifest, results = Manifest("own", Slo(EXTERNAL_CALLER, 1_000, 1, 1), ()), CheckResults()
 
     async def add_report(at_ms, codes):
         checks = [

@@ -38,10 +38,10 @@ class Queue:
         name = f"{self.count % 16:X}/{self.count:010X}"
         records = [(b"C", b" " * 95), (b"T", b"%d 1" % (self.now_s - age_s)), (b"S", b"amy@a.test")]
         contents = {queue: b"".join(kind + bytes([len(it)]) + it for kind, it in records)}
-        for folder, content in (
+        for directory, content in (
             contents | {"defer": log_of(reason).encode()} if reason else contents
         ).items():
-            (file := self.directory / folder / name).parent.mkdir(exist_ok=True)
+            (file := self.directory / directory / name).parent.mkdir(exist_ok=True)
             file.write_bytes(content)
             file.chmod(0o700)
 

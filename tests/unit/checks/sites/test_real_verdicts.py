@@ -409,7 +409,7 @@ def test_a_page_that_only_resembles_an_installer_is_a_warning_until_it_is_accept
     assert not server.until("up")
 
 
-def test_such_a_page_in_place_of_the_usual_one_is_an_outage_until_it_is_accepted(server):
+def test_such_a_page_instead_of_the_usual_one_is_an_outage_until_it_is_accepted(server):
     server.start().until("up")
     server.app.pages["/"] = reply(302, b"", Location="/setup")
     server.app.pages["/setup"] = reply(body=SCRIPTED)

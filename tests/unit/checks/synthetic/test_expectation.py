@@ -78,7 +78,7 @@ def test_the_settings_accept_expectations_only_for_http(tmp_path):
     )
     (path := tmp_path / "settings.toml").write_text(text)
     settings = read_settings(path)[0]
-    assert settings.promise.asked(None).expect == BodyExpectation("Hi")
+    assert settings.probe.probe_source(None).expect == BodyExpectation("Hi")
     assert settings.expect["api"].mismatch('{"db": {"up": false}}').expected == "db.up"
     path.write_text(text.replace("http://a:1", "tcp://a:1"))
     with pytest.raises(Malformed, match="needs an HTTP health check"):

@@ -158,5 +158,5 @@ def test_the_agents_open_one_incident_and_restart_nothing():
     server.run(60, step_s=3)
 
     [incident] = server.incidents
-    assert "private key" in headline(build_summary(incident, server.council))
+    assert "private key" in headline(build_summary(incident, server.state_machine))
     assert not server.actions

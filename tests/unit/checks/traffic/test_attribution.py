@@ -143,7 +143,7 @@ def test_a_declared_format_loses_no_field(declared, logged, forwarded, duration_
     )
 
 
-def test_a_header_in_the_place_of_the_peer_is_only_a_claim():
+def test_a_header_instead_of_the_peer_is_only_a_claim():
     parser = parser_of(COMBINED.replace("remote_addr", "http_x_forwarded_for"))
     logged = (parser.parse(LINE.replace("10.0.0.1", f"192.0.2.{it}").encode()) for it in range(9))
     clients = set(map(ClientResolver().claimed_client_of, logged))

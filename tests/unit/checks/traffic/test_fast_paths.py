@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.core.net.host_names import _parse_outside_network, outside_network
+from engine.core.net.host_names import _parse_public_network, public_network
 from engine.observe.checks.traffic import batches, load
 from engine.observe.checks.traffic.clients import is_health_path, is_own_probe
 from engine.observe.checks.traffic.load import CLIENT, ROUTE, USER_AGENT, SiteLoad, Tally
@@ -47,7 +47,7 @@ def test_ipv4_addresses_are_classified_as_the_standard_library_parses_them() -> 
     prefixes = [str(IPv4Address(it << 16 | 258)) for it in range(1 << 16)]
     odd = ("0.0.0.0", "01.2.3.4", "1.2.3.256", "1.2.3", "1.2.3.4.5", "1.2.3.4 ", "::ffff:1.2.3.4")
     for address in (*prefixes, *odd, "", "..."):
-        assert outside_network(address) == _parse_outside_network(address), address
+        assert public_network(address) == _parse_public_network(address), address
 
 
 @given(st.lists(st.sampled_from([0, 9, 10, 11, 250, 9_999, 10_000, 10_001]), min_size=1))

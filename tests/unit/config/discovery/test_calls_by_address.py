@@ -32,7 +32,7 @@ def labelled(name: str, namespace: str = "data") -> Any:
     return found
 
 
-def told(**container: Any) -> Any:
+def orders_workload(**container: Any) -> Any:
     return workload("orders", containers=[container])
 
 
@@ -75,7 +75,7 @@ STOCK = service(
 )
 def test_a_call_is_known_by_any_address_of_a_service(container: dict[str, Any]) -> None:
     maps = [config_map("m", URL="http://10.0.0.12:8080/")]
-    items = told(**container), labelled("stock")
+    items = orders_workload(**container), labelled("stock")
 
     assert called(*items, maps=maps) == set()
     assert called(*items, STOCK, maps=maps) == {("orders", "stock")}
@@ -86,7 +86,7 @@ def test_a_call_is_known_by_any_address_of_a_service(container: dict[str, Any]) 
     ["10.0.0.1", "http://10.0.0.120:8080", "127.0.0.1:30080", "0.0.0.0:30080", "80:30080", "30080"],
 )
 def test_an_address_that_belongs_to_no_service_is_not_a_call(value: str) -> None:
-    assert called(told(**variable(value)), labelled("stock"), STOCK) == set()
+    assert called(orders_workload(**variable(value)), labelled("stock"), STOCK) == set()
 
 
 def test_services_that_share_an_address_are_distinguished_by_port() -> None:
@@ -94,14 +94,16 @@ def test_services_that_share_an_address_are_distinguished_by_port() -> None:
     prices = service("prices", ports=[{"port": 9000}], balancers=["203.0.113.7"])
     both = labelled("stock"), labelled("prices"), stock, prices
 
-    assert called(told(**variable("http://203.0.113.7:9000")), *both) == {("orders", "prices")}
+    assert called(orders_workload(**variable("http://203.0.113.7:9000")), *both) == {
+        ("orders", "prices")
+    }
 
 
 def test_variable_references_are_expanded_up_to_a_size_limit() -> None:
     def env(*values: str) -> dict[str, Any]:
         return {"env": [{"name": f"V{at}", "value": it} for at, it in enumerate(values)]}
 
-    there = told(**env("data", "http://stock.$(V0).svc:8080"))
+    there = orders_workload(**env("data", "http://stock.$(V0).svc:8080"))
     assert called(there, labelled("stock")) == {("orders", "stock")}
     grown = {"containers": [env("x" * 200, *(f"$(V{it})" * 9 for it in range(4)))]}
     assert sum(map(len, texts_in(grown, "shop", {}))) < 4_000
@@ -109,17 +111,25 @@ def test_variable_references_are_expanded_up_to_a_size_limit() -> None:
 
 def test_a_node_port_is_an_entry_point_for_users() -> None:
     web = service("stock", type="NodePort", ports=[{"port": 443, "nodePort": 30443}])
-    told = [{"type": "InternalIP", "address": "10.1.0.1"}, {"type": "Hostname", "address": "n"}]
-    node = {"kind": "Node", "metadata": {"name": "n"}, "status": {"addresses": told}}
-    within = "https://stock-svc.data.svc/"
+    addresses = [
+        {"type": "InternalIP", "address": "10.1.0.1"},
+        {"type": "Hostname", "address": "n"},
+    ]
+    node = {"kind": "Node", "metadata": {"name": "n"}, "status": {"addresses": addresses}}
+    internal_url = "https://stock-svc.data.svc/"
 
-    def ways(*items: Any) -> list[ExposedAddress]:
+    def exposed(*items: Any) -> list[ExposedAddress]:
         (found,) = services({"items": [labelled("stock"), *items]}, CONTEXT)
         return [*found.addresses]
 
-    inside = ExposedAddress(within, ExposureKind.WITHIN)
-    assert ways(web, node) == [ExposedAddress("https://10.1.0.1:30443/", ExposureKind.NODE), inside]
-    assert ways(web) == [ExposedAddress(within, ExposureKind.NODE), inside]
+    inside = ExposedAddress(internal_url, ExposureKind.CLUSTER_INTERNAL)
+    assert exposed(web, node) == [
+        ExposedAddress("https://10.1.0.1:30443/", ExposureKind.NODE),
+        inside,
+    ]
+    assert exposed(web) == [ExposedAddress(internal_url, ExposureKind.NODE), inside]
     # A load balancer also has node ports, in addition to its own address.
-    assert ways(STOCK, node)[0] == ExposedAddress("http://203.0.113.7:8080/", ExposureKind.BALANCER)
-    assert ExposureKind.NODE not in [it.way for it in ways(STOCK, node)]
+    assert exposed(STOCK, node)[0] == ExposedAddress(
+        "http://203.0.113.7:8080/", ExposureKind.BALANCER
+    )
+    assert ExposureKind.NODE not in [it.exposure for it in exposed(STOCK, node)]

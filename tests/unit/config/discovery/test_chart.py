@@ -114,9 +114,9 @@ def test_the_pod_meets_the_restricted_pod_security_standard() -> None:
             "readOnlyRootFilesystem": True,
             "capabilities": {"drop": ["ALL"]},
         }
-    watch, mend = spec["containers"]
+    watch, actuator = spec["containers"]
     assert "token" not in str(watch["volumeMounts"])
-    assert "token" in str(mend["volumeMounts"])
+    assert "token" in str(actuator["volumeMounts"])
 
 
 def test_the_chart_applies_user_supplied_values() -> None:
@@ -171,12 +171,12 @@ def test_with_a_certificate_other_pods_can_reach_the_ingest_endpoints(
     written = made["ConfigMap", PROJECT, "shop"]["data"][f"{PROJECT}.toml"]
     file = tmp_path / "shop.toml"
     file.write_text(written)
-    doors = read_settings(file)[0].doors
-    assert doors is not None
-    assert (doors.host, doors.certificate) == ("0.0.0.0", "/tls/tls.crt")
-    assert f"{PROJECT}.shop.svc" in doors.names
+    ingest = read_settings(file)[0].ingest
+    assert ingest is not None
+    assert (ingest.host, ingest.certificate) == ("0.0.0.0", "/tls/tls.crt")
+    assert f"{PROJECT}.shop.svc" in ingest.names
     port = made["Service", PROJECT, "shop"]["spec"]["ports"][0]
-    assert (port["port"], port["targetPort"]) == (4318, doors.port)
+    assert (port["port"], port["targetPort"]) == (4318, ingest.port)
 
 
 def test_a_user_defined_ingest_section_is_left_unchanged() -> None:
@@ -189,7 +189,7 @@ def test_a_user_defined_ingest_section_is_left_unchanged() -> None:
 
 
 @pytest.mark.parametrize(
-    ("values", "said"),
+    ("values", "expected"),
     [
         ({"settings": ""}, "--set-file settings=incident-commander.toml"),
         ({"settings": "name = "}, "settings: invalid TOML: toml: line 1"),
@@ -205,11 +205,13 @@ def test_a_user_defined_ingest_section_is_left_unchanged() -> None:
         ({"tolerations": {"key": "a"}}, "at '/tolerations': got object, want array"),
     ],
 )
-def test_invalid_values_are_rejected_with_their_path(values: dict[str, object], said: str) -> None:
+def test_invalid_values_are_rejected_with_their_path(
+    values: dict[str, object], expected: str
+) -> None:
     with pytest.raises(Refused) as refused:
         rendered({**GIVEN, **values})
 
-    assert said in str(refused.value)
+    assert expected in str(refused.value)
 
 
 def test_the_chart_has_the_version_of_the_program() -> None:

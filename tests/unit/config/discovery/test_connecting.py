@@ -37,7 +37,7 @@ from engine.observe.telemetry.service_names import ServiceNames
 
 ORDERS = DiscoveredService(
     name="OrderService",
-    place="supervisord",
+    location="supervisord",
     resource={"type": "supervisord", "socket": "/run/s.sock", "program": "orders"},
     health="http://127.0.0.1:5000/healthz",
     log="/var/log/orders.json",
@@ -45,7 +45,7 @@ ORDERS = DiscoveredService(
     aliases=("bookings-api",),
 )
 DB = DiscoveredService(
-    name="db\x1b[31m", place="compose a\n[resources]", resource={}, program="postgres"
+    name="db\x1b[31m", location="compose a\n[resources]", resource={}, program="postgres"
 )
 CALL = DiscoveredCall("OrderService", "db", CallEvidence.SOCKETS)
 
@@ -85,13 +85,20 @@ def test_a_bare_port_in_a_variable_refers_to_localhost() -> None:
 def test_an_environment_shared_by_all_services_implies_no_calls() -> None:
     shared = "RATES_URL=http://127.0.0.1:5000/"
     rates = DiscoveredService(
-        name="rates", place="p", resource={}, ports=(5000,), told=StartupSettings([shared])
+        name="rates",
+        location="p",
+        resource={},
+        ports=(5000,),
+        startup_settings=StartupSettings([shared]),
     )
     sorter = DiscoveredService(
-        name="sorter", place="p", resource={}, told=StartupSettings([shared])
+        name="sorter", location="p", resource={}, startup_settings=StartupSettings([shared])
     )
     counter = DiscoveredService(
-        name="counter", place="p", resource={}, told=StartupSettings([shared, "PORT=5000"])
+        name="counter",
+        location="p",
+        resource={},
+        startup_settings=StartupSettings([shared, "PORT=5000"]),
     )
 
     found = infer_calls([rates, sorter, counter], {})
@@ -99,7 +106,7 @@ def test_an_environment_shared_by_all_services_implies_no_calls() -> None:
     assert [(it.caller, it.callee) for it in found] == [("counter", "rates")]
 
 
-def _told(*texts: str) -> StartupSettings:
+def _startup_settings(*texts: str) -> StartupSettings:
     return StartupSettings(texts, of_process=True)
 
 
@@ -107,17 +114,32 @@ def test_variables_inherited_from_a_supervisor_imply_no_calls() -> None:
     # nginx overwrites its environment with its process title, so its inherited variables cannot be
     # read.
     shared, own = "SITE_PORT=8080", "PRICES=http://127.0.0.1:5000/"
-    front = DiscoveredService(name="nginx", place="supervisord", resource={}, ports=(8080,))
+    front = DiscoveredService(name="nginx", location="supervisord", resource={}, ports=(8080,))
     prices = DiscoveredService(
-        name="prices", place="supervisord", resource={}, ports=(5000,), told=_told(shared)
+        name="prices",
+        location="supervisord",
+        resource={},
+        ports=(5000,),
+        startup_settings=_startup_settings(shared),
     )
     others = [
         DiscoveredService(
-            name="postgres", place="supervisord", resource={}, told=_told(shared, "A=1")
+            name="postgres",
+            location="supervisord",
+            resource={},
+            startup_settings=_startup_settings(shared, "A=1"),
         ),
-        DiscoveredService(name="api", place="supervisord", resource={}, told=_told(shared, own)),
         DiscoveredService(
-            name="elsewhere", place="systemd", resource={}, told=_told("SITE=localhost:8080")
+            name="api",
+            location="supervisord",
+            resource={},
+            startup_settings=_startup_settings(shared, own),
+        ),
+        DiscoveredService(
+            name="elsewhere",
+            location="systemd",
+            resource={},
+            startup_settings=_startup_settings("SITE=localhost:8080"),
         ),
     ]
 
@@ -128,13 +150,15 @@ def test_variables_inherited_from_a_supervisor_imply_no_calls() -> None:
 
 def test_startup_settings_do_not_appear_in_repr() -> None:
     assert "secret" not in repr(
-        DiscoveredService(name="a", place="b", resource={}, told=StartupSettings(["secret"]))
+        DiscoveredService(
+            name="a", location="b", resource={}, startup_settings=StartupSettings(["secret"])
+        )
     )
 
 
 def test_a_guess_that_contradicts_a_known_call_is_dropped() -> None:
-    front = DiscoveredService(name="front", place="p", resource={}, after=("proxy",))
-    proxy = DiscoveredService(name="proxy", place="p", resource={})
+    front = DiscoveredService(name="front", location="p", resource={}, after=("proxy",))
+    proxy = DiscoveredService(name="proxy", location="p", resource={})
 
     assert infer_calls([front, proxy], {})[0].known_by is CallEvidence.GUESS
     assert infer_calls([front, proxy], {"proxy": frozenset({"front"})}) == (
@@ -143,7 +167,7 @@ def test_a_guess_that_contradicts_a_known_call_is_dropped() -> None:
 
 
 def test_services_with_the_same_name_are_distinguished_by_location() -> None:
-    twice = [DiscoveredService(name=name, place=place, resource={}) for name, place in
+    twice = [DiscoveredService(name=name, location=location, resource={}) for name, location in
              [("Orders", "docker"), ("orders", "systemd"), ("orders", "systemd"), ("db", "docker")]]  # fmt: skip
 
     assert [it.name for it in _with_unique_names(twice)] == [
@@ -156,8 +180,8 @@ def test_services_with_the_same_name_are_distinguished_by_location() -> None:
 
 def test_the_engine_can_read_the_written_file_whatever_the_service_names(tmp_path: Path) -> None:
     services = _with_unique_names([ORDERS, DB])
-    named = {it.place: it.name for it in services}
-    call = DiscoveredCall("OrderService", named[one_line(DB.place)], CallEvidence.SOCKETS)
+    named = {it.location: it.name for it in services}
+    call = DiscoveredCall("OrderService", named[one_line(DB.location)], CallEvidence.SOCKETS)
     metrics = Metrics("http://127.0.0.1:9090", ("http_requests_total",), "job")
     path = tmp_path / "a.toml"
     path.write_text(new_settings_text("My Shop", "observe", 4400, services, [call], metrics))
@@ -174,8 +198,8 @@ def test_the_engine_can_read_the_written_file_whatever_the_service_names(tmp_pat
     assert rules.in_words() == "low observe, medium observe, high observe"
     assert settings.log[0].format == "json"
     assert settings.prometheus[0].discovers
-    assert settings.doors is not None
-    assert settings.doors.port == 4400
+    assert settings.ingest is not None
+    assert settings.ingest.port == 4400
 
 
 def test_changing_the_mode_changes_nothing_else_in_the_file(tmp_path: Path) -> None:
@@ -203,12 +227,12 @@ def test_user_restrictions_survive_setting_auto_mode_again() -> None:
 
 def test_a_rescan_finds_added_and_removed_services(tmp_path: Path) -> None:
     path = tmp_path / "a.toml"
-    database = msgspec.structs.replace(DB, name="db", place="docker")
+    database = msgspec.structs.replace(DB, name="db", location="docker")
     text = new_settings_text("shop", "ask", 4318, [ORDERS, database], [CALL], Metrics(""))
     # The user has renamed the service.
     path.write_text(text.replace('"OrderService"', '"Sales"'))
     settings, manifest, _ = read_settings(path)
-    cart = DiscoveredService(name="cart", place="docker", resource={})
+    cart = DiscoveredService(name="cart", location="docker", resource={})
 
     new, gone = new_and_missing_services([ORDERS, cart], settings.resources, manifest)
 
@@ -219,7 +243,7 @@ def test_a_rescan_finds_added_and_removed_services(tmp_path: Path) -> None:
 
 def test_a_call_that_was_seen_only_later_can_be_added(tmp_path: Path) -> None:
     path = tmp_path / "shop.toml"
-    db = DiscoveredService(name="db", place="docker", resource={})
+    db = DiscoveredService(name="db", location="docker", resource={})
     path.write_text(new_settings_text("shop", "ask", 4318, [ORDERS, db], [], Metrics("")))
     manifest = read_settings(path)[1]
     guessed = DiscoveredCall("db", "OrderService", CallEvidence.GUESS)
@@ -234,7 +258,7 @@ def test_calls_inferred_from_settings_are_added_only_to_a_file_without_calls(
     tmp_path: Path,
 ) -> None:
     path = tmp_path / "shop.toml"
-    db, cart = [DiscoveredService(name=it, place="docker", resource={}) for it in ("db", "cart")]
+    db, cart = [DiscoveredService(name=it, location="docker", resource={}) for it in ("db", "cart")]
     named = [DiscoveredCall("OrderService", it, CallEvidence.ENVIRONMENT) for it in ("db", "cart")]
     path.write_text(new_settings_text("shop", "ask", 4318, [ORDERS, db, cart], [], Metrics("")))
 
@@ -244,12 +268,12 @@ def test_calls_inferred_from_settings_are_added_only_to_a_file_without_calls(
 
 
 def test_finding_no_calls_is_reported_with_the_consequence_and_the_fix() -> None:
-    cart = DiscoveredService(name="cart", place="docker", resource={})
+    cart = DiscoveredService(name="cart", location="docker", resource={})
 
-    (said,) = calls_lines([], [ORDERS, cart])
+    (line,) = calls_lines([], [ORDERS, cart])
 
-    assert "may be slow or impossible" in said
-    assert said.endswith('calls = ["NAME"]')
+    assert "may be slow or impossible" in line
+    assert line.endswith('calls = ["NAME"]')
     assert not [*calls_lines([], [ORDERS])]
     assert [*calls_lines([CALL], [ORDERS, cart])] == [*calls_lines([CALL])]
 

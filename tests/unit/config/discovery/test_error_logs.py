@@ -70,7 +70,7 @@ async def test_a_denied_log_is_relayed_and_followed_into_the_next_day(tmp_path):
     async with asyncio.TaskGroup() as tasks:
         task = tasks.create_task(log.run())
         log.poll()
-        await eventually(lambda: "no such file" in log.trouble)
+        await eventually(lambda: "no such file" in log.problem)
         (tmp_path / "app.2026-12-29.log").write_bytes(b"\1ERROR no status line\n")
         assert await eventually(log.poll) == [b" ERROR no status line"]
         task.cancel()
@@ -78,7 +78,9 @@ async def test_a_denied_log_is_relayed_and_followed_into_the_next_day(tmp_path):
 
 def test_the_written_settings_lead_to_every_file_and_the_journal(tmp_path):
     unit, pool = {"type": "systemd", "unit": "php"}, DiscoveredLog("/l/pool", optional=True)
-    service = DiscoveredService(name="php", place="", resource=unit, log="/l/a", more_logs=(pool,))
+    service = DiscoveredService(
+        name="php", location="", resource=unit, log="/l/a", more_logs=(pool,)
+    )
     (file := tmp_path / "fleet.toml").write_text(services_text([service], []))
     logs = LogSources(read_settings(file)[0], SystemClock()).logs
     assert {it.name: it.is_optional for it in logs} == {
@@ -124,7 +126,7 @@ async def test_root_relays_only_what_a_paths_author_can_read(tmp_path, manager, 
 
 
 def test_a_file_name_never_becomes_a_wildcard(tmp_path):
-    service = DiscoveredService(name="a", place="", resource={}, pid=os.getpid())
+    service = DiscoveredService(name="a", location="", resource={}, pid=os.getpid())
     with (tmp_path / "*error.log").open("a"), (tmp_path / "error.log").open("a"):
         paths = [it.path for it in with_processes(service).logs]
     assert [it for it in paths if str(tmp_path) in it] == [f"{tmp_path}/error.log"]

@@ -73,7 +73,7 @@ async def serve() -> AsyncIterator[Serve]:
         await server.start_server()
         running.append(server)
         return DiscoveredService(
-            name=name, place="p", resource={}, ports=(server.port or 0,), **more
+            name=name, location="p", resource={}, ports=(server.port or 0,), **more
         )  # type: ignore[arg-type]
 
     yield started
@@ -101,9 +101,9 @@ def _at(service: DiscoveredService, path: str = "/", host: str = "127.0.0.1") ->
 async def test_the_entry_point_is_the_service_that_no_other_service_calls(serve: Serve) -> None:
     api = await serve("api", {"/": "hello"})
     front = await serve("front", {"/": "to /shop", "/shop": "welcome"})
-    job = DiscoveredService(name="job", place="p", resource={})
+    job = DiscoveredService(name="job", location="p", resource={})
     database = DiscoveredService(
-        name="db", place="p", resource={}, program="mariadbd", ports=front.ports
+        name="db", location="p", resource={}, program="mariadbd", ports=front.ports
     )
 
     found = await _used([api, database, front, job], _call(front, api), _call(job, front))
@@ -196,7 +196,7 @@ async def test_a_health_check_forwarded_by_a_proxy_is_not_the_proxys_own(serve: 
     peer = await serve("peer", {"/healthz": '{"up": 7}'}, signed="python")
     services = tuple(
         DiscoveredService(
-            name=it.name, place="p", resource={}, ports=it.ports, health=_at(it, "/healthz")
+            name=it.name, location="p", resource={}, ports=it.ports, health=_at(it, "/healthz")
         )
         for it in (api, own, none, peer)
     )
@@ -234,21 +234,21 @@ async def test_the_prometheus_server_that_knows_the_services_is_chosen(
         '{"__name__":"http_requests_total","job":"bookings-api"}}]}}',
     }
     known, other = await serve("m", pages), await serve("o", {"/api/v1/series": '{"data":[]}'})
-    api = DiscoveredService(name="api", place="p", resource={}, aliases=("bookings-api",))
+    api = DiscoveredService(name="api", location="p", resource={}, aliases=("bookings-api",))
 
-    looked, metrics = await query_best_prometheus([_at(other), _at(known)], [api])
+    discovery, metrics = await query_best_prometheus([_at(other), _at(known)], [api])
 
-    assert looked.answered
+    assert discovery.answered
     assert (metrics.label, metrics.services) == ("job", {"api"})
 
 
 async def test_a_service_that_times_out_gets_no_further_requests(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    asked: list[str] = []
+    requested_paths: list[str] = []
 
     async def never(request: web.Request) -> web.Response:
-        asked.append(request.path)
+        requested_paths.append(request.path)
         await asyncio.Event().wait()
         return web.Response()
 
@@ -256,11 +256,11 @@ async def test_a_service_that_times_out_gets_no_further_requests(
     application.router.add_get("/{path:.*}", never)
     monkeypatch.setattr(health_and_metrics, "TIMEOUT_S", 0.2)
     async with TestServer(application) as server:
-        slow = DiscoveredService(name="slow", place="p", resource={}, ports=(server.port or 0,))
+        slow = DiscoveredService(name="slow", location="p", resource={}, ports=(server.port or 0,))
 
         assert await health_and_metrics.with_health((slow,)) == (slow,)
 
-    assert asked == ["/healthz"]
+    assert requested_paths == ["/healthz"]
 
 
 # --- a cluster --------------------------------------------------------------------------------------
@@ -280,18 +280,20 @@ async def _used_there(
 
 
 def _inside(name: str) -> ExposedAddress:
-    return ExposedAddress(f"http://{name}.shop.svc/", ExposureKind.WITHIN)
+    return ExposedAddress(f"http://{name}.shop.svc/", ExposureKind.CLUSTER_INTERNAL)
 
 
 async def test_the_entry_point_of_a_cluster_is_the_service_with_an_ingress(serve: Serve) -> None:
     page = await serve("web", {"/": "hello"})
     web = _behind(page, ExposedAddress(_at(page), ExposureKind.INGRESS), _inside("web"))
     worker = _behind(await serve("worker", {}), _inside("worker"))
-    watcher = _behind(await serve("prometheus", {}), _inside("p"), program="prometheus")
+    prometheus = _behind(await serve("prometheus", {}), _inside("p"), program="prometheus")
 
-    found = await _used_there([watcher, worker, web], _call(worker, web), _call(watcher, worker))
+    found = await _used_there(
+        [prometheus, worker, web], _call(worker, web), _call(prometheus, worker)
+    )
 
-    assert found == DiscoveredEntryPoint(_at(page), "web", within="http://web.shop.svc/")
+    assert found == DiscoveredEntryPoint(_at(page), "web", internal_url="http://web.shop.svc/")
     assert list(probe_lines(found)) == [f"[probe] monitors {_at(page)}, which web serves"]
 
 
@@ -316,10 +318,10 @@ async def test_a_cluster_internal_entry_point_is_reported_and_monitored_from_ins
 
     assert found is not None
     assert (found.service, found.is_reached) == ("web", False)
-    (said,) = probe_lines(found)
-    assert said.startswith("web is reachable only inside its cluster, at http://web.shop.svc/: ")
+    (line,) = probe_lines(found)
+    assert line.startswith("web is reachable only inside its cluster, at http://web.shop.svc/: ")
     assert for_in_cluster_engine(found) == DiscoveredEntryPoint(
-        "http://web.shop.svc/", "web", within="http://web.shop.svc/"
+        "http://web.shop.svc/", "web", internal_url="http://web.shop.svc/"
     )
 
 
@@ -328,7 +330,7 @@ async def test_a_node_port_service_is_preferred_to_one_without_callers(
 ) -> None:
     page = await serve("web", {"/": "hello"})
     api, zoo = [
-        DiscoveredService(name=it, place="p", resource={}, addresses=(_inside(it),))
+        DiscoveredService(name=it, location="p", resource={}, addresses=(_inside(it),))
         for it in ("api", "zoo")
     ]
     by_node = _behind(page, ExposedAddress(_at(page), ExposureKind.NODE), _inside("web"))
@@ -337,7 +339,7 @@ async def test_a_node_port_service_is_preferred_to_one_without_callers(
     unread = _behind(
         page,
         ExposedAddress(_at(page), ExposureKind.NODE),
-        ExposedAddress(_at(page), ExposureKind.WITHIN),
+        ExposedAddress(_at(page), ExposureKind.CLUSTER_INTERNAL),
     )
 
     for front, is_reached in ((by_node, True), (unread, False)):
@@ -380,15 +382,17 @@ def test_a_url_is_attributed_to_the_service_that_listens_at_its_address(
 
     web = DiscoveredService(
         name="web",
-        place="kubernetes shop",
+        location="kubernetes shop",
         resource={},
         hosts=("web", "web.shop"),
         addresses=led("/"),
         leading=(("10.0.0.12", 0), (ANY_MACHINE, 30080)),
     )
-    api = DiscoveredService(name="api", place="kubernetes shop", resource={}, addresses=led("/api"))
+    api = DiscoveredService(
+        name="api", location="kubernetes shop", resource={}, addresses=led("/api")
+    )
     old = DiscoveredService(
-        name="old", place="systemd", resource={}, ports=(8001,), sites=("www.example",)
+        name="old", location="systemd", resource={}, ports=(8001,), sites=("www.example",)
     )
 
     assert service_for_url(url, host, [old, api, web]) == service
@@ -402,13 +406,17 @@ async def test_an_unreachable_address_is_reported_but_not_monitored(serve: Serve
 
     assert found is not None
     assert (found.url, found.is_reached) == (_at(down), False)
-    (said,) = probe_lines(found)
-    assert said.startswith(f"web serves {_at(down)}, but does not respond to this machine: ")
+    (line,) = probe_lines(found)
+    assert line.startswith(f"web serves {_at(down)}, but does not respond to this machine: ")
 
 
 async def test_an_in_cluster_engine_probes_a_local_only_url_by_its_cluster_name() -> None:
-    here = DiscoveredEntryPoint("http://localhost:8080/", "web", within="http://web.shop.svc/")
-    public = DiscoveredEntryPoint("http://shop.example/", "web", within="http://web.shop.svc/")
+    here = DiscoveredEntryPoint(
+        "http://localhost:8080/", "web", internal_url="http://web.shop.svc/"
+    )
+    public = DiscoveredEntryPoint(
+        "http://shop.example/", "web", internal_url="http://web.shop.svc/"
+    )
 
     assert for_in_cluster_engine(here).url == "http://web.shop.svc/"
     assert for_in_cluster_engine(public) == public

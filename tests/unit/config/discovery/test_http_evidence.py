@@ -17,7 +17,7 @@ from engine.observe.topology.proxy.model import Address, Binding, Location, Rout
 from engine.observe.topology.reachable import is_private_url
 from tests.tls_sites import site
 
-APP = DiscoveredService(name="app", place="p", resource={}, ports=(7000,))
+APP = DiscoveredService(name="app", location="p", resource={}, ports=(7000,))
 AT_APP = (Address("127.0.0.1", 7000),)
 
 

@@ -87,10 +87,10 @@ def test_a_unit_gets_tool_endpoints_but_no_passwords(monkeypatch: pytest.MonkeyP
     monkeypatch.setenv("DOCKER_HOST", "ssh://ops@far.example.com")
     monkeypatch.setenv("KUBECONFIG", "https://me:" + "hunter2@k8s.example.com")
 
-    places = dict(_unit_environment())
+    environment = dict(_unit_environment())
 
-    assert places["DOCKER_HOST"] == "ssh://ops@far.example.com"
-    assert "KUBECONFIG" not in places
+    assert environment["DOCKER_HOST"] == "ssh://ops@far.example.com"
+    assert "KUBECONFIG" not in environment
 
 
 def test_each_file_has_a_unit_of_its_own() -> None:
@@ -106,13 +106,13 @@ def test_permissions_are_requested_only_for_discovered_services_that_need_them()
     socket = {"type": "supervisord", "socket": "/run/s.sock", "program": "c"}
     services = [
         DiscoveredService(
-            name="a", place="systemd", resource={"type": "systemd", "unit": "a.service"}
+            name="a", location="systemd", resource={"type": "systemd", "unit": "a.service"}
         ),
         DiscoveredService(
-            name="b", place="x", resource={"type": "systemd", "unit": "b.service", "user": True}
+            name="b", location="x", resource={"type": "systemd", "unit": "b.service", "user": True}
         ),
-        DiscoveredService(name="c", place="supervisord", resource=socket),
-        DiscoveredService(name="d", place="kubernetes shop", resource={}),
+        DiscoveredService(name="c", location="supervisord", resource=socket),
+        DiscoveredService(name="d", location="kubernetes shop", resource={}),
     ]
 
     text = permissions_text(services, "ops")
@@ -125,7 +125,7 @@ def test_permissions_are_requested_only_for_discovered_services_that_need_them()
 
 def test_compose_and_cluster_get_the_engine_with_its_settings() -> None:
     compose = yaml.safe_load(compose_text("/src", "/etc/my shop.toml", "my shop"))
-    prepare, watch, mend = (
+    prepare, watch, actuator = (
         compose["services"][it] for it in ("prepare", "watch", "incident-commander")
     )
     assert prepare["command"][:4] == ["serve", "engine", "--config", "/config/my shop.toml"]
@@ -133,8 +133,8 @@ def test_compose_and_cluster_get_the_engine_with_its_settings() -> None:
     assert (ROOT / prepare["build"]["dockerfile"]).is_file()
     assert watch["user"] == "incident-commander"
     assert "docker.sock" not in str(watch)
-    assert "docker.sock" in str(mend)
-    assert prepare["user"] == mend["user"] == "0"
+    assert "docker.sock" in str(actuator)
+    assert prepare["user"] == actuator["user"] == "0"
     there = compose_text("/src", "/a.toml", "a", image="registry.test/ours:1")
     assert yaml.safe_load(there)["x-ours"]["image"] == "registry.test/ours:1"
     assert "build" not in there
@@ -146,9 +146,9 @@ def test_compose_and_cluster_get_the_engine_with_its_settings() -> None:
     assert socket["source"] == "/run/user/1000/docker.sock"
     assert socket["target"] == "/var/run/docker.sock"
     proxied = yaml.safe_load(compose_text("/src", "/a.toml", "a", "tcp://127.0.0.1:2375"))
-    mend = proxied["services"]["incident-commander"]
-    assert mend["environment"] == {"DOCKER_HOST": "tcp://127.0.0.1:2375"}
-    assert len(mend["volumes"]) == 1
+    actuator = proxied["services"]["incident-commander"]
+    assert actuator["environment"] == {"DOCKER_HOST": "tcp://127.0.0.1:2375"}
+    assert len(actuator["volumes"]) == 1
 
     settings = 'name = "a"\n\nresource = { type = "kubernetes", context = "prod" }\n'
     cluster = KubernetesInstall("prod", "shop", ("orders",), "registry.test/watcher:1")
@@ -159,9 +159,9 @@ def test_compose_and_cluster_get_the_engine_with_its_settings() -> None:
     assert objects["ConfigMap"]["data"]["shop.toml"] == settings.replace('"prod"', '""')
     assert objects["RoleBinding"]["subjects"][0]["kind"] == "ServiceAccount"
     pod = objects["Deployment"]["spec"]["template"]["spec"]
-    watch, mend = pod["containers"]
+    watch, actuator = pod["containers"]
     assert watch["args"][:4] == ["serve", "engine", "--config", "/config/shop.toml"]
-    assert [it["name"] for it in mend["volumeMounts"]] == ["state", "tmp", "token"]
+    assert [it["name"] for it in actuator["volumeMounts"]] == ["state", "tmp", "token"]
     assert "token" not in str(watch["volumeMounts"])
     several = (
         Kubernetes("prod", "shop", "orders"),
@@ -175,8 +175,8 @@ def test_compose_and_cluster_get_the_engine_with_its_settings() -> None:
     assert yaml.safe_load(claim_text("shop"))["metadata"] == {"name": claim, "namespace": "shop"}
 
 
-def pod_for(folder: Path) -> tuple[list[str], list[str], list[str]]:
-    """Return the pod's commands for an engine in ``folder``: setup, engine probe and actuator probe."""
+def pod_for(directory: Path) -> tuple[list[str], list[str], list[str]]:
+    """Return the pod's commands for an engine in ``directory``: setup, engine probe and actuator probe."""
     made = manifest_text(KubernetesInstall("prod", "shop", ("orders",), "i"), "name = 'a'", "shop")
     [deployment] = [it for it in yaml.safe_load_all(made) if it and it["kind"] == "Deployment"]
     spec = deployment["spec"]["template"]["spec"]
@@ -185,7 +185,7 @@ def pod_for(folder: Path) -> tuple[list[str], list[str], list[str]]:
         *(it["livenessProbe"]["exec"]["command"] for it in spec["containers"]),
     )
     here = [
-        [it.replace("/state/incident-commander/shop", str(folder)) for it in command]
+        [it.replace("/state/incident-commander/shop", str(directory)) for it in command]
         for command in commands
     ]
     return here[0], here[1], here[2]
@@ -210,11 +210,11 @@ async def test_kubernetes_can_check_the_health_of_the_engine_and_the_actuator(
 
     async with Hub(token="t", epoch=1, on_command=takes_nothing).serving() as hub:
         port = hub.address.rpartition(":")[2]
-        asked = [it.replace("8700", port) for it in engine]
+        check_command = [it.replace("8700", port) for it in engine]
         hub.publish(calm())
-        assert not await ends_with(*asked)
+        assert not await ends_with(*check_command)
         monkeypatch.setattr("engine.stream.admission.STALE_S", 0.0)
-        assert await ends_with(*asked)
+        assert await ends_with(*check_command)
 
 
 async def takes_nothing(command: SignedCommand) -> CommandReply:
@@ -241,9 +241,11 @@ def test_keys_that_kubernetes_made_group_readable_are_restricted_at_the_next_sta
 
 def test_in_a_container_paths_are_given_as_host_paths() -> None:
     name = "ab" * 32
-    for place in (f"/var/lib/docker/containers/{name}", f"/c/{name}/userdata"):
+    for directory in (f"/var/lib/docker/containers/{name}", f"/c/{name}/userdata"):
         assert (
-            own_container_id(f"9 8 254:0 {place}/hostname /etc/hostname rw - ext4 /dev/vda rw\n")
+            own_container_id(
+                f"9 8 254:0 {directory}/hostname /etc/hostname rw - ext4 /dev/vda rw\n"
+            )
             == name
         )
     assert not own_container_id("9 8 254:0 / / rw - ext4 /dev/vda rw\n")
@@ -258,10 +260,10 @@ def test_in_a_container_paths_are_given_as_host_paths() -> None:
 
     assert seat is not None
     assert seat.image == "registry.test/ours:1"
-    assert seat.outside("/here/a/shop.toml") == "/srv/shop/a/shop.toml"
-    assert seat.outside("/var/run/docker.sock") == "/run/user/1000/d.sock"
-    assert seat.outside("/tmp/shop.toml") == ""
-    assert seat.outside("/elsewhere/shop.toml") == ""
+    assert seat.host_path("/here/a/shop.toml") == "/srv/shop/a/shop.toml"
+    assert seat.host_path("/var/run/docker.sock") == "/run/user/1000/d.sock"
+    assert seat.host_path("/tmp/shop.toml") == ""
+    assert seat.host_path("/elsewhere/shop.toml") == ""
     assert host_view_of({"Config": {"Image": "other", "Labels": None}, "Mounts": mounts}) is None
 
 
@@ -291,8 +293,8 @@ def test_a_running_instance_reports_settings_that_have_not_taken_effect_yet(tmp_
 
 
 def _found(paths: DataPaths) -> None:
-    keys = {name: bytes([place]) * 32 for place, (name, _) in enumerate(agent_roster(5), 1)}
-    founded = Genesis(
+    keys = {name: bytes([index]) * 32 for index, (name, _) in enumerate(agent_roster(5), 1)}
+    genesis = Genesis(
         name="shop",
         nonce=b"n" * 32,
         epoch=0,
@@ -306,4 +308,4 @@ def _found(paths: DataPaths) -> None:
         catalogue=catalogue_digest(),
         manifest=read_manifest(paths.manifest).digest,
     )
-    write(founded, paths.genesis)
+    write(genesis, paths.genesis)

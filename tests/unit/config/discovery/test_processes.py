@@ -18,7 +18,7 @@ PARENT = (
     "import subprocess, sys; subprocess.run([sys.executable, '-c', sys.argv[1], *sys.argv[2:]])"
 )
 """A program whose child process does the serving, as in php-fpm and nginx."""
-SAID = "2026-05-01 12:00:00 [error] upstream timed out\n"
+LOG_LINE = "2026-05-01 12:00:00 [error] upstream timed out\n"
 
 
 @pytest.fixture
@@ -42,7 +42,9 @@ def start() -> Iterator[Started]:
         running.append(process)
         assert process.stdout is not None
         assert process.stdout.readline()
-        return with_processes(DiscoveredService(name="a", place="p", resource={}, pid=process.pid))
+        return with_processes(
+            DiscoveredService(name="a", location="p", resource={}, pid=process.pid)
+        )
 
     yield started
     for process in running:
@@ -53,9 +55,9 @@ def test_a_log_held_open_by_a_child_is_found_and_data_files_are_ignored(
     start: Started, tmp_path: Path
 ) -> None:
     for name, holds in [
-        ("app.log", SAID),
+        ("app.log", LOG_LINE),
         ("recovery.log", "\0\1"),
-        ("data.log", SAID),
+        ("data.log", LOG_LINE),
         ("b.aof", "*1\n$3\nSET\n"),
     ]:
         (tmp_path / name).write_text(holds)
@@ -83,8 +85,8 @@ def test_a_supervisors_settings_are_not_attributed_to_its_programs(
     inherited = dict([ours.split("=", 1)])
 
     assert (
-        start("", **inherited, PRICES="http://prices/").told.variables
-        == start("", PRICES="http://prices/").told.variables
+        start("", **inherited, PRICES="http://prices/").startup_settings.variables
+        == start("", PRICES="http://prices/").startup_settings.variables
     )
 
 
@@ -117,7 +119,7 @@ def test_a_services_telemetry_name_becomes_an_alias(
 
 
 def test_an_alias_shared_by_several_services_is_dropped() -> None:
-    two = [DiscoveredService(name=it, place="p", resource={}, aliases=("shop",)) for it in "ab"]
+    two = [DiscoveredService(name=it, location="p", resource={}, aliases=("shop",)) for it in "ab"]
 
     assert [it.aliases for it in with_unique_aliases(two)] == [(), ()]
 
@@ -147,7 +149,8 @@ def test_configuration_files_give_a_proxys_upstreams_and_host_names(
 
     assert proxy.sites == ("shop.test",)
     callees = [
-        DiscoveredService(name=str(it), place="p", resource={}, ports=(it,)) for it in (5000, 5001)
+        DiscoveredService(name=str(it), location="p", resource={}, ports=(it,))
+        for it in (5000, 5001)
     ]
     assert [it.callee for it in infer_calls([proxy, *callees], {})] == ["5000"]
 
@@ -172,7 +175,7 @@ def test_the_most_informative_file_is_chosen_as_the_log() -> None:
 @pytest.mark.parametrize(
     ("end", "is_log"),
     [
-        (SAID.encode(), True),
+        (LOG_LINE.encode(), True),
         (b'{"level":"info"}\n', True),
         (b"\x1b[31mred words\x1b[0m\n", True),
         (b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n$5\r\nb c d\r\n", False),

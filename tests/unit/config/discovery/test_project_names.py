@@ -27,10 +27,10 @@ def discovered(*keys):
     def service(project, _, name):
         if not project:
             return DiscoveredService(
-                name=name, place="docker", resource={"type": "docker", "container": name}
+                name=name, location="docker", resource={"type": "docker", "container": name}
             )
         resource = {"type": "compose", "project": project, "service": name}
-        return DiscoveredService(name=name, place=f"compose {project}", resource=resource)
+        return DiscoveredService(name=name, location=f"compose {project}", resource=resource)
 
     return _with_unique_names(service(*it.rpartition("/")) for it in keys)
 

@@ -36,7 +36,7 @@ def hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def _service(name: str, *ports: int) -> DiscoveredService:
-    return DiscoveredService(name=name, place="p", resource={}, program=name, ports=ports)
+    return DiscoveredService(name=name, location="p", resource={}, program=name, ports=ports)
 
 
 async def _probe_for(

@@ -87,7 +87,7 @@ def test_user_installed_systemd_units_are_found() -> None:
 
 def test_systemd_oneshots_with_a_user_installed_timer_are_jobs() -> None:
     def unit(name: str, **more: str) -> str:
-        told = {
+        properties = {
             "Id": f"{name}.service",
             "LoadState": "loaded",
             "Type": "oneshot",
@@ -96,7 +96,7 @@ def test_systemd_oneshots_with_a_user_installed_timer_are_jobs() -> None:
             "ActiveState": "inactive",
             "TriggeredBy": f"{name}.timer",
         }
-        return "\n".join(f"{key}={value}" for key, value in {**told, **more}.items())
+        return "\n".join(f"{key}={value}" for key, value in {**properties, **more}.items())
 
     units = [
         unit("nightly"),
@@ -289,4 +289,4 @@ def test_podman_containers_are_parsed_in_podmans_own_format() -> None:
     found = from_docker.services([container("orders"), container("pod-infra", IsInfra=True)])
 
     assert [(it.name, it.state) for it in found] == [("orders", "down (code 1)")]
-    assert found[0].told.names("stock", 80)
+    assert found[0].startup_settings.names("stock", 80)

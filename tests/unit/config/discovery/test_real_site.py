@@ -34,7 +34,7 @@ FILE = {"ETag": '"65f1c2aa-267"', "Last_Modified": "Wed, 13 Mar 2024 15:13:46 GM
 
 
 def _service(name: str, *ports: int) -> DiscoveredService:
-    return DiscoveredService(name=name, place="p", resource={}, program=name, ports=ports)
+    return DiscoveredService(name=name, location="p", resource={}, program=name, ports=ports)
 
 
 async def _probe_for(
@@ -65,7 +65,7 @@ async def test_the_written_probe_reaches_an_https_site_and_notices_its_expiry(
         found = await _probe_for(nginx)
         file = tmp_path / "settings.toml"
         file.write_text(new_settings_text("shop", "ask", 4400, [nginx], [], Metrics(""), found))
-        written = read_settings(file)[0].promise
+        written = read_settings(file)[0].probe
         assert written is not None
         request = written.url, written.host or "", Trust(written.ca_file, written.verify_tls)
         authority.issue()

@@ -26,12 +26,12 @@ INSPECTED = RECORDED / "docker_inspect.json"
 class Tools:
     """A directory that holds the only programs on ``PATH``."""
 
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
 
-    def say(self, tool: str, answers: dict[str, tuple[int, str]]) -> None:
+    def set_responses(self, tool: str, answers: dict[str, tuple[int, str]]) -> None:
         """Make ``tool`` print the response for the first of its arguments that is in ``answers``."""
-        path = self.folder / tool
+        path = self.directory / tool
         path.write_text(
             f"#!{sys.executable} -S\nimport sys\n"
             f"for word, (code, text) in {answers!r}.items():\n"
@@ -44,7 +44,7 @@ class Tools:
 
     def docker(self, containers: list[dict[str, Any]], host: str = "unix:///run/d.sock") -> None:
         context = [{"Endpoints": {"docker": {"Host": host}}}]
-        self.say(
+        self.set_responses(
             "docker",
             {
                 "context": (0, json.dumps(context)),
@@ -60,16 +60,16 @@ async def _refused(*_: object) -> None:
 
 @pytest.fixture
 def tools(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Tools:
-    folder = tmp_path / "bin"
-    folder.mkdir()
-    monkeypatch.setenv("PATH", str(folder))
+    directory = tmp_path / "bin"
+    directory.mkdir()
+    monkeypatch.setenv("PATH", str(directory))
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     monkeypatch.chdir(tmp_path)
     # These services are fictitious: they have no connections to sample, and other processes may use
     # their ports.
     monkeypatch.setattr("engine.config.discovery.mapping.SAMPLE_CONNECTIONS_S", 0.0)
     monkeypatch.setattr("asyncio.selector_events.BaseSelectorEventLoop.sock_connect", _refused)
-    return Tools(folder)
+    return Tools(directory)
 
 
 @pytest.fixture
@@ -82,9 +82,9 @@ def containers() -> list[dict[str, Any]]:
 
 
 async def test_a_missing_failing_or_garbled_tool_is_reported_in_one_line(tools: Tools) -> None:
-    assert (await discover_containers()).said == "docker is not installed"
+    assert (await discover_containers()).summary == "docker is not installed"
     denied = f"permission denied while trying to connect to http://me:{PASSWORD}@h"
-    for code, said, expected, mend in [
+    for code, output, expected, fix in [
         (1, denied, "permission denied for this user", "usermod"),
         (
             1,
@@ -95,21 +95,21 @@ async def test_a_missing_failing_or_garbled_tool_is_reported_in_one_line(tools: 
         (1, "failed to connect to the docker API at unix:///run/d.sock", "cannot connect", "start"),
         (3, PASSWORD, "docker exited with code 3", "docker"),
     ]:
-        tools.say("docker", {"ps": (code, said)})
-        looked = await discover_containers()
-        assert (looked.answered, looked.said) == (False, expected)
-        assert mend in looked.mend
-    tools.say("docker", {"ps": (0, "a"), "inspect": (0, "no JSON")})
-    assert (await discover_containers()).said == "the output is not JSON"
+        tools.set_responses("docker", {"ps": (code, output)})
+        discovery = await discover_containers()
+        assert (discovery.answered, discovery.summary) == (False, expected)
+        assert fix in discovery.fix
+    tools.set_responses("docker", {"ps": (0, "a"), "inspect": (0, "no JSON")})
+    assert (await discover_containers()).summary == "the output is not JSON"
 
 
 async def test_a_tool_that_hangs_is_killed(tools: Tools) -> None:
-    path = tools.folder / "slow"
+    path = tools.directory / "slow"
     path.write_text(f"#!{sys.executable} -S\nimport time\ntime.sleep(60)")
     path.chmod(0o755)
 
     with pytest.raises(ToolQueryError, match=r"slow did not respond within 0.3 s"):
-        await query_tool("slow", within_s=0.3)
+        await query_tool("slow", timeout_s=0.3)
 
 
 async def test_a_remote_docker_host_is_named_without_its_password(
@@ -131,14 +131,16 @@ async def test_a_cluster_is_queried_in_its_context_and_reports_our_permissions(
 ) -> None:
     assert await kubernetes_context() is None
     listed = json.dumps({"items": [_workload("Deployment", "orders")]})
-    tools.say("kubectl", {"config": (0, json.dumps(CONFIG)), "get": (0, listed), "auth": (1, "no")})
+    tools.set_responses(
+        "kubectl", {"config": (0, json.dumps(CONFIG)), "get": (0, listed), "auth": (1, "no")}
+    )
     context = await kubernetes_context()
     assert context is not None
 
-    looked = await discover_workloads(context)
+    discovery = await discover_workloads(context)
 
-    assert looked.said.endswith("1 service in 1 namespace; read-only access")
-    assert looked.mend == "main.py connect --print-permissions"
+    assert discovery.summary.endswith("1 service in 1 namespace; read-only access")
+    assert discovery.fix == "main.py connect --print-permissions"
 
 
 KUBECTL = """#!{python} -S
@@ -158,47 +160,48 @@ else:
 
 async def test_a_user_who_may_read_one_namespace_sees_that_namespace(tools: Tools) -> None:
     context = KubeContext("prod", "shop", "k8s.example.com", "bob")
-    path = tools.folder / "kubectl"
+    path = tools.directory / "kubectl"
 
-    def may_read(*places: str) -> None:
+    def may_read(*namespaces: str) -> None:
         items = [_workload("Deployment", "orders")]
-        path.write_text(KUBECTL.format(python=sys.executable, may=places, items=items))
+        path.write_text(KUBECTL.format(python=sys.executable, may=namespaces, items=items))
         path.chmod(0o755)
 
     may_read("shop")
-    looked = await discover_workloads(context)
+    discovery = await discover_workloads(context)
     found = "prod at k8s.example.com as bob: 1 service in 1 namespace; can read and restart"
-    assert looked.said.startswith(f"{found}; no permission to list namespaces")
-    assert (await discover_workloads(context, ["data"])).mend.endswith(
-        "--user=bob --namespace=data"
-    )
+    assert discovery.summary.startswith(f"{found}; no permission to list namespaces")
+    assert (await discover_workloads(context, ["data"])).fix.endswith("--user=bob --namespace=data")
     may_read("shop", "empty")
     nothing = await discover_workloads(context, ["empty"])
-    assert nothing.said == "prod at k8s.example.com as bob: no services found in empty"
+    assert nothing.summary == "prod at k8s.example.com as bob: no services found in empty"
     may_read()
-    looked = await discover_workloads(context)
-    assert (looked.answered, looked.said.startswith("prod: bob has no permission to read")) == (
+    discovery = await discover_workloads(context)
+    assert (
+        discovery.answered,
+        discovery.summary.startswith("prod: bob has no permission to read"),
+    ) == (
         False,
         True,
     )
-    assert looked.mend == "main.py connect --namespace NAME"
+    assert discovery.fix == "main.py connect --namespace NAME"
     may_read("data")
-    looked = await discover_workloads(msgspec.structs.replace(context, namespace="data"))
-    assert "no services found in data; no permission to list" in looked.said
-    assert looked.mend == "main.py connect --namespace NAME"
+    discovery = await discover_workloads(msgspec.structs.replace(context, namespace="data"))
+    assert "no services found in data; no permission to list" in discovery.summary
+    assert discovery.fix == "main.py connect --namespace NAME"
 
 
 async def test_a_service_account_searches_its_own_namespace_first(tools: Tools) -> None:
     user = "system:serviceaccount:shop:incident-commander"
     items = [_workload("Deployment", "orders")]
-    path = tools.folder / "kubectl"
+    path = tools.directory / "kubectl"
     text = KUBECTL.replace('"bob"', f'"{user}"')
     path.write_text(text.format(python=sys.executable, may=("shop",), items=items))
     path.chmod(0o755)
 
-    looked = await discover_workloads(KubeContext("prod", "default", "k8s.example.com", "ic"))
+    discovery = await discover_workloads(KubeContext("prod", "default", "k8s.example.com", "ic"))
 
-    assert [it.name for it in looked.services] == ["orders"]
+    assert [it.name for it in discovery.services] == ["orders"]
 
 
 STRICT = """#!{python} -S
@@ -225,7 +228,7 @@ def _strict(tools: Tools, hidden: list[str], may_patch: list[str]) -> None:
     """Set up a cluster with two workloads and a Service, where the user may not read all kinds."""
     front = {"kind": "Service", "metadata": {"name": "orders", "namespace": "shop"}, "spec": {}}
     items = [_workload("Deployment", "orders"), _workload("StatefulSet", "db"), front]
-    path = tools.folder / "kubectl"
+    path = tools.directory / "kubectl"
     path.write_text(
         STRICT.format(python=sys.executable, hidden=hidden, may_patch=may_patch, items=items)
     )
@@ -237,32 +240,32 @@ async def test_unreadable_kinds_are_listed_beside_the_readable_ones(tools: Tools
     workloads = ["deployments", "statefulsets", "daemonsets", "cronjobs", "jobs"]
 
     _strict(tools, hidden=workloads, may_patch=[])
-    looked = await discover_workloads(context)
-    assert (looked.answered, looked.said) == (
+    discovery = await discover_workloads(context)
+    assert (discovery.answered, discovery.summary) == (
         False,
         "prod: bob has no permission to read deployments, statefulsets, daemonsets, cronjobs, jobs",
     )
 
     _strict(tools, hidden=["statefulsets"], may_patch=["deployments.apps"])
-    looked = await discover_workloads(context)
-    assert [it.name for it in looked.services] == ["orders"]
-    assert looked.said.endswith(
+    discovery = await discover_workloads(context)
+    assert [it.name for it in discovery.services] == ["orders"]
+    assert discovery.summary.endswith(
         "; can read and restart; bob has no permission to read statefulsets"
     )
-    assert "--clusterrole=view --user=bob" in looked.mend
+    assert "--clusterrole=view --user=bob" in discovery.fix
 
 
 async def test_permission_to_restart_only_named_workloads_is_recognised(tools: Tools) -> None:
     context = KubeContext("prod", "shop", "k8s.example.com", "bob")
 
     _strict(tools, hidden=[], may_patch=["deployments.apps/orders", "statefulsets.apps/db"])
-    looked = await discover_workloads(context)
-    assert (looked.said.rpartition("; ")[2], looked.mend) == ("can read and restart", "")
+    discovery = await discover_workloads(context)
+    assert (discovery.summary.rpartition("; ")[2], discovery.fix) == ("can read and restart", "")
 
     _strict(tools, hidden=[], may_patch=["deployments.apps/orders"])
-    looked = await discover_workloads(context)
-    assert looked.said.endswith("; can read and restart, but cannot restart db")
-    assert looked.mend == "main.py connect --print-permissions"
+    discovery = await discover_workloads(context)
+    assert discovery.summary.endswith("; can read and restart, but cannot restart db")
+    assert discovery.fix == "main.py connect --print-permissions"
 
 
 # --- the whole command -------------------------------------------------------------------------------
@@ -291,9 +294,9 @@ def test_a_file_is_written_once_and_then_only_added_to(
 
     assert file.read_text().startswith(mine.rstrip())
     assert [it.name for it in read_settings(file)[1].service] == ["api", "cache", "db", "legacy"]
-    said = capsys.readouterr()
-    assert "New: legacy. Add to mine.toml?" in said.out
-    assert PASSWORD not in said.out + said.err + file.read_text()
+    captured = capsys.readouterr()
+    assert "New: legacy. Add to mine.toml?" in captured.out
+    assert PASSWORD not in captured.out + captured.err + file.read_text()
 
 
 def test_a_remote_docker_host_is_skipped_unless_the_user_confirms(
@@ -302,9 +305,9 @@ def test_a_remote_docker_host_is_skipped_unless_the_user_confirms(
     tools.docker(containers, "ssh://ops@far.example.com")
 
     assert _connect("--yes") == 1
-    said = capsys.readouterr()
-    assert "Also discover services in Docker on far.example.com?" in said.out
-    assert "no services were found on this machine" in said.err
+    captured = capsys.readouterr()
+    assert "Also discover services in Docker on far.example.com?" in captured.out
+    assert "no services were found on this machine" in captured.err
     assert not Path("mine.toml").exists()
     assert _connect("--yes", "--remote") == 0
 
@@ -339,15 +342,15 @@ def test_the_rights_flag_prints_only_the_permissions(
 
     assert _connect("--print-permissions") == 0
 
-    said = capsys.readouterr()
-    assert "ALLOW_RESTARTS=1" in said.out
-    assert "✓" not in said.out
+    captured = capsys.readouterr()
+    assert "ALLOW_RESTARTS=1" in captured.out
+    assert "✓" not in captured.out
     assert not Path("mine.toml").exists()
 
 
 def _connect_cluster(tools: Tools, *items: dict[str, Any]) -> int:
     listed = json.dumps({"items": items})
-    tools.say(
+    tools.set_responses(
         "kubectl", {"config": (0, json.dumps(CONFIG)), "get": (0, listed), "auth": (0, "yes")}
     )
     words = ("--no-start", "--only", "kubernetes", "--remote", "--yes")
@@ -358,16 +361,16 @@ def test_missing_calls_are_reported_until_the_user_configures_them(
     tools: Tools, capsys: pytest.CaptureFixture[str]
 ) -> None:
     items = [_workload("Deployment", it) for it in ("orders", "stock")]
-    said = "no calls between these services were found"
+    message = "no calls between these services were found"
 
     assert _connect_cluster(tools, *items) == 0
-    assert said in capsys.readouterr().out
+    assert message in capsys.readouterr().out
     file = Path("mine.toml")
     file.write_text(
         file.read_text().replace('name = "orders"', 'name = "orders"\ncalls = ["stock"]')
     )
     assert _connect_cluster(tools, *items) == 0
-    assert said not in capsys.readouterr().out
+    assert message not in capsys.readouterr().out
 
 
 def test_the_user_facing_service_is_derived_from_the_configured_probe_url(

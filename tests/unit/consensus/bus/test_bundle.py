@@ -7,22 +7,22 @@ from hypothesis import strategies as st
 from engine.consensus.bus.bundle import MAX_BUNDLE_BYTES, MAX_PAYLOADS, PayloadBundler, split_bundle
 from engine.core.codec import Malformed, encode
 
-SAID = st.lists(st.tuples(st.sampled_from("abc"), st.binary(max_size=300)), max_size=400)
+MESSAGES = st.lists(st.tuples(st.sampled_from("abc"), st.binary(max_size=300)), max_size=400)
 
 
-@given(SAID)
+@given(MESSAGES)
 def test_each_subject_receives_its_payloads_in_order(said: list[tuple[str, bytes]]) -> None:
     bundles = PayloadBundler(1 << 20)
     for subject, payload in said:
         assert bundles.put(subject, payload)
-    heard: dict[str, list[bytes]] = {}
+    received: dict[str, list[bytes]] = {}
     for subject, payloads, data in bundles.take():
         parts = split_bundle(data)
         assert len(parts) == payloads
-        heard.setdefault(subject, []).extend(parts)
+        received.setdefault(subject, []).extend(parts)
 
     for subject in "abc":
-        assert heard.get(subject, []) == [payload for it, payload in said if it == subject]
+        assert received.get(subject, []) == [payload for it, payload in said if it == subject]
     assert not bundles
 
 

@@ -25,7 +25,7 @@ def paths(tmp_path: Path) -> DataPaths:
     return paths
 
 
-def place(name: str) -> BusServerAddresses:
+def server_addresses(name: str) -> BusServerAddresses:
     return BusServerAddresses(name, ("127.0.0.1", 4222), ("127.0.0.1", 6222), PEERS, "swarm")
 
 
@@ -35,7 +35,7 @@ def configured(argv: tuple[str, ...]) -> dict[str, Any]:
 
 
 async def test_every_member_connects_with_its_own_key_and_permissions(paths: DataPaths) -> None:
-    settings = configured(await prepare_server(paths, place("bus-1"), 0.0))
+    settings = configured(await prepare_server(paths, server_addresses("bus-1"), 0.0))
 
     users = settings["authorization"]["users"]
     assert len(users) == len(bus_members(ClusterHarness().genesis))
@@ -46,8 +46,8 @@ async def test_every_member_connects_with_its_own_key_and_permissions(paths: Dat
 
 
 async def test_servers_share_a_password_that_appears_on_no_command_line(paths: DataPaths) -> None:
-    one = await prepare_server(paths, place("bus-1"), 0.0)
-    two = await prepare_server(paths, place("bus-2"), 0.0)
+    one = await prepare_server(paths, server_addresses("bus-1"), 0.0)
+    two = await prepare_server(paths, server_addresses("bus-2"), 0.0)
 
     passwords = {configured(argv)["cluster"]["authorization"]["password"] for argv in (one, two)}
     [password] = passwords
@@ -64,14 +64,14 @@ async def test_a_missing_key_is_named(paths: DataPaths) -> None:
     paths.bus_member("actuator").unlink()
 
     with pytest.raises(Malformed, match=r"actuator\.bus did not appear"):
-        await prepare_server(paths, place("bus-1"), 0.0)
+        await prepare_server(paths, server_addresses("bus-1"), 0.0)
 
 
 async def test_no_member_can_connect_with_another_members_key(paths: DataPaths) -> None:
     paths.bus_member("actuator").write_text(paths.bus_member("engine").read_text())
 
     with pytest.raises(Malformed, match="two processes have the same bus key"):
-        await prepare_server(paths, place("bus-1"), 0.0)
+        await prepare_server(paths, server_addresses("bus-1"), 0.0)
 
 
 def test_anyone_can_add_to_the_key_directory_but_not_replace_a_key(paths: DataPaths) -> None:

@@ -32,13 +32,13 @@ def free_address() -> str:
 class Machine:
     """A machine with its own bus server, which ``db1`` connects to with ``key``."""
 
-    def __init__(self, folder: Path, key: BusKey) -> None:
-        self.paths = DataPaths(folder).make()
+    def __init__(self, directory: Path, key: BusKey) -> None:
+        self.paths = DataPaths(directory).make()
         self.server: RemoteBusServer = own_server(self.paths, free_address())
         write_remote_bus(
             self.paths,
             RemoteBusConfig(
-                (self.server,), {"db1": RemoteBusMember(key.public, EnrolledRole.HANDS)}
+                (self.server,), {"db1": RemoteBusMember(key.public, EnrolledRole.EXECUTOR)}
             ),
         )
 

@@ -19,12 +19,12 @@ def paths(tmp_path: Path) -> DataPaths:
 
 
 def test_each_user_may_publish_only_under_its_own_name() -> None:
-    rights = server.bus_permissions(AGENTS, ["operator"])
+    permissions = server.bus_permissions(AGENTS, ["operator"])
 
-    for user, right in rights.items():
+    for user, right in permissions.items():
         if user != "engine":
             assert all(subject.split(".")[1] == user for subject in right.publish)
-    assert rights["actuator"].publish == (
+    assert permissions["actuator"].publish == (
         "submit.actuator",
         "frozen.actuator",
         "snapshot.actuator",
@@ -32,15 +32,15 @@ def test_each_user_may_publish_only_under_its_own_name() -> None:
         "peers.actuator",
         "relay.actuator.*",
     )
-    assert rights["probe"].publish == ("submit.probe",)
-    assert rights["engine"].publish == (
+    assert permissions["probe"].publish == ("submit.probe",)
+    assert permissions["engine"].publish == (
         *("submit.operator", "fetch.engine", "freeze.engine", "news.engine"),
         *("seen.engine", "snapshots.engine", "trouble.engine", "changelog.engine"),
         "relay.engine",
     )
-    assert [user for user, it in rights.items() if "changes.*" in it.subscribe] == ["engine"]
-    assert rights["operator"].publish == ("submit.operator", "freeze.operator")
-    everything = [s for right in rights.values() for s in (*right.publish, *right.subscribe)]
+    assert [user for user, it in permissions.items() if "changes.*" in it.subscribe] == ["engine"]
+    assert permissions["operator"].publish == ("submit.operator", "freeze.operator")
+    everything = [s for right in permissions.values() for s in (*right.publish, *right.subscribe)]
     assert not any("_INBOX" in subject or ">" in subject for subject in everything)
 
 

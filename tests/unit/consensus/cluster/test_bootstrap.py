@@ -53,13 +53,13 @@ async def found_shop(paths: DataPaths) -> Genesis:
 
 async def test_bootstrap_waits_for_the_last_key(paths: DataPaths) -> None:
     publish(paths, *EVERYONE[1:])
-    founding_ = asyncio.create_task(found_shop(paths))
-    done, _ = await asyncio.wait({founding_}, timeout=0.1)
+    bootstrap_task = asyncio.create_task(found_shop(paths))
+    done, _ = await asyncio.wait({bootstrap_task}, timeout=0.1)
     assert not done
 
     publish(paths, EVERYONE[0])
 
-    genesis = await founding_
+    genesis = await bootstrap_task
     assert genesis.author_keys() == {author: signer_of(author).public_key for author in EVERYONE}
     assert (genesis.n, genesis.f, genesis.quorum) == (5, 1, 4)
 

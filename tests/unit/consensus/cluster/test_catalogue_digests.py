@@ -30,15 +30,17 @@ PINNED = [
 
 
 def test_no_catalogue_changes_its_digest() -> None:
-    assert [(it.fold, it.digest.hex()[:24]) for it in RELEASED] == PINNED
+    assert [(it.format_version, it.digest.hex()[:24]) for it in RELEASED] == PINNED
 
 
-@pytest.mark.parametrize("older", RELEASED[:-1], ids=lambda it: f"format-{it.fold}")
+@pytest.mark.parametrize("older", RELEASED[:-1], ids=lambda it: f"format-{it.format_version}")
 def test_every_older_catalogue_upgrades_to_the_newest(older: Catalogue) -> None:
     genesis = msgspec.structs.replace(
-        ClusterHarness().genesis, catalogue=older.digest, manifest=MANIFEST.digest_in(older.fold)
+        ClusterHarness().genesis,
+        catalogue=older.digest,
+        manifest=MANIFEST.digest_in(older.format_version),
     )
     changes = EpochChanges(genesis, VERIFIER, cluster_checkpoint_period(genesis))
 
     assert changes.order(1, OPERATOR, 0, CatalogueUpgraded(CommandId("up"), encode(NEWEST))) == ""
-    assert changes.charter(bytes(32)).catalogue == NEWEST.digest
+    assert changes.build_next_config(bytes(32)).catalogue == NEWEST.digest

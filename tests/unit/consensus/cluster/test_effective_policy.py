@@ -74,9 +74,9 @@ def first_changes() -> EpochChanges:
     return EpochChanges(genesis, VERIFIER, cluster_checkpoint_period(genesis))
 
 
-def law(counted: EpochChanges, constitution):
+def effective_policy(counted: EpochChanges, epoch_config):
     return effective_policy_of(
-        constitution, initial_effective_policy(ClusterHarness().genesis, DRILL_RULES, MANIFEST)
+        epoch_config, initial_effective_policy(ClusterHarness().genesis, DRILL_RULES, MANIFEST)
     )
 
 
@@ -96,7 +96,7 @@ FIRST_CATALOGUE = "ac7664ea97a0b1b8547b036d"
 
 
 def test_a_field_of_a_later_format_changes_the_format_1_digest() -> None:
-    trusted = msgspec.structs.replace(MANIFEST.service[0], may={"*": Policy.ASK})
+    trusted = msgspec.structs.replace(MANIFEST.service[0], modes={"*": Policy.ASK})
     fleet = msgspec.structs.replace(MANIFEST, service=(trusted, *MANIFEST.service[1:]))
 
     assert fleet.digest_in(1) != MANIFEST.digest_in(1)
@@ -122,10 +122,12 @@ def test_a_replica_that_does_not_support_the_next_epoch_does_not_start_it() -> N
     counted = changes(harness)
     counted.order(1, OPERATOR, 0, CatalogueUpgraded(command(), encode(NEWEST)))
     counted.order(1, OPERATOR, 0, FleetReplaced(command(), encode(SMALLER)))
-    charter = counted.charter(bytes(32))
-    amendments = msgspec.structs.replace(charter.amendments, catalogue=LATER)
+    epoch_config = counted.build_next_config(bytes(32))
+    amendments = msgspec.structs.replace(epoch_config.amendments, catalogue=LATER)
     beyond = msgspec.structs.replace(
-        charter, begins=charter.begins._replace(amendments=amendments), catalogue=LATER.digest
+        epoch_config,
+        begins=epoch_config.begins._replace(amendments=amendments),
+        catalogue=LATER.digest,
     )
 
     with pytest.raises(Malformed, match="Restart with a newer release"):
@@ -142,14 +144,14 @@ def test_format_1_accepts_no_newer_operation_except_its_upgrade() -> None:
         "the cluster uses format 1, which does not support this change. Run main.py admin upgrade first"
     )
     assert counted.order(2, OPERATOR, 0, CatalogueUpgraded(command(), encode(NEWEST))) == ""
-    charter = counted.charter(bytes(32))
+    epoch_config = counted.build_next_config(bytes(32))
 
     assert counted.boundary == 192
-    assert charter.catalogue == NEWEST.digest
-    assert describe_epoch_changes(charter, counted.constitution, DRILL_RULES) == (
+    assert epoch_config.catalogue == NEWEST.digest
+    assert describe_epoch_changes(epoch_config, counted.epoch_config, DRILL_RULES) == (
         f"upgraded to format {NEWEST.label}"
     )
-    following = counted.following(charter)
+    following = counted.following(epoch_config)
     assert following.order(193, OPERATOR, 1, FleetReplaced(command(), encode(SMALLER))) == ""
 
 
@@ -167,7 +169,7 @@ def test_an_upgrade_can_be_withdrawn_only_before_it_takes_effect() -> None:
     counted.order(1, OPERATOR, 0, CatalogueUpgraded(command(), encode(NEWEST)))
 
     assert counted.order(2, OPERATOR, 0, CatalogueUpgraded(command("back"), encode(FIRST))) == ""
-    assert counted.charter(bytes(32)).catalogue == FIRST.digest
+    assert counted.build_next_config(bytes(32)).catalogue == FIRST.digest
 
     assert "cannot be downgraded" in changes().order(
         1, OPERATOR, 0, CatalogueUpgraded(command(), encode(FIRST))
@@ -191,7 +193,7 @@ def test_fleet_and_catalogue_changes_take_effect_in_the_next_epoch() -> None:
 
     assert counted.order(1, OPERATOR, 0, FleetReplaced(command(), encode(SMALLER))) == ""
     assert counted.order(2, OPERATOR, 0, CatalogueUpgraded(command(), encode(wider))) == ""
-    now = law(counted, counted.charter(bytes(32)))
+    now = effective_policy(counted, counted.build_next_config(bytes(32)))
 
     assert (now.fleet, now.catalogue, now.rules) == (SMALLER, wider, DRILL_RULES)
 
@@ -243,7 +245,7 @@ def test_a_service_joins_as_monitored_only_once_enough_agents_have_seen_it() -> 
     assert counted.boundary is None
     assert counted.order(2, AGENTS[0], 0, MAILER) == "this agent has already reported this"
     assert counted.order(3, AGENTS[1], 0, MAILER) == ""
-    now = law(counted, counted.charter(bytes(32)))
+    now = effective_policy(counted, counted.build_next_config(bytes(32)))
 
     spec = now.fleet.spec("mailer")
     assert (spec.release, spec.aliases) == ("2.0", ("Mailer",))
@@ -283,26 +285,27 @@ def test_a_single_agent_or_an_invalid_name_adds_no_service() -> None:
 def test_an_operator_is_added_with_a_role_and_revoked_again() -> None:
     harness = ClusterHarness()
     assert (
-        harness.say(OPERATOR, harness.appointed(GRACE, OperatorRole.ANSWER))[0].kind == "appointed"
+        harness.submit(OPERATOR, harness.appointed(GRACE, OperatorRole.ANSWER))[0].kind
+        == "appointed"
     )
-    charter = harness.begin_epoch()
+    epoch_config = harness.begin_epoch()
 
-    assert GRACE in charter.operators
-    assert not harness.council.law.lets(GRACE, OperatorRole.RESPOND)
-    assert harness.council.law.lets(OPERATOR, OperatorRole.GOVERN)
+    assert GRACE in epoch_config.operators
+    assert not harness.state_machine.effective_policy.lets(GRACE, OperatorRole.RESPOND)
+    assert harness.state_machine.effective_policy.lets(OPERATOR, OperatorRole.GOVERN)
 
-    harness.say(OPERATOR, KeyRevoked(harness.command(), GRACE))
-    harness.say(OPERATOR, KeyRevoked(harness.command(), OTHER_OPERATOR))
+    harness.submit(OPERATOR, KeyRevoked(harness.command(), GRACE))
+    harness.submit(OPERATOR, KeyRevoked(harness.command(), OTHER_OPERATOR))
     assert set(harness.begin_epoch().operators) == {OPERATOR}
 
 
 def test_a_process_that_acts_for_users_has_a_key_but_no_vote() -> None:
     harness = ClusterHarness()
-    harness.say(OPERATOR, harness.appointed(GRACE, None))
-    charter = harness.begin_epoch()
+    harness.submit(OPERATOR, harness.appointed(GRACE, None))
+    epoch_config = harness.begin_epoch()
 
-    assert GRACE in charter.author_keys()
-    assert GRACE not in charter.operators
+    assert GRACE in epoch_config.author_keys()
+    assert GRACE not in epoch_config.operators
 
 
 def test_a_plan_that_affects_hundreds_of_services_is_accepted_with_a_truncated_blast_radius() -> (

@@ -4,7 +4,7 @@ import pytest
 
 from engine.core.types import ServiceName
 from engine.observe.fleet.entry_points import entry_services
-from engine.observe.fleet.manifest import CallSpec, Manifest, Objective, ServiceSpec
+from engine.observe.fleet.manifest import CallSpec, Manifest, ServiceSpec, Slo
 from engine.observe.telemetry.adapters.synthetic_probe import entry_service
 
 
@@ -12,7 +12,7 @@ def _fleet(*calls: tuple[str, str]) -> Manifest:
     names = ("cron", "jobs", "mariadb", "php", "web")
     return Manifest(
         "site",
-        Objective("customers", 990, 1_000, 5_000),
+        Slo("customers", 990, 1_000, 5_000),
         tuple(ServiceSpec(ServiceName(it), "http", "1") for it in names),
         tuple(CallSpec(caller, ServiceName(callee)) for caller, callee in calls),
     )

@@ -40,12 +40,12 @@ def changes() -> EpochChanges:
 def order(
     agent: AgentId = COMMUNICATION, key: str = "successor", epoch: int = 0
 ) -> AgentKeyReplaced:
-    constitution = msgspec.structs.replace(ClusterHarness().genesis, epoch=epoch)
+    epoch_config = msgspec.structs.replace(ClusterHarness().genesis, epoch=epoch)
     signer = signer_of(AuthorId(f"{agent} {key}"))
     # The proof of key possession names the cluster, whichever epoch it is for.
     changed = EpochConfig(
-        **{name: getattr(constitution, name) for name in constitution.__struct_fields__},
-        founded=ClusterHarness().genesis.cluster, after=0, begins=ClusterHarness().genesis.cluster,
+        **{name: getattr(epoch_config, name) for name in epoch_config.__struct_fields__},
+        genesis_digest=ClusterHarness().genesis.cluster, after=0, begins=ClusterHarness().genesis.cluster,
     )  # fmt: skip
     return AgentKeyReplaced(
         CommandId(f"{agent} {key}"), agent, signer.public_key, claim(agent, changed, signer)
@@ -122,9 +122,9 @@ def test_a_rejected_key_change_gives_the_reason_and_changes_nothing(
 ) -> None:
     counted = changes()
 
-    said = counted.order(1, author, epoch, msgspec.structs.replace(order(), **change))
+    rejection = counted.order(1, author, epoch, msgspec.structs.replace(order(), **change))
 
-    assert said.startswith(why)
+    assert rejection.startswith(why)
     assert counted.boundary is None
     assert not counted.pending
 
@@ -151,37 +151,41 @@ def test_the_next_epoch_config_changes_only_the_key() -> None:
     counted.order(1, OPERATOR, 0, order())
     chain = bytes(range(32))
 
-    charter = counted.charter(chain)
+    epoch_config = counted.build_next_config(chain)
 
-    assert (charter.epoch, charter.after, charter.chain) == (1, 192, chain)
-    assert charter.cluster == charter.founded == genesis.cluster
-    assert (charter.n, charter.f, charter.quorum) == (genesis.n, genesis.f, genesis.quorum)
-    keys = charter.agent_keys()
+    assert (epoch_config.epoch, epoch_config.after, epoch_config.chain) == (1, 192, chain)
+    assert epoch_config.cluster == epoch_config.genesis_digest == genesis.cluster
+    assert (epoch_config.n, epoch_config.f, epoch_config.quorum) == (
+        genesis.n,
+        genesis.f,
+        genesis.quorum,
+    )
+    keys = epoch_config.agent_keys()
     assert keys.pop(COMMUNICATION) == order().public_key
     assert keys == {it: key for it, key in genesis.agent_keys().items() if it != COMMUNICATION}
-    assert [it.id for it in charter.agents] == [it.id for it in genesis.agents]
-    assert genesis_rejection_reason(charter) == ""
+    assert [it.id for it in epoch_config.agents] == [it.id for it in genesis.agents]
+    assert genesis_rejection_reason(epoch_config) == ""
 
 
 def test_an_epochs_initial_chain_digest_commits_to_every_byte_of_its_config() -> None:
     counted = changes()
     counted.order(1, OPERATOR, 0, order())
-    charter = counted.charter(bytes(32))
+    epoch_config = counted.build_next_config(bytes(32))
 
     others = [
-        counted.charter(b"x" * 32),
-        msgspec.structs.replace(charter, after=256),
-        msgspec.structs.replace(charter, epoch=2),
-        msgspec.structs.replace(charter, agents=charter.agents[::-1]),
+        counted.build_next_config(b"x" * 32),
+        msgspec.structs.replace(epoch_config, after=256),
+        msgspec.structs.replace(epoch_config, epoch=2),
+        msgspec.structs.replace(epoch_config, agents=epoch_config.agents[::-1]),
     ]
 
-    assert len({it.base[1] for it in (charter, *others)}) == 5
+    assert len({it.base[1] for it in (epoch_config, *others)}) == 5
 
 
 def test_a_key_of_an_older_epoch_cannot_be_reused() -> None:
     counted = changes()
     counted.order(1, OPERATOR, 0, order())
-    following = counted.following(counted.charter(bytes(32)))
+    following = counted.following(counted.build_next_config(bytes(32)))
     old = ClusterHarness().genesis.agent_keys()[COMMUNICATION]
 
     assert old in following.used
@@ -205,16 +209,16 @@ def test_a_policy_change_updates_the_epoch_config_and_keeps_the_keys() -> None:
     counted, genesis = changes(), ClusterHarness().genesis
     assert counted.order(1, OPERATOR, 0, configured()) == ""
 
-    charter = counted.charter(bytes(32))
+    epoch_config = counted.build_next_config(bytes(32))
 
-    assert counted.boundary == charter.after == 192
-    assert charter.rules == CAREFUL
-    assert charter.policy == CAREFUL.digest
-    assert charter.agents == genesis.agents
-    assert (charter.catalogue, charter.manifest) == (genesis.catalogue, genesis.manifest)
-    assert genesis_rejection_reason(charter) == ""
+    assert counted.boundary == epoch_config.after == 192
+    assert epoch_config.rules == CAREFUL
+    assert epoch_config.policy == CAREFUL.digest
+    assert epoch_config.agents == genesis.agents
+    assert (epoch_config.catalogue, epoch_config.manifest) == (genesis.catalogue, genesis.manifest)
+    assert genesis_rejection_reason(epoch_config) == ""
     assert rules_of(genesis, DRILL_RULES) == DRILL_RULES
-    assert rules_of(charter, DRILL_RULES) == CAREFUL
+    assert rules_of(epoch_config, DRILL_RULES) == CAREFUL
 
 
 def test_a_policy_and_a_key_change_in_one_epoch() -> None:
@@ -222,11 +226,11 @@ def test_a_policy_and_a_key_change_in_one_epoch() -> None:
     counted.order(1, OPERATOR, 0, order())
     counted.order(2, OPERATOR, 0, configured())
 
-    charter = counted.charter(bytes(32))
+    epoch_config = counted.build_next_config(bytes(32))
 
-    assert charter.rules == CAREFUL
-    assert charter.agent_keys()[COMMUNICATION] == order().public_key
-    assert describe_epoch_changes(charter, ClusterHarness().genesis, DRILL_RULES) == (
+    assert epoch_config.rules == CAREFUL
+    assert epoch_config.agent_keys()[COMMUNICATION] == order().public_key
+    assert describe_epoch_changes(epoch_config, ClusterHarness().genesis, DRILL_RULES) == (
         "new key for communication-1; policy limits.attempts 2 (was 4), limits.repeats 2 (was 1)"
     )
 
@@ -234,11 +238,11 @@ def test_a_policy_and_a_key_change_in_one_epoch() -> None:
 def test_a_policy_carries_over_to_later_epochs() -> None:
     counted = changes()
     counted.order(1, OPERATOR, 0, configured())
-    first = counted.charter(bytes(32))
+    first = counted.build_next_config(bytes(32))
     following = counted.following(first)
     following.order(193, OPERATOR, 1, order(epoch=1))
 
-    second = following.charter(bytes(32))
+    second = following.build_next_config(bytes(32))
 
     assert (second.rules, second.policy) == (CAREFUL, CAREFUL.digest)
     assert describe_epoch_changes(second, first, DRILL_RULES) == "new key for communication-1"
@@ -250,12 +254,12 @@ def test_the_last_policy_change_wins_and_a_change_can_be_withdrawn() -> None:
     other = Rules(limits=Limits(repeats=3))
 
     assert counted.order(2, OPERATOR, 0, configured(other)) == ""
-    assert counted.charter(bytes(32)).rules == other
+    assert counted.build_next_config(bytes(32)).rules == other
     assert counted.order(3, OPERATOR, 0, configured(DRILL_RULES)) == ""
 
-    charter = counted.charter(bytes(32))
-    assert charter.policy == ClusterHarness().genesis.policy
-    assert describe_epoch_changes(charter, ClusterHarness().genesis, DRILL_RULES) == (
+    epoch_config = counted.build_next_config(bytes(32))
+    assert epoch_config.policy == ClusterHarness().genesis.policy
+    assert describe_epoch_changes(epoch_config, ClusterHarness().genesis, DRILL_RULES) == (
         "the pending changes were reverted"
     )
 
@@ -297,9 +301,9 @@ def test_a_rejected_policy_gives_the_reason_and_changes_nothing(
 ) -> None:
     counted = changes()
 
-    said = counted.order(1, author, epoch, PolicyChanged(CommandId("c"), rules))
+    rejection = counted.order(1, author, epoch, PolicyChanged(CommandId("c"), rules))
 
-    assert said.startswith(why)
+    assert rejection.startswith(why)
     assert counted.boundary is None
     assert not counted.ordered
 
@@ -327,17 +331,17 @@ def test_a_replica_resumed_mid_epoch_derives_the_same_config_as_the_others() -> 
             == "16 changes already wait for the next epoch"
         )
 
-    assert resumed.charter(bytes(32)) == counted.charter(bytes(32))
+    assert resumed.build_next_config(bytes(32)) == counted.build_next_config(bytes(32))
 
 
 def test_an_epoch_config_whose_rules_do_not_match_its_policy_digest_is_invalid() -> None:
     counted = changes()
     counted.order(1, OPERATOR, 0, configured())
-    charter = counted.charter(bytes(32))
-    whole = encode(charter)
+    epoch_config = counted.build_next_config(bytes(32))
+    whole = encode(epoch_config)
     tampered = whole.replace(encode(CAREFUL), encode(Rules(automation=Automation(low=Policy.AUTO))))
 
-    assert decode(whole, EpochConfig) == charter
+    assert decode(whole, EpochConfig) == epoch_config
     assert tampered != whole
     with pytest.raises(Malformed, match="the epoch's rules do not match its policy hash"):
         decode(tampered, EpochConfig)
@@ -346,11 +350,15 @@ def test_an_epoch_config_whose_rules_do_not_match_its_policy_digest_is_invalid()
 def test_an_epoch_config_without_a_policy_keeps_its_old_encoding() -> None:
     counted = changes()
     counted.order(1, OPERATOR, 0, order())
-    charter = counted.charter(bytes(32))
-    fields = {name: getattr(charter, name) for name in Genesis.__struct_fields__}
-    began = {"founded": charter.founded, "after": charter.after, "chain": charter.chain}
+    epoch_config = counted.build_next_config(bytes(32))
+    fields = {name: getattr(epoch_config, name) for name in Genesis.__struct_fields__}
+    began = {
+        "founded": epoch_config.genesis_digest,
+        "after": epoch_config.after,
+        "chain": epoch_config.chain,
+    }
     without = msgspec.msgpack.encode(fields | began)
 
-    assert encode(charter) == without
-    assert charter.base[1] == digest_of("charter", without)
-    assert decode(without, EpochConfig) == charter
+    assert encode(epoch_config) == without
+    assert epoch_config.base[1] == digest_of("charter", without)
+    assert decode(without, EpochConfig) == epoch_config

@@ -7,28 +7,28 @@ from engine.core.codec import encode
 from engine.observe.fleet.manifest import (
     CallSpec,
     Manifest,
-    Objective,
     Permit,
     ServiceSpec,
+    Slo,
     validate_fleet,
 )
 
 HERE = ServiceSpec("front", "http", "1")
-AWAY = ServiceSpec("stock", "http", "1", place="db1")
+AWAY = ServiceSpec("stock", "http", "1", node="db1")
 PERMIT = Permit("stock", "restart-service", 2, 60_000, 1)
-PROMISE = Objective("buying", 990, 1_000, 5_000, "stock")
+SLO = Slo("buying", 990, 1_000, 5_000, "stock")
 FLEET = Manifest(
     "shop",
-    Objective("customers", 990, 1_000, 5_000, "stock"),
+    Slo("customers", 990, 1_000, 5_000, "stock"),
     (HERE, AWAY),
     (CallSpec("front", "stock"),),
-    promise=(PROMISE,),
+    extra_slos=(SLO,),
     permit=(PERMIT,),
 )
 
 
 def test_a_moved_service_stays_on_its_node_whatever_the_engines_file_contains() -> None:
-    file = replace(FLEET, service=(HERE, replace(AWAY, place="", bound="units")), permit=())
+    file = replace(FLEET, service=(HERE, replace(AWAY, node="", bound="units")), permit=())
 
     assert merge_remote_services(file, FLEET) == FLEET
 

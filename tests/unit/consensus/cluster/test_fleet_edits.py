@@ -15,11 +15,11 @@ from engine.consensus.cluster.fleet_edits import (
 )
 from engine.core.codec import Malformed, encode
 from engine.core.types import FleetEdited, Policy
-from engine.observe.fleet.manifest import CallSpec, Objective, Permit, ServiceSpec
+from engine.observe.fleet.manifest import CallSpec, Permit, ServiceSpec, Slo
 from tests.cluster_harness import MANIFEST, OPERATOR, PAYMENTS, ClusterHarness
 
 replace = msgspec.structs.replace
-PLACE = ("service", "payments", "may", "*")
+KEY_PATH = ("service", "payments", "may", "*")
 
 
 def with_spec(fleet, name, **changes):
@@ -30,20 +30,20 @@ def with_spec(fleet, name, **changes):
 
 
 def test_two_concurrent_edits_both_take_effect() -> None:
-    trusted = with_spec(MANIFEST, "payments", may={"*": Policy.AUTO})
+    trusted = with_spec(MANIFEST, "payments", modes={"*": Policy.AUTO})
     renamed = with_spec(MANIFEST, "payments", aliases=("billing",))
 
     first, second = edits_between(MANIFEST, trusted), edits_between(MANIFEST, renamed)
     both = apply_edits(apply_edits(MANIFEST, first), second)
 
-    assert [it.at for it in first] == [PLACE]
-    assert both.spec("payments").may == {"*": Policy.AUTO}
+    assert [it.at for it in first] == [KEY_PATH]
+    assert both.spec("payments").modes == {"*": Policy.AUTO}
     assert both.spec("payments").aliases == ("billing",)
 
 
 def test_the_second_edit_of_the_same_value_is_rejected_with_the_current_value() -> None:
-    auto = with_spec(MANIFEST, "payments", may={"*": Policy.AUTO})
-    ask = with_spec(MANIFEST, "payments", may={"*": Policy.ASK})
+    auto = with_spec(MANIFEST, "payments", modes={"*": Policy.AUTO})
+    ask = with_spec(MANIFEST, "payments", modes={"*": Policy.ASK})
 
     with pytest.raises(
         Malformed,
@@ -67,7 +67,7 @@ def test_edits_can_turn_any_fleet_into_any_other() -> None:
                     fleet,
                     service=tuple(it for it in fleet.service if it != spec),
                     call=tuple(it for it in fleet.call if it.callee != spec.name),
-                    objective=replace(fleet.objective, service=""),
+                    slo=replace(fleet.slo, service=""),
                     permit=(),
                 )
             case 2:
@@ -76,11 +76,11 @@ def test_edits_can_turn_any_fleet_into_any_other() -> None:
                 call = CallSpec(f"caller-{step}", spec.name)
                 fleet = replace(fleet, call=(*fleet.call, call))
             case 4:
-                fleet = replace(fleet, objective=replace(fleet.objective, service=spec.name))
+                fleet = replace(fleet, slo=replace(fleet.slo, service=spec.name))
             case 5:
-                promise = Objective(f"page-{step}", 990, 1_000, 1_000)
+                slo = Slo(f"page-{step}", 990, 1_000, 1_000)
                 permit = Permit(spec.name, "restart-service", 2, 60_000, 1)
-                fleet = replace(fleet, promise=(promise,), permit=(permit,))
+                fleet = replace(fleet, extra_slos=(slo,), permit=(permit,))
         fleets.append(fleet)
 
     for before, after in itertools.pairwise(fleets):
@@ -106,7 +106,7 @@ def test_an_invalid_edit_is_rejected_with_its_path(edit, why) -> None:
 
 
 def test_a_command_holds_at_least_one_edit_and_at_most_the_limit() -> None:
-    edit = Edit(PLACE, b"", encode("auto"))
+    edit = Edit(KEY_PATH, b"", encode("auto"))
 
     assert decode_edits(encode(Edits((edit,)))).edits == (edit,)
     with pytest.raises(Malformed, match="0 changes"):
@@ -124,20 +124,21 @@ def test_a_fleet_reports_the_format_that_it_requires() -> None:
 
 def test_concurrent_edit_commands_all_take_effect() -> None:
     harness = ClusterHarness()
-    seen = harness.council.manifest
+    seen = harness.state_machine.manifest
     names = [spec.name for spec in seen.service][:5]
 
     for name in names:
-        wanted = with_spec(seen, name, may={"*": Policy.AUTO})
-        assert harness.say(OPERATOR, harness.edited(wanted))[0].kind == "edited"
-    late = harness.edited(with_spec(seen, names[0], may={"*": Policy.ASK}))
+        wanted = with_spec(seen, name, modes={"*": Policy.AUTO})
+        assert harness.submit(OPERATOR, harness.edited(wanted))[0].kind == "edited"
+    late = harness.edited(with_spec(seen, names[0], modes={"*": Policy.ASK}))
     assert (
-        'was changed by another command and is "auto" by now' in harness.say(OPERATOR, late)[0].note
+        'was changed by another command and is "auto" by now'
+        in harness.submit(OPERATOR, late)[0].note
     )
     harness.begin_epoch()
 
     for name in names:
-        assert harness.council.manifest.spec(name).may == {"*": Policy.AUTO}
+        assert harness.state_machine.manifest.spec(name).modes == {"*": Policy.AUTO}
 
 
 def test_an_edit_with_a_different_bootstrap_fleet_is_rejected() -> None:
@@ -147,7 +148,7 @@ def test_an_edit_with_a_different_bootstrap_fleet_is_rejected() -> None:
         edits_between(MANIFEST, wanted), encode(with_spec(MANIFEST, "payments", job=True))
     )
 
-    why = harness.say(OPERATOR, FleetEdited(harness.command(), encode(edits)))[0].note
+    why = harness.submit(OPERATOR, FleetEdited(harness.command(), encode(edits)))[0].note
 
     assert (
         why == "the list of services differs from the one that this cluster was bootstrapped with"

@@ -23,8 +23,8 @@ release = "1"
 """
 
 
-def written(folder: Path, name: str) -> Path:
-    path = folder / "fleet.toml"
+def written(directory: Path, name: str) -> Path:
+    path = directory / "fleet.toml"
     path.write_text(FLEET.format(name=name))
     return path
 

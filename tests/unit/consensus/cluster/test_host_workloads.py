@@ -49,18 +49,18 @@ def new_caller(name="crm"):
 
 
 def discover(harness, name="crm"):
-    harness.say(ACTUATOR, new_caller(name))
+    harness.submit(ACTUATOR, new_caller(name))
     end_epoch(harness)
 
 
 def remove(harness, name):
-    harness.say(ACTUATOR, WorkloadsChanged(removed=(RemovedWorkload(name, BOUND),)))
+    harness.submit(ACTUATOR, WorkloadsChanged(removed=(RemovedWorkload(name, BOUND),)))
     end_epoch(harness)
 
 
 def end_epoch(harness):
     """Begin the next epoch at a later entry than this one, although the harness skips the entries."""
-    changes = harness.council.changes
+    changes = harness.state_machine.changes
     changes.first = harness.genesis.after + 1
     harness.begin_epoch()
 
@@ -77,12 +77,19 @@ def restart_in(fleet):
 
 
 def objection(harness, certificate, *undo_orders):
-    first, *later = harness.council.constitutions
+    first, *later = harness.state_machine.epoch_configs
     actuator = Actuator(
-        first, harness.council.founding.rules, MANIFEST, VERIFIER, None, None, None, None
+        first,
+        harness.state_machine.bootstrap_policy.rules,
+        MANIFEST,
+        VERIFIER,
+        None,
+        None,
+        None,
+        None,
     )
     actuator.resume(later)
-    proof = harness.council.signed_approvals.get(certificate.body.approval, b"")
+    proof = harness.state_machine.signed_approvals.get(certificate.body.approval, b"")
     return actuator._authorization_objection(
         ActionRequest(certificate, undo_orders, approval=proof)
     )
@@ -96,7 +103,7 @@ def test_a_pending_plan_survives_a_new_caller_of_its_target():
 
     discover(harness)
 
-    assert "crm" in harness.council.manifest.callers_of("payments")
+    assert "crm" in harness.state_machine.manifest.callers_of("payments")
     assert (harness.status(), harness.attempt.number) == (IncidentStatus.AWAITING_APPROVAL, 1)
     harness.approve()
     harness.certify()
@@ -111,7 +118,7 @@ def test_a_certificate_outlives_only_the_discovery_of_other_services(ends_by):
     assert objection(harness, certificate) == ""
 
     if ends_by == "operator":
-        harness.say(OPERATOR, harness.appointed("carol"))
+        harness.submit(OPERATOR, harness.appointed("carol"))
         discover(harness, "blog")
     else:
         remove(harness, "payments")
@@ -122,11 +129,11 @@ def test_the_incident_of_a_removed_service_ends_for_that_reason():
     harness = cluster_with(FLEET)
     harness.key = "shop/payments#1"
     harness.open()
-    harness.council.service_changes["payments"] = []
+    harness.state_machine.service_changes["payments"] = []
     remove(harness, "payments")
 
-    assert was_closed_by_removal(harness.council, harness.incident)
-    assert not harness.council.service_changes
+    assert was_closed_by_removal(harness.state_machine, harness.incident)
+    assert not harness.state_machine.service_changes
 
 
 def test_format_5_0_accepts_nothing_about_the_host():
@@ -146,23 +153,23 @@ def test_the_reason_outlasts_the_epoch_of_the_removal():
 
     churn(harness)
 
-    assert removal not in harness.council.constitutions
-    assert was_closed_by_removal(harness.council, harness.incident)
+    assert removal not in harness.state_machine.epoch_configs
+    assert was_closed_by_removal(harness.state_machine, harness.incident)
     harness.attempt.recovered.update(AGENTS)
-    assert not was_closed_by_removal(harness.council, harness.incident)
+    assert not was_closed_by_removal(harness.state_machine, harness.incident)
 
 
 def test_a_certificate_of_a_pruned_epoch_can_be_undone_but_not_run():
     harness = cluster_with(FLEET)
     discover(harness)
-    certificate = certify(harness, restart_in(harness.council.manifest))
+    certificate = certify(harness, restart_in(harness.state_machine.manifest))
     remove(harness, "crm")
     churn(harness)
     body = certificate.body
     _, undo = harness.sign(OPERATOR, UndoRequested(harness.command(), body.incident, 1, body.plan))
     forged = replace(certificate, body=replace(body, epoch=body.epoch + 1))
 
-    assert find_epoch(harness.council.constitutions, body.epoch) is None
+    assert find_epoch(harness.state_machine.epoch_configs, body.epoch) is None
     assert objection(harness, certificate, undo) == ""
     assert "epoch" in objection(harness, certificate)
     assert "the certificate" in objection(harness, forged, undo)

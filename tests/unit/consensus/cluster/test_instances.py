@@ -3,17 +3,17 @@
 import pytest
 
 from engine.observe.fleet.instances import entry_named, label_of, service_name, siblings_of
-from engine.observe.fleet.manifest import CallSpec, Manifest, Objective, ServiceSpec
+from engine.observe.fleet.manifest import CallSpec, Manifest, ServiceSpec, Slo
 
 
 def entry(name, node, bound="a" * 32, kind="http"):
-    return ServiceSpec(name, kind, "1", stateful=kind != "http", bound=bound, place=node)
+    return ServiceSpec(name, kind, "1", stateful=kind != "http", bound=bound, node=node)
 
 
 def fleet(*entries, calls=None):
     if calls is None:
         calls, entries = [("lb", it.name) for it in entries], (*entries, entry("lb", ""))
-    slo = Objective("customers", 990, 1_000, 1_000)
+    slo = Slo("customers", 990, 1_000, 1_000)
     return Manifest("shop", slo, entries, tuple(CallSpec(*it) for it in calls))
 
 

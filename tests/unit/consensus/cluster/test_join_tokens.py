@@ -31,7 +31,7 @@ ANA, BEN, TOKEN = AuthorId("ana"), AuthorId("ben"), AuthorId("ansible")
 
 
 def in_force(harness: ClusterHarness) -> Amendments:
-    return amendments_of(harness.council.genesis)
+    return amendments_of(harness.state_machine.genesis)
 
 
 def invited(harness: ClusterHarness, name: AuthorId) -> OperatorInvited:
@@ -58,15 +58,15 @@ def joined(
 def harness() -> ClusterHarness:
     """Return a cluster in which Ana, an admin, has invited Ben and created a join token."""
     harness = ClusterHarness()
-    harness.say(OPERATOR, harness.appointed(ANA, OperatorRole.GOVERN))
-    harness.say(
+    harness.submit(OPERATOR, harness.appointed(ANA, OperatorRole.GOVERN))
+    harness.submit(
         OPERATOR,
         MemberEnrolled(
-            harness.command(), "db1", EnrolledRole.HANDS, *harness.key_of("db1"), "rack"
+            harness.command(), "db1", EnrolledRole.EXECUTOR, *harness.key_of("db1"), "rack"
         ),
     )
     harness.begin_epoch()
-    harness.say(ANA, invited(harness, BEN), token(harness))
+    harness.submit(ANA, invited(harness, BEN), token(harness))
     harness.begin_epoch()
     return harness
 
@@ -74,19 +74,22 @@ def harness() -> ClusterHarness:
 def test_revoking_an_operator_voids_their_invitations_and_tokens_at_once(
     harness: ClusterHarness,
 ) -> None:
-    harness.say(OPERATOR, invited(harness, AuthorId("cem")))
+    harness.submit(OPERATOR, invited(harness, AuthorId("cem")))
 
-    harness.say(OPERATOR, KeyRevoked(harness.command(), ANA))
+    harness.submit(OPERATOR, KeyRevoked(harness.command(), ANA))
 
     assert "withdrawn" in harness.ignored(BEN, InvitationAccepted(BEN, *harness.key_of(BEN, "own")))
     assert "revoked" in harness.ignored(TOKEN, joined(harness, "web1"))
     harness.begin_epoch()
     assert list(in_force(harness).expiring) == ["cem"]
-    assert not {BEN, TOKEN} & {*harness.council.genesis.author_keys(), *in_force(harness).issuers}
+    assert not {BEN, TOKEN} & {
+        *harness.state_machine.genesis.author_keys(),
+        *in_force(harness).issuers,
+    }
 
 
 def test_a_revoked_operator_issues_no_key_before_the_epoch_ends(harness: ClusterHarness) -> None:
-    harness.say(OPERATOR, KeyRevoked(harness.command(), ANA))
+    harness.submit(OPERATOR, KeyRevoked(harness.command(), ANA))
 
     for order in (
         invited(harness, AuthorId("cem")),
@@ -97,21 +100,22 @@ def test_a_revoked_operator_issues_no_key_before_the_epoch_ends(harness: Cluster
 
 
 def test_an_operator_who_accepted_stays_and_keeps_the_issuer(harness: ClusterHarness) -> None:
-    harness.say(BEN, InvitationAccepted(BEN, *harness.key_of(BEN, "own")))
-    harness.say(OPERATOR, KeyRevoked(harness.command(), ANA))
+    harness.submit(BEN, InvitationAccepted(BEN, *harness.key_of(BEN, "own")))
+    harness.submit(OPERATOR, KeyRevoked(harness.command(), ANA))
     harness.begin_epoch()
 
-    assert BEN in harness.council.genesis.operators
+    assert BEN in harness.state_machine.genesis.operators
     assert in_force(harness).issuers[BEN] == ANA
 
 
 def test_the_issuer_survives_a_restart_within_the_epoch(harness: ClusterHarness) -> None:
-    harness.say(ANA, invited(harness, AuthorId("cem")))
+    harness.submit(ANA, invited(harness, AuthorId("cem")))
     kept = decode(
-        encode(SavedEpochState(pending=tuple(harness.council.changes.ordered))), SavedEpochState
+        encode(SavedEpochState(pending=tuple(harness.state_machine.changes.ordered))),
+        SavedEpochState,
     )
 
-    changes = EpochChanges(harness.council.genesis, VERIFIER, 64)
+    changes = EpochChanges(harness.state_machine.genesis, VERIFIER, 64)
     changes.resume(kept.pending, 1, ())
 
     assert changes.due.issuers["cem"] == ANA
@@ -119,31 +123,31 @@ def test_the_issuer_survives_a_restart_within_the_epoch(harness: ClusterHarness)
 
 def test_format_3_records_no_issuer() -> None:
     harness = ClusterHarness()
-    third = next(it for it in RELEASED if it.fold == 3)
+    third = next(it for it in RELEASED if it.format_version == 3)
     harness.genesis = replace(harness.genesis, catalogue=third.digest)
-    harness.council = harness.new_council()
+    harness.state_machine = harness.new_state_machine()
     order = invited(harness, BEN)
 
-    harness.say(OPERATOR, order)
+    harness.submit(OPERATOR, order)
 
-    assert harness.council.changes.ordered == [order]
+    assert harness.state_machine.changes.ordered == [order]
     assert "newer format" in harness.ignored(OPERATOR, token(harness))
     assert list(msgspec.to_builtins(harness.begin_epoch().amendments)) == ["invitations"]
 
 
 def test_several_nodes_join_in_one_epoch_in_the_mode_of_the_token(harness: ClusterHarness) -> None:
-    greedy = service("mailer", may={"*": Policy.AUTO}, place="rack", aliases=("Payments", "smtp"))
-    harness.say(TOKEN, joined(harness, "web1", greedy))
-    harness.say(TOKEN, joined(harness, "web2", service("search")))
+    greedy = service("mailer", modes={"*": Policy.AUTO}, node="rack", aliases=("Payments", "smtp"))
+    harness.submit(TOKEN, joined(harness, "web1", greedy))
+    harness.submit(TOKEN, joined(harness, "web2", service("search")))
     harness.begin_epoch()
 
-    fleet = harness.council.manifest
+    fleet = harness.state_machine.manifest
     assert fleet.service == (
         *MANIFEST.service,
-        service("mailer", may={"*": Policy.ASK}, place="web1", aliases=("smtp",)),
-        service("search", may={"*": Policy.ASK}, place="web2"),
+        service("mailer", modes={"*": Policy.ASK}, node="web1", aliases=("smtp",)),
+        service("search", modes={"*": Policy.ASK}, node="web2"),
     )
-    assert in_force(harness).posts["web2"].post is EnrolledRole.HANDS
+    assert in_force(harness).posts["web2"].post is EnrolledRole.EXECUTOR
     assert in_force(harness).issuers["web2"] == TOKEN
 
 
@@ -155,14 +159,14 @@ def test_a_token_takes_no_name_that_is_in_use_or_unsafe(harness: ClusterHarness,
 
 
 def test_a_token_does_not_replace_a_node_that_is_being_removed(harness: ClusterHarness) -> None:
-    harness.say(OPERATOR, KeyRevoked(harness.command(), "db1"))
+    harness.submit(OPERATOR, KeyRevoked(harness.command(), "db1"))
 
     assert harness.ignored(TOKEN, joined(harness, "db1")) == NAME_IN_USE
 
 
 @pytest.mark.parametrize("name", ["payments", "pay_ments", "smtp", "mailer"])
 def test_a_token_cannot_take_over_an_existing_service(harness: ClusterHarness, name: str) -> None:
-    harness.say(TOKEN, joined(harness, "web1", service("mailer", aliases=("SMTP",))))
+    harness.submit(TOKEN, joined(harness, "web1", service("mailer", aliases=("SMTP",))))
 
     assert SERVICE_NAME_IN_USE in harness.ignored(TOKEN, joined(harness, "web2", service(name)))
 
@@ -175,14 +179,16 @@ def test_a_token_adds_no_call_to_a_service_of_another_node(harness: ClusterHarne
 
 
 def test_joining_nodes_cannot_delay_a_revocation(harness: ClusterHarness) -> None:
-    harness.say(TOKEN, *(joined(harness, f"web{it}") for it in range(max(MAX_JOINS, MAX_CHANGES))))
+    harness.submit(
+        TOKEN, *(joined(harness, f"web{it}") for it in range(max(MAX_JOINS, MAX_CHANGES)))
+    )
 
     assert "next epoch" in harness.ignored(TOKEN, joined(harness, "last"))
-    assert harness.say(OPERATOR, KeyRevoked(harness.command(), TOKEN))[0].kind == "dismissed"
+    assert harness.submit(OPERATOR, KeyRevoked(harness.command(), TOKEN))[0].kind == "dismissed"
 
 
 def test_a_token_expires_when_enough_agents_report_it(harness: ClusterHarness) -> None:
-    harness.all_say(AGENTS[:2], InvitationExpired(TOKEN))
+    harness.submit_from_all(AGENTS[:2], InvitationExpired(TOKEN))
 
     assert "expired" in harness.ignored(TOKEN, joined(harness, "web1"))
     assert not harness.begin_epoch().amendments.join_tokens

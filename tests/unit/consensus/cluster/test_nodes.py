@@ -51,8 +51,8 @@ def ordered(harness: ClusterHarness, author: AuthorId, *operations) -> str:
     """Submit the operations and start their epoch. Return why the last one was rejected, if it was."""
     why = ""
     for operation in operations:
-        why = harness.say(author, operation)[0].note
-    if harness.council.changes.boundary is not None:
+        why = harness.submit(author, operation)[0].note
+    if harness.state_machine.changes.boundary is not None:
         harness.begin_epoch()
     return why
 
@@ -64,10 +64,10 @@ def test_agents_on_one_machine_count_as_one_vote() -> None:
     harness = ClusterHarness()
     ordered(harness, OPERATOR, *(MemberMoved(harness.command(), it, "cellar") for it in AGENTS[:2]))
 
-    harness.say(AGENTS[0], IncidentOpened(CHECKOUT, (ANOMALY,)))
-    harness.say(AGENTS[1], IncidentCorroborated(CHECKOUT, (ANOMALY,)))
+    harness.submit(AGENTS[0], IncidentOpened(CHECKOUT, (ANOMALY,)))
+    harness.submit(AGENTS[1], IncidentCorroborated(CHECKOUT, (ANOMALY,)))
     assert harness.status() is IncidentStatus.CLAIMED
-    harness.say(AGENTS[2], IncidentCorroborated(CHECKOUT, (ANOMALY,)))
+    harness.submit(AGENTS[2], IncidentCorroborated(CHECKOUT, (ANOMALY,)))
 
     assert harness.status() is IncidentStatus.OPEN
 
@@ -75,12 +75,12 @@ def test_agents_on_one_machine_count_as_one_vote() -> None:
 def test_a_step_times_out_on_votes_from_two_nodes() -> None:
     harness = ClusterHarness()
     ordered(harness, OPERATOR, *(MemberMoved(harness.command(), it, "cellar") for it in AGENTS[:2]))
-    harness.all_say(AGENTS[1:3], IncidentOpened(CHECKOUT, (ANOMALY,)))
+    harness.submit_from_all(AGENTS[1:3], IncidentOpened(CHECKOUT, (ANOMALY,)))
 
     assert not [it for it in harness.elapse(IncidentStep.DIAGNOSE, *AGENTS[:2]) if it.note]
-    told = harness.say(AGENTS[2], StepTimedOut(CHECKOUT, 1, IncidentStep.DIAGNOSE))
+    events = harness.submit(AGENTS[2], StepTimedOut(CHECKOUT, 1, IncidentStep.DIAGNOSE))
 
-    assert [it.note for it in told if it.note] == ["diagnose"]
+    assert [it.note for it in events if it.note] == ["diagnose"]
 
 
 def test_an_agent_without_a_node_counts_as_its_own_vote() -> None:
@@ -99,7 +99,7 @@ def test_an_executor_acts_only_on_services_of_its_own_node() -> None:
     harness.certify()
     name = harness.certificate_name
 
-    assert harness.say(NORTH, StepExecuted(name, 0, OutcomeKind.DONE))[0].kind == "acted"
+    assert harness.submit(NORTH, StepExecuted(name, 0, OutcomeKind.DONE))[0].kind == "acted"
     assert harness.status() is IncidentStatus.ACTED
 
     elsewhere = ClusterHarness()
@@ -125,29 +125,29 @@ def test_a_change_counts_when_the_nodes_executor_or_two_agents_report_it() -> No
         "2",
     )
 
-    assert [it.kind for it in harness.say(NORTH, here)] == ["altered", "alteration"]
-    assert [it.kind for it in harness.say(DETECTION, there)] == ["altered"]
-    assert [it.kind for it in harness.say(DIAGNOSIS, there)] == ["altered", "alteration"]
-    assert harness.council.lives == {PAYMENTS: [here], there.service: [there]}
+    assert [it.kind for it in harness.submit(NORTH, here)] == ["altered", "alteration"]
+    assert [it.kind for it in harness.submit(DETECTION, there)] == ["altered"]
+    assert [it.kind for it in harness.submit(DIAGNOSIS, there)] == ["altered", "alteration"]
+    assert harness.state_machine.lives == {PAYMENTS: [here], there.service: [there]}
     assert "already recorded" in harness.ignored(PREDICTION, there)
 
 
 def test_a_role_is_granted_once_and_can_be_revoked() -> None:
     harness = ClusterHarness()
-    watcher = MemberEnrolled(
-        harness.command(), NORTH, EnrolledRole.WATCHER, *harness.key_of(NORTH), "abroad"
+    external_monitor = MemberEnrolled(
+        harness.command(), NORTH, EnrolledRole.EXTERNAL_MONITOR, *harness.key_of(NORTH), "abroad"
     )
-    ordered(harness, OPERATOR, watcher)
+    ordered(harness, OPERATOR, external_monitor)
 
-    assert amendments_of(harness.genesis).places == {NORTH: "abroad"}
+    assert amendments_of(harness.genesis).nodes == {NORTH: "abroad"}
     again = MemberEnrolled(
-        harness.command(), NORTH, EnrolledRole.HANDS, *harness.key_of(NORTH, "other")
+        harness.command(), NORTH, EnrolledRole.EXECUTOR, *harness.key_of(NORTH, "other")
     )
-    assert "this name is invalid or already in use" in harness.say(OPERATOR, again)[0].note
+    assert "this name is invalid or already in use" in harness.submit(OPERATOR, again)[0].note
     ordered(harness, OPERATOR, KeyRevoked(harness.command(), NORTH))
 
     assert NORTH not in harness.genesis.author_keys()
-    assert amendments_of(harness.genesis).places == {}
+    assert amendments_of(harness.genesis).nodes == {}
 
 
 # --- invitations ----------------------------------------------------------------------------------
@@ -162,8 +162,8 @@ def test_a_one_time_key_is_replaced_by_the_users_own_and_then_invalid() -> None:
     ordered(harness, ANA, InvitationAccepted(ANA, own, held))
 
     assert harness.genesis.operators[ANA] == own != before
-    assert harness.council.law.lets(ANA, OperatorRole.RESPOND)
-    assert not harness.council.law.lets(ANA, OperatorRole.GOVERN)
+    assert harness.state_machine.effective_policy.lets(ANA, OperatorRole.RESPOND)
+    assert not harness.state_machine.effective_policy.lets(ANA, OperatorRole.GOVERN)
     assert ANA not in amendments_of(harness.genesis).invitations
 
 
@@ -181,20 +181,20 @@ def test_an_invitation_expires_when_two_agents_report_it() -> None:
     harness = ClusterHarness()
     is_apart(harness)
 
-    harness.say(DETECTION, InvitationExpired(ANA))
-    assert harness.council.changes.boundary is None
+    harness.submit(DETECTION, InvitationExpired(ANA))
+    assert harness.state_machine.changes.boundary is None
     ordered(harness, DIAGNOSIS, InvitationExpired(ANA))
 
     assert ANA not in harness.genesis.author_keys()
-    assert "there is no invitation" in harness.say(PREDICTION, InvitationExpired(ANA))[0].note
+    assert "there is no invitation" in harness.submit(PREDICTION, InvitationExpired(ANA))[0].note
 
 
 def test_an_invitation_withdrawn_before_use_is_invalid() -> None:
     harness = ClusterHarness()
     is_apart(harness)
-    harness.say(OPERATOR, KeyRevoked(harness.command(), ANA))
+    harness.submit(OPERATOR, KeyRevoked(harness.command(), ANA))
 
-    why = harness.say(ANA, InvitationAccepted(ANA, *harness.key_of(ANA, "ana herself")))[0].note
+    why = harness.submit(ANA, InvitationAccepted(ANA, *harness.key_of(ANA, "ana herself")))[0].note
 
     assert "used, withdrawn or over" in why
 
@@ -204,11 +204,11 @@ def test_an_invitation_withdrawn_before_use_is_invalid() -> None:
 
 def test_an_older_format_rejects_newer_commands_and_fleets_that_its_agents_cannot_read() -> None:
     harness = ClusterHarness()
-    harness.council.changes.catalogue = RELEASED[2]
+    harness.state_machine.changes.catalogue = RELEASED[2]
     invited = OperatorInvited(harness.command(), ANA, *harness.key_of(ANA), OperatorRole.ANSWER, 9)
 
     def why(operation) -> str:
-        return harness.council.changes.order(1, OPERATOR, 0, operation)
+        return harness.state_machine.changes.order(1, OPERATOR, 0, operation)
 
     assert (
         why(invited)
@@ -225,28 +225,28 @@ def test_an_older_format_rejects_newer_commands_and_fleets_that_its_agents_canno
 def test_a_service_that_has_not_joined_yet_cannot_be_changed() -> None:
     harness = ClusterHarness()
     for agent in AGENTS[:2]:
-        harness.say(agent, ServiceDiscovered(ServiceName("mailer")))
-    seen = harness.council.changes.due.fleet_in(MANIFEST)
-    spec = msgspec.structs.replace(seen.spec("mailer"), may={})
+        harness.submit(agent, ServiceDiscovered(ServiceName("mailer")))
+    seen = harness.state_machine.changes.due.fleet_in(MANIFEST)
+    spec = msgspec.structs.replace(seen.spec("mailer"), modes={})
     wanted = msgspec.structs.replace(
         seen, service=tuple(spec if it.name == "mailer" else it for it in seen.service)
     )
     edits = Edits(edits_between(seen, wanted), encode(MANIFEST))
 
-    why = harness.say(OPERATOR, FleetEdited(harness.command(), encode(edits)))[0].note
+    why = harness.submit(OPERATOR, FleetEdited(harness.command(), encode(edits)))[0].note
     harness.begin_epoch()
 
     assert "mailer no longer exists" in why
-    assert harness.council.manifest.spec("mailer") is not None
+    assert harness.state_machine.manifest.spec("mailer") is not None
 
 
 def test_an_invitee_who_accepted_in_time_keeps_the_invited_role() -> None:
     harness = ClusterHarness()
     is_apart(harness)
-    harness.say(ANA, InvitationAccepted(ANA, *harness.key_of(ANA, "ana herself")))
-    harness.say(DETECTION, InvitationExpired(ANA))
+    harness.submit(ANA, InvitationAccepted(ANA, *harness.key_of(ANA, "ana herself")))
+    harness.submit(DETECTION, InvitationExpired(ANA))
     ordered(harness, DIAGNOSIS, InvitationExpired(ANA))
 
-    assert harness.council.law.lets(ANA, OperatorRole.RESPOND)
+    assert harness.state_machine.effective_policy.lets(ANA, OperatorRole.RESPOND)
 
-    assert not harness.council.law.lets(ANA, OperatorRole.GOVERN)
+    assert not harness.state_machine.effective_policy.lets(ANA, OperatorRole.GOVERN)

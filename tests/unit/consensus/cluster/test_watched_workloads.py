@@ -39,17 +39,17 @@ def watched(*, follows_policy: bool = False) -> Manifest:
 
 def cluster_with(fleet: Manifest, harness: ClusterHarness | None = None) -> ClusterHarness:
     harness = harness or ClusterHarness()
-    harness.say(OPERATOR, harness.edited(fleet))
+    harness.submit(OPERATOR, harness.edited(fleet))
     harness.begin_epoch()
     return harness
 
 
 def report(harness: ClusterHarness, *added: AddedWorkload, removed: str = "") -> Manifest:
     gone = tuple(RemovedWorkload(ServiceName(it), BOUND) for it in removed.split())
-    events = harness.say(ACTUATOR, WorkloadsChanged(added, gone))
+    events = harness.submit(ACTUATOR, WorkloadsChanged(added, gone))
     assert "ignored" not in [it.kind for it in events], events
     harness.begin_epoch()
-    return harness.council.manifest
+    return harness.state_machine.manifest
 
 
 @pytest.mark.parametrize(("follows_policy", "mode"), [(False, Policy.OBSERVE), (True, Policy.AUTO)])
@@ -59,7 +59,7 @@ def test_a_new_workload_starts_in_the_mode_that_the_admin_chose(
     harness = cluster_with(watched(follows_policy=follows_policy))
 
     assert report(harness, COUPONS).spec("coupons").bound == BOUND
-    assert harness.council.law.mode(restart("coupons")) is mode
+    assert harness.state_machine.effective_policy.mode(restart("coupons")) is mode
     assert report(harness, removed="coupons") == watched(follows_policy=follows_policy)
 
 
@@ -96,14 +96,14 @@ def test_only_a_watched_service_that_nothing_calls_is_removed() -> None:
 def test_another_workload_of_the_same_name_does_not_inherit_trust() -> None:
     harness = cluster_with(watched())
     fleet = report(harness, COUPONS)
-    trusted = replace(fleet.service[-1], may={"*": Policy.AUTO})
+    trusted = replace(fleet.service[-1], modes={"*": Policy.AUTO})
     cluster_with(replace(fleet, service=(*fleet.service[:-1], trusted)), harness)
-    assert harness.council.law.mode(restart("coupons")) is Policy.AUTO
+    assert harness.state_machine.effective_policy.mode(restart("coupons")) is Policy.AUTO
 
     report(harness, removed="coupons")
     report(harness, replace(COUPONS, workload="shop/StatefulSet/coupons", bound="e" * 32))
 
-    assert harness.council.law.mode(restart("coupons")) is Policy.OBSERVE
+    assert harness.state_machine.effective_policy.mode(restart("coupons")) is Policy.OBSERVE
 
 
 def test_a_pending_approval_survives_a_new_workload() -> None:

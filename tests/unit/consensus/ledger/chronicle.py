@@ -30,7 +30,7 @@ SUCCESSOR = AuthorId(f"{COMMUNICATION} successor")
 class Chronicle:
     """A log in which the fifth agent is replaced: 49 entries, the last one in epoch 1."""
 
-    def __init__(self, folder: Path, rules: Rules | None = None, changes=()) -> None:
+    def __init__(self, directory: Path, rules: Rules | None = None, changes=()) -> None:
         """Build the log. If ``rules`` is given, that policy takes effect in epoch 1."""
         self.harness = ClusterHarness()
         signer = signer_of(SUCCESSOR)
@@ -38,11 +38,11 @@ class Chronicle:
         assert claim(COMMUNICATION, self.harness.genesis, signer) == change.claim
         policy = () if rules is None else (self.harness.configured(rules),)
         _, signed = self.harness.sign(OPERATOR, change, *policy, *changes)
-        self.notary = Notary(self.harness, folder)
+        self.notary = Notary(self.harness, directory)
         self.epochs = Epochs(Committee(self.harness.genesis, VERIFIER))
         self.entries: list[LedgerEntry] = []
         self.add(signed)
-        while self.epochs.constitution.epoch == 0:
+        while self.epochs.epoch_config.epoch == 0:
             self.add()
         self.last_of_first = len(self.entries)
         self.add(voters=(0, 1, 2, 4))
@@ -51,10 +51,10 @@ class Chronicle:
     def genesis(self) -> Genesis:
         return self.notary.genesis
 
-    def sign(self, place: int, message: ConsensusMessage, *, old: bool = False) -> bytes:
+    def sign(self, index: int, message: ConsensusMessage, *, old: bool = False) -> bytes:
         """Return a frame signed with the key that the replica has in the message's epoch."""
-        new = message.epoch > 0 and place == 4 and not old
-        signer = signer_of(SUCCESSOR if new else AGENTS[place])
+        new = message.epoch > 0 and index == 4 and not old
+        signer = signer_of(SUCCESSOR if new else AGENTS[index])
         payload = encode(message)
         return encode(Signed(payload, signer.sign(Domain.CONSENSUS, payload)))
 
@@ -69,7 +69,7 @@ class Chronicle:
 
     def add(self, *batch: bytes, voters: tuple[int, ...] = (0, 1, 2, 3)) -> None:
         """Append the next entry, committed in its own epoch."""
-        epoch = self.epochs.constitution.epoch
+        epoch = self.epochs.epoch_config.epoch
         entry = self.entry(len(self.entries) + 1, epoch, *batch, voters=voters)
         self.epochs.take(entry)
         self.entries.append(entry)
@@ -78,14 +78,16 @@ class Chronicle:
         """Return a seal on the ledger's last entry, signed by a quorum of ``epoch``."""
         number, chain = self.epochs.head
         head = (self.genesis.cluster, epoch)
-        said = tuple(
+        statements = tuple(
             self.sign(it, ReplicaStatusMessage(*head, it, 0, True, number, chain, 0))
             for it in (0, 1, 2, 4)
         )
-        return Seal(number, chain, said)
+        return Seal(number, chain, statements)
 
     def began(self, voters: int = 4) -> EpochStartProof:
         """Return the proof of the start of epoch 1, signed by ``voters`` replicas of epoch 0."""
-        charter = self.epochs.constitutions[1]
-        votes = (Checkpoint(self.genesis.cluster, 0, it, *charter.base) for it in range(voters))
-        return EpochStartProof(charter, tuple(self.sign(it.replica, it) for it in votes))  # type: ignore[arg-type]
+        epoch_config = self.epochs.epoch_configs[1]
+        votes = (
+            Checkpoint(self.genesis.cluster, 0, it, *epoch_config.base) for it in range(voters)
+        )
+        return EpochStartProof(epoch_config, tuple(self.sign(it.replica, it) for it in votes))  # type: ignore[arg-type]

@@ -24,23 +24,23 @@ from tests.ledgers import chain_after, write_export
 class Notary:
     """A ledger writer that makes one entry of each submission in a ``ClusterHarness``."""
 
-    def __init__(self, harness: ClusterHarness, folder: Path) -> None:
+    def __init__(self, harness: ClusterHarness, directory: Path) -> None:
         self.harness = harness
-        self.folder = folder
+        self.directory = directory
         self.genesis: Genesis = harness.genesis
         self.entries = [
             self.entry(number, signed) for number, (_, _, signed) in enumerate(harness.log, 1)
         ]
-        folder.mkdir(exist_ok=True)
-        self.keys = folder / "genesis.json"
+        directory.mkdir(exist_ok=True)
+        self.keys = directory / "genesis.json"
         genesis_file.write(self.genesis, self.keys)
-        write_rules(harness.rules, folder / "policy.toml")
-        shutil.copy(SHOP, folder / "fleet.toml")
+        write_rules(harness.rules, directory / "policy.toml")
+        shutil.copy(SHOP, directory / "fleet.toml")
 
-    def sign(self, place: int, message: ConsensusMessage) -> bytes:
+    def sign(self, index: int, message: ConsensusMessage) -> bytes:
         """Return a frame signed by a replica."""
         payload = encode(message)
-        signer = signer_of(AGENTS[place], self.harness.name)
+        signer = signer_of(AGENTS[index], self.harness.name)
         return encode(Signed(payload, signer.sign(Domain.CONSENSUS, payload)))
 
     def entry(self, number: int, *batch: bytes, voters: int = 4) -> LedgerEntry:
@@ -48,7 +48,7 @@ class Notary:
         head = (self.genesis.cluster, self.genesis.epoch)
         digest = batch_digest(*head, batch)
         commits = tuple(
-            self.sign(place, Commit(*head, place, 0, number, digest)) for place in range(voters)
+            self.sign(index, Commit(*head, index, 0, number, digest)) for index in range(voters)
         )
         return LedgerEntry(number, 0, batch, commits)
 
@@ -64,8 +64,8 @@ class Notary:
         head = (self.genesis.cluster, self.genesis.epoch)
         chain = self.chain(entries)
         statuses = tuple(
-            self.sign(place, ReplicaStatusMessage(*head, place, 0, True, len(entries), chain, 0))
-            for place in range(voters)
+            self.sign(index, ReplicaStatusMessage(*head, index, 0, True, len(entries), chain, 0))
+            for index in range(voters)
         )
         return Seal(len(entries), chain, statuses)
 
@@ -75,14 +75,14 @@ class Notary:
         self, entries: Sequence[LedgerEntry] | None = None, seal: Seal | None = None
     ) -> Path:
         """Write the canonical export. By default it contains all entries and is sealed."""
-        path = self.folder / "ledger.jsonl"
+        path = self.directory / "ledger.jsonl"
         kept = self.entries if entries is None else entries
         write_export(path, self.genesis, kept, seal or self.seal(self.entries))
         return path
 
     def database(self) -> Path:
         """Write the whole sealed ledger to SQLite."""
-        path = self.folder / "ledger.sqlite"
+        path = self.directory / "ledger.sqlite"
         ledger = SqliteLedger(path, self.genesis)
         ledger.append(self.entries, 0)
         ledger.keep_seal(self.seal(self.entries))
@@ -91,7 +91,7 @@ class Notary:
 
     def keys_beside(self, *others: Genesis) -> Path:
         """Write a list of trusted geneses, with those of ``others`` first."""
-        path = self.folder / "keys.json"
+        path = self.directory / "keys.json"
         geneses = [*others, self.genesis]
         path.write_text(json.dumps([json.loads(msgspec.json.encode(one)) for one in geneses]))
         return path

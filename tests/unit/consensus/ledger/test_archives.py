@@ -19,14 +19,14 @@ AT_ONCE = 8
 class Kept:
     """A ledger of 30 entries, of which 16 are in archives."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, directory: Path) -> None:
         harness = ClusterHarness()
         harness.run_to_acted(restart())
-        self.notary = Notary(harness, folder)
+        self.notary = Notary(harness, directory)
         self.entries = list(self.notary.entries)
         while len(self.entries) < 30:
             self.entries.append(self.notary.entry(len(self.entries) + 1))
-        self.path = folder / "ledger.sqlite"
+        self.path = directory / "ledger.sqlite"
         self.seal = self.notary.seal(self.entries)
         self.ledger = SqliteLedger(self.path, harness.genesis)
         self.ledger.append(self.entries, 7)

@@ -27,18 +27,18 @@ def certified(plan: RemediationPlan) -> ClusterHarness:
 
 
 def audit(harness: ClusterHarness) -> Audit:
-    genesis, charter = harness.council.constitutions
+    genesis, epoch_config = harness.state_machine.epoch_configs
     # ``ClusterHarness`` starts the epoch at once, without the empty entries up to the boundary.
     last_of_first = max(number for number, it, _ in harness.log if it.epoch == 0)
-    constitutions = (genesis, replace(charter, after=last_of_first))
+    epoch_configs = (genesis, replace(epoch_config, after=last_of_first))
     log = ((number, submission) for number, submission, _ in harness.log)
-    return Auditor(genesis, harness.rules, MANIFEST, VERIFIER).audit(log, constitutions)
+    return Auditor(genesis, harness.rules, MANIFEST, VERIFIER).audit(log, epoch_configs)
 
 
 def test_reports_of_a_node_are_counted() -> None:
     harness = certified(restart())
-    harness.say(NORTH, StepExecuted(harness.certificate_name, 0, DONE))
-    harness.say(NORTH, ActedWhilePartitioned(PAYMENTS, "restart-service", 7, DONE))
+    harness.submit(NORTH, StepExecuted(harness.certificate_name, 0, DONE))
+    harness.submit(NORTH, ActedWhilePartitioned(PAYMENTS, "restart-service", 7, DONE))
 
     found = audit(harness)
 
@@ -48,7 +48,7 @@ def test_reports_of_a_node_are_counted() -> None:
 
 def test_a_report_without_a_certificate_is_an_objection() -> None:
     harness = certified(restart())
-    harness.say(NORTH, StepExecuted(Digest(bytes(32)), 0, DONE))
+    harness.submit(NORTH, StepExecuted(Digest(bytes(32)), 0, DONE))
 
     (objection,) = audit(harness).objections
 
@@ -58,7 +58,7 @@ def test_a_report_without_a_certificate_is_an_objection() -> None:
 
 def test_a_report_on_a_service_of_another_node_is_an_objection() -> None:
     harness = certified(restart("catalog"))
-    harness.say(NORTH, StepExecuted(harness.certificate_name, 0, DONE))
+    harness.submit(NORTH, StepExecuted(harness.certificate_name, 0, DONE))
 
     (objection,) = audit(harness).objections
 
@@ -67,7 +67,7 @@ def test_a_report_on_a_service_of_another_node_is_an_objection() -> None:
 
 def test_an_offline_action_without_a_permit_is_an_objection() -> None:
     harness = certified(restart())
-    harness.say(NORTH, ActedWhilePartitioned(CATALOG, "restart-service", 7, DONE))
+    harness.submit(NORTH, ActedWhilePartitioned(CATALOG, "restart-service", 7, DONE))
 
     (objection,) = audit(harness).objections
 

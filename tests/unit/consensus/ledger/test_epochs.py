@@ -53,7 +53,7 @@ def test_two_epochs_are_verified_from_the_genesis_alone(chronicle: Chronicle) ->
 
 
 def test_the_verify_command_reports_the_epoch_change(chronicle: Chronicle) -> None:
-    path = chronicle.notary.folder / "ledger.jsonl"
+    path = chronicle.notary.directory / "ledger.jsonl"
     write_export(path, chronicle.genesis, chronicle.entries, chronicle.seal())
 
     found = list(verify(path, chronicle.notary.keys))
@@ -105,7 +105,7 @@ def test_a_reopened_ledger_resumes_in_either_epoch(chronicle: Chronicle, tmp_pat
     ledger = SqliteLedger(path, chronicle.genesis)
 
     assert ledger.head == chronicle.epochs.head
-    assert ledger.epochs.constitutions == chronicle.epochs.constitutions
+    assert ledger.epochs.epoch_configs == chronicle.epochs.epoch_configs
     ledger.close()
 
 
@@ -130,7 +130,7 @@ def test_a_follower_fetches_from_replicas_that_report_an_unknown_epoch(
     follower = FollowerCore(Epochs(Committee(chronicle.genesis, VERIFIER)))
     status = ReplicaStatusMessage(chronicle.genesis.cluster, 1, 2, 0, True, 49, bytes(32), 48)
 
-    follower.hear(AGENTS[2], chronicle.sign(2, status))
+    follower.receive(AGENTS[2], chronicle.sign(2, status))
 
     assert follower.ahead() == [AGENTS[2]]
     assert follower.seal() is None
@@ -146,7 +146,7 @@ def test_epoch_configs_are_accepted_only_with_their_proofs(
     assert read_epoch_configs(path, chronicle.genesis, VERIFIER) == [chronicle.genesis]
 
     write_epoch_proofs(path, [chronicle.began()])
-    assert read_epoch_configs(path, chronicle.genesis, VERIFIER) == chronicle.epochs.constitutions
+    assert read_epoch_configs(path, chronicle.genesis, VERIFIER) == chronicle.epochs.epoch_configs
 
     write_epoch_proofs(path, [chronicle.began(voters=3)])
     with pytest.raises(Malformed, match="epoch 1: checkpoint proof without a quorum"):
@@ -201,18 +201,22 @@ ASKS = msgspec.structs.replace(DRILL_RULES, automation=Automation(low=Policy.ASK
 class Rehearing:
     """A ledger in which an approval policy takes effect in epoch 1, followed by an approved plan."""
 
-    def __init__(self, folder: Path) -> None:
-        self.chronicle = Chronicle(folder, ASKS)
+    def __init__(self, directory: Path) -> None:
+        self.chronicle = Chronicle(directory, ASKS)
         entries, harness = self.chronicle.entries, self.chronicle.harness
         for entry in entries[:48]:
             for frame in entry.batch:
-                harness.council.apply(1, decode(decode(frame, Signed).payload, Submission), frame)
-        charter = self.chronicle.epochs.constitutions[1]
-        assert isinstance(charter, EpochConfig)
-        harness.council.begin(charter)
-        harness.genesis = charter
+                harness.state_machine.apply(
+                    1, decode(decode(frame, Signed).payload, Submission), frame
+                )
+        epoch_config = self.chronicle.epochs.epoch_configs[1]
+        assert isinstance(epoch_config, EpochConfig)
+        harness.state_machine.begin(epoch_config)
+        harness.genesis = epoch_config
         # Make ``ClusterHarness`` continue at the ledger's current sequence number.
-        harness.log = [(0, Submission(charter.cluster, 0, OPERATOR, 0, ()), b"")] * len(entries)
+        harness.log = [(0, Submission(epoch_config.cluster, 0, OPERATOR, 0, ()), b"")] * len(
+            entries
+        )
         harness.open()
         harness.propose(restart())
         harness.accept(*AGENTS[:4])
@@ -226,7 +230,7 @@ class Rehearing:
 
 def test_a_policy_change_is_replayed_from_the_genesis_alone(tmp_path: Path) -> None:
     chronicle = Rehearing(tmp_path).chronicle
-    path = chronicle.notary.folder / "ledger.jsonl"
+    path = chronicle.notary.directory / "ledger.jsonl"
     write_export(path, chronicle.genesis, chronicle.entries, chronicle.seal())
 
     found = list(verify(path, chronicle.notary.keys))
@@ -241,7 +245,7 @@ def test_a_policy_change_is_replayed_from_the_genesis_alone(tmp_path: Path) -> N
 
 def test_playback_shows_each_epoch_with_its_own_policy(tmp_path: Path) -> None:
     chronicle = Rehearing(tmp_path).chronicle
-    path = chronicle.notary.folder / "ledger.sqlite"
+    path = chronicle.notary.directory / "ledger.sqlite"
     ledger = SqliteLedger(path, chronicle.genesis)
     ledger.append(chronicle.entries, 0)
     ledger.close()
@@ -273,11 +277,11 @@ def test_an_epoch_config_with_altered_rules_is_rejected_with_or_without_their_di
     chronicle, path = Chronicle(tmp_path, ASKS), tmp_path / "charters.json"
     began = chronicle.began()
     write_epoch_proofs(path, [began])
-    assert read_epoch_configs(path, chronicle.genesis, VERIFIER) == chronicle.epochs.constitutions
-    begins = PolicyEpochStart(began.charter.chain, DRILL_RULES)
-    forged = msgspec.structs.replace(began.charter, begins=begins, policy=DRILL_RULES.digest)
+    assert read_epoch_configs(path, chronicle.genesis, VERIFIER) == chronicle.epochs.epoch_configs
+    begins = PolicyEpochStart(began.epoch_config.chain, DRILL_RULES)
+    forged = msgspec.structs.replace(began.epoch_config, begins=begins, policy=DRILL_RULES.digest)
 
-    write_epoch_proofs(path, [msgspec.structs.replace(began, charter=forged)])
+    write_epoch_proofs(path, [msgspec.structs.replace(began, epoch_config=forged)])
     with pytest.raises(Malformed, match="epoch 1"):
         read_epoch_configs(path, chronicle.genesis, VERIFIER)
     write_epoch_proofs(path, [began])

@@ -42,12 +42,12 @@ async def test_rejected_events_are_sent_next_and_none_is_sent_twice(tmp_path: Pa
     harness.run_to_acted(restart())
     ledger = open_ledger(Notary(harness, tmp_path / "run").database())
     kinesis, cursor = Kinesis(), tmp_path / "cursor"
-    telling = LedgerEventPublisher(
+    publisher = LedgerEventPublisher(
         "events", "", clients_of(kinesis=kinesis), ledger, cursor, SystemClock(), random.Random(1)
     )
 
     for _ in range(20):
-        await telling.step()
+        await publisher.step()
 
     first, *later = kinesis.requests
     assert later, "nothing was refused"
@@ -55,7 +55,7 @@ async def test_rejected_events_are_sent_next_and_none_is_sent_twice(tmp_path: Pa
         assert events == [event for event in first if event in events]
     assert len(kinesis.taken) == len(first)
     assert kinesis.taken != first
-    assert sorted(kinesis.taken, key=lambda it: (it.sequence_number, it.place)) == first
+    assert sorted(kinesis.taken, key=lambda it: (it.sequence_number, it.batch_index)) == first
     assert cursor.read_text() == f"{ledger.head[0]}\n"
 
 
@@ -64,11 +64,11 @@ async def test_a_cursor_that_cannot_be_written_does_not_stop_the_events(tmp_path
     harness.run_to_acted(restart())
     ledger = open_ledger(Notary(harness, tmp_path / "run").database())
     clients, cursor = clients_of(kinesis=Kinesis()), tmp_path / "missing" / "cursor"
-    telling = LedgerEventPublisher(
+    publisher = LedgerEventPublisher(
         "events", "", clients, ledger, cursor, SystemClock(), random.Random(1)
     )
 
     for _ in range(20):
-        await telling.step()
+        await publisher.step()
 
-    assert telling.told == ledger.head[0]
+    assert publisher.published_seq == ledger.head[0]

@@ -77,9 +77,9 @@ def test_a_malicious_archive_is_rejected(tmp_path: Path, data: bytes) -> None:
 
 
 def test_an_archive_that_declares_a_size_over_the_limit_is_rejected(tmp_path: Path) -> None:
-    told = ArchiveFile(1, 1 << 62, "ledger.archive/000000000001-000000000008")
+    archive_file = ArchiveFile(1, 1 << 62, "ledger.archive/000000000001-000000000008")
     with pytest.raises(Malformed, match="is not a valid ledger archive"):
-        read_archive(tmp_path / "ledger.sqlite", told)
+        read_archive(tmp_path / "ledger.sqlite", archive_file)
 
 
 def test_long_entries_make_shorter_archives(
@@ -108,8 +108,8 @@ def test_data_of_exactly_the_maximum_size_is_decompressed() -> None:
 # --- the ledger file ------------------------------------------------------------------------------
 
 
-def long_ledger(folder: Path, entries: int) -> Path:
-    path = folder / f"{entries}.sqlite"
+def long_ledger(directory: Path, entries: int) -> Path:
+    path = directory / f"{entries}.sqlite"
     with closing(SqliteLedger(path, GENESIS)) as ledger:
         batch = (bytes(4_000),)
         ledger.append([LedgerEntry(number, 0, batch, ()) for number in range(1, entries + 1)], 0)
@@ -128,9 +128,9 @@ def test_a_long_ledger_takes_no_more_memory_than_a_short_one(
         tracemalloc.start()
         written = open_any(path)
         assert sum(1 for _ in written) == entries
-        _, most = tracemalloc.get_traced_memory()
+        _, peak_bytes = tracemalloc.get_traced_memory()
         tracemalloc.stop()
-        return most
+        return peak_bytes
 
     # Allow a fifth of the size of the extra entries, because other threads' memory is counted too.
     assert peak(1_600) - peak(800) < 800 * 4_000 / 5

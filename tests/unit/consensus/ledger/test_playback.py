@@ -30,12 +30,12 @@ from tests.unit.consensus.ledger.ledger_writer import Notary
 SECOND = 1_000_000_000
 
 
-def a_run(folder: Path) -> Path:
+def a_run(directory: Path) -> Path:
     """Write the ledger of one resolved incident, with no other file in its directory."""
     harness = ClusterHarness()
     harness.run_to_acted(restart())
     harness.recover()
-    return Notary(harness, folder).database()
+    return Notary(harness, directory).database()
 
 
 def seen(*states: ScreenState) -> list[tuple[int, ScreenState]]:
@@ -43,10 +43,10 @@ def seen(*states: ScreenState) -> list[tuple[int, ScreenState]]:
 
 
 def keep(path: Path, states: list[tuple[int, ScreenState]]) -> None:
-    sightings = StateHistory(path)
+    state_history = StateHistory(path)
     for at_ns, state in states:
-        sightings.see(state, at_ns)
-    sightings.close()
+        state_history.see(state, at_ns)
+    state_history.close()
 
 
 def messages() -> list[TraceEvent]:
@@ -98,7 +98,7 @@ def test_the_fleet_comes_from_the_state_history_and_the_incident_from_the_ledger
     tmp_path: Path,
 ) -> None:
     ledger = a_run(tmp_path)
-    frames = incident_states.story()
+    frames = incident_states.all_states()
     keep(tmp_path / STATE_HISTORY_FILE_NAME, seen(frames[0], frames[1]))
 
     recording = read_recording(ledger)
@@ -126,7 +126,7 @@ def test_the_state_history_has_one_record_per_second_and_is_bounded(tmp_path: Pa
 
 
 def test_the_state_history_holds_data_that_is_not_in_the_ledger(tmp_path: Path) -> None:
-    whole = incident_states.story()[-1]
+    whole = incident_states.all_states()[-1]
     keep(tmp_path / STATE_HISTORY_FILE_NAME, seen(whole))
 
     ((at_ns, found),) = read_state_history(tmp_path / STATE_HISTORY_FILE_NAME)
@@ -156,10 +156,10 @@ def test_a_damaged_file_gets_one_line_that_names_it(tmp_path: Path, name: str) -
 
 
 def test_a_ledger_without_its_policy_reports_where_to_copy_it_from(tmp_path: Path) -> None:
-    folder = tmp_path / "copy"  # The parent directory is searched too, so it must be ours.
-    folder.mkdir()
-    ledger = a_run(folder)
-    (folder / "fleet.toml").unlink()
+    directory = tmp_path / "copy"  # The parent directory is searched too, so it must be ours.
+    directory.mkdir()
+    ledger = a_run(directory)
+    (directory / "fleet.toml").unlink()
 
     with pytest.raises(Malformed, match=r"fleet\.toml are not next to the ledger; copy them"):
         read_recording(ledger)
@@ -193,29 +193,29 @@ def test_a_tampered_ledger_is_not_shown(tmp_path: Path) -> None:
 def test_arbitrary_bytes_in_the_state_history_cause_only_the_expected_error(
     tmp_path_factory: pytest.TempPathFactory, blob: bytes
 ) -> None:
-    folder = tmp_path_factory.mktemp("fuzz")
-    path = folder / STATE_HISTORY_FILE_NAME
+    directory = tmp_path_factory.mktemp("fuzz")
+    path = directory / STATE_HISTORY_FILE_NAME
     keep(path, seen(ScreenState(at_ms=1)))
     with sqlite3.connect(path) as database:
         database.execute("UPDATE sightings SET state = ?", (blob,))
     database.close()
-    said = STATE_HISTORY_FILE_NAME
+    message = STATE_HISTORY_FILE_NAME
     try:
         list(read_state_history(path))
     except Malformed as error:
-        said = str(error)
-    shutil.rmtree(folder)
+        message = str(error)
+    shutil.rmtree(directory)
 
-    assert STATE_HISTORY_FILE_NAME in said
+    assert STATE_HISTORY_FILE_NAME in message
 
 
 async def test_a_replay_prints_every_event_and_ends(tmp_path: Path) -> None:
     recording = read_recording(a_run(tmp_path))
-    told: list[str] = []
-    place = RecordingSource(recording, lambda: 0, at_once=True)
+    lines: list[str] = []
+    source = RecordingSource(recording, lambda: 0, at_once=True)
 
     async with asyncio.timeout(10):
-        await print_events(place, lambda: 0, told.append)
+        await print_events(source, lambda: 0, lines.append)
 
-    assert any("recovered" in line for line in told)
-    assert "closed" in told[-1]
+    assert any("recovered" in line for line in lines)
+    assert "closed" in lines[-1]

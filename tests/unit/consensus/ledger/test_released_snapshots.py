@@ -75,12 +75,12 @@ def test_an_agent_resumes_without_the_pruned_entries_and_reaches_the_same_digest
     assert first == expected["snapshot"] + 1
     assert len(digests) > 1
     assert digests == expected["state_digests"][expected["snapshot"] - 1 :]
-    assert replay.council.genesis.epoch == 1
+    assert replay.state_machine.genesis.epoch == 1
 
 
 def test_the_engine_resumes_with_its_timelines(data_dir: Path, expected: dict) -> None:
     replay = new_replay(data_dir)
-    views = timelines.IncidentTimelines(replay.council)
+    views = timelines.IncidentTimelines(replay.state_machine)
     with closing(open_ledger(data_dir / ENGINE_LEDGER)) as store, capture_logs() as logged:
         for entry in store.read_all(
             SnapshotKeeper(replay, store, views, period=expected["period"]).start()
@@ -93,7 +93,7 @@ def test_the_engine_resumes_with_its_timelines(data_dir: Path, expected: dict) -
     assert digest(replay) == expected["state_digests"][-1]
     assert expected["timelines"] == {
         key: [[row.sequence_number, row.kind] for row in views.timeline(key)]
-        for key in replay.council.incidents
+        for key in replay.state_machine.incidents
     }
 
 
@@ -174,7 +174,7 @@ def test_every_class_in_a_snapshot_is_written_with_its_released_name_and_fields(
 def test_the_search_for_classes_finds_all_that_real_snapshots_name(data_dir: Path) -> None:
     ledger = LedgerFileReplayer(data_dir / ENGINE_LEDGER)
     replay = ledger.replay()
-    views = timelines.IncidentTimelines(replay.council)
+    views = timelines.IncidentTimelines(replay.state_machine)
     names = set()
     for step in ledger.follow(replay):
         views.ordered(*step)

@@ -18,18 +18,18 @@ def resolved_incident() -> ClusterHarness:
 def test_a_replay_reaches_the_same_state_as_the_original(tmp_path: Path) -> None:
     harness = resolved_incident()
     notary = Notary(harness, tmp_path)
-    replay = Replay(harness.new_council())
+    replay = Replay(harness.new_state_machine())
 
-    happenings = [one for entry in notary.entries for one in replay.apply(entry)]
+    events = [one for entry in notary.entries for one in replay.apply(entry)]
 
-    assert replay.council.digest() == harness.council.digest()
-    assert "closed" in {one.kind for one in happenings}
+    assert replay.state_machine.digest() == harness.state_machine.digest()
+    assert "closed" in {one.kind for one in events}
 
 
 def test_a_repeated_submission_is_applied_once(tmp_path: Path) -> None:
     harness = resolved_incident()
     notary = Notary(harness, tmp_path)
-    replay = Replay(harness.new_council())
+    replay = Replay(harness.new_state_machine())
     batches = [entry.batch for entry in notary.entries]
     repeated = (*batches[0], *batches[1], *batches[0])
 
@@ -43,13 +43,13 @@ def test_a_repeated_submission_is_applied_once(tmp_path: Path) -> None:
 def test_a_null_batch_has_no_effect(tmp_path: Path) -> None:
     harness = ClusterHarness()
 
-    assert Replay(harness.new_council()).apply(Notary(harness, tmp_path).entry(1)) == []
+    assert Replay(harness.new_state_machine()).apply(Notary(harness, tmp_path).entry(1)) == []
 
 
 def test_counters_are_those_of_the_log(tmp_path: Path) -> None:
     harness = resolved_incident()
-    harness.say(OPERATOR, AutomationFrozen(harness.command()))
-    replay = Replay(harness.new_council())
+    harness.submit(OPERATOR, AutomationFrozen(harness.command()))
+    replay = Replay(harness.new_state_machine())
     assert replay.newest_counter(DETECTION) == 0
 
     for entry in Notary(harness, tmp_path).entries:
@@ -59,4 +59,4 @@ def test_counters_are_those_of_the_log(tmp_path: Path) -> None:
     assert replay.newest_counter(DETECTION) == max(own)
     assert replay.holds(DETECTION, own[0])
     assert not replay.holds(DETECTION, max(own) + 1)
-    assert replay.council.frozen
+    assert replay.state_machine.frozen

@@ -22,48 +22,50 @@ PERIOD = 16
 class Follower:
     """One process that applies its own ledger to the state machine."""
 
-    def __init__(self, harness: ClusterHarness, folder: Path) -> None:
-        folder.mkdir(exist_ok=True)
-        self.store = SqliteLedger(folder / "ledger.sqlite", harness.council.constitutions[0])
-        self.replay = Replay(harness.new_council())
-        self.story = IncidentTimelines(self.replay.council)
-        self.keeper = SnapshotKeeper(self.replay, self.store, self.story, period=PERIOD)
-        self.folded = 0
+    def __init__(self, harness: ClusterHarness, directory: Path) -> None:
+        directory.mkdir(exist_ok=True)
+        self.store = SqliteLedger(
+            directory / "ledger.sqlite", harness.state_machine.epoch_configs[0]
+        )
+        self.replay = Replay(harness.new_state_machine())
+        self.timelines = IncidentTimelines(self.replay.state_machine)
+        self.keeper = SnapshotKeeper(self.replay, self.store, self.timelines, period=PERIOD)
+        self.applied = 0
         for entry in self.store.read_all(self.keeper.start()):
-            self._fold(entry)
+            self._apply_entry(entry)
         self.keeper.settle()
 
-    def _fold(self, entry: LedgerEntry) -> None:
-        happenings = self.replay.apply(entry)
-        self.story.ordered(entry, happenings, entry.sequence_number)
-        self.keeper.folded(entry.sequence_number)
-        self.folded += 1
+    def _apply_entry(self, entry: LedgerEntry) -> None:
+        events = self.replay.apply(entry)
+        self.timelines.ordered(entry, events, entry.sequence_number)
+        self.keeper.on_applied(entry.sequence_number)
+        self.applied += 1
 
     def take(self, entry: LedgerEntry) -> None:
         self.store.append([entry], 0)
-        self._fold(entry)
+        self._apply_entry(entry)
         self.keeper.settle()
 
 
 class Swarm:
     """A growing log and its followers."""
 
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
         self.harness = ClusterHarness()
-        self.notary = Notary(self.harness, folder / "notary")
+        self.notary = Notary(self.harness, directory / "notary")
         self.entries: list[LedgerEntry] = []
         self.one = self.follower()
 
     def follower(self, name: str = "one") -> Follower:
-        return Follower(self.harness, self.folder / name)
+        return Follower(self.harness, self.directory / name)
 
     def order(self, *batch: bytes) -> None:
         entry = self.notary.entry(len(self.entries) + 1, *batch)
         self.entries.append(entry)
         self.one.take(entry)
 
-    def say(self, agent: AgentId, operation: Operation) -> None:
+    def submit(self, agent: AgentId, operation: Operation) -> None:
         self.order(self.harness.sign(agent, operation)[1])
 
     def go_on_to(self, number: int) -> None:
@@ -75,7 +77,7 @@ class Swarm:
         for agent in agents:
             summed = self.one.keeper.due(agent)
             assert summed is not None
-            self.say(agent, summed)
+            self.submit(agent, summed)
 
 
 @pytest.fixture
@@ -94,10 +96,10 @@ def test_a_start_replays_only_the_entries_after_the_newest_proven_snapshot(swarm
 
     again = swarm.follower()
 
-    assert (again.keeper.kept, again.folded) == (2 * PERIOD, 10)
+    assert (again.keeper.kept, again.applied) == (2 * PERIOD, 10)
     assert again.replay.state() == swarm.one.replay.state()
-    assert again.story.state() == swarm.one.story.state()
-    assert {event.lane for event in again.story.news} == {"timeline", "ledger"}
+    assert again.timelines.state() == swarm.one.timelines.state()
+    assert {event.lane for event in again.timelines.news} == {"timeline", "ledger"}
 
 
 def test_no_more_digests_are_reported_once_a_quorum_has_reported(swarm: Swarm) -> None:
@@ -113,15 +115,15 @@ def test_three_of_five_prove_nothing(swarm: Swarm) -> None:
     assert swarm.one.keeper.kept == 0
     assert swarm.one.keeper.due(AGENTS[0]) is None
     assert swarm.one.keeper.due(AGENTS[4]) is not None
-    assert swarm.follower().folded == len(swarm.entries)
+    assert swarm.follower().applied == len(swarm.entries)
 
 
 def test_a_state_that_differs_from_the_quorums_is_logged_and_not_saved(swarm: Swarm) -> None:
-    with capture_logs() as said:
+    with capture_logs() as logs:
         for agent in AGENTS[:4]:
-            swarm.say(agent, StateDigestReported(2 * PERIOD, NO_DIGEST))
+            swarm.submit(agent, StateDigestReported(2 * PERIOD, NO_DIGEST))
 
-    assert [line["event"] for line in said] == ["state_differs_from_quorum"]
+    assert [line["event"] for line in logs] == ["state_differs_from_quorum"]
     assert not snapshot_path(swarm.one.store.path).exists()
 
 
@@ -163,13 +165,13 @@ def test_a_damaged_snapshot_causes_a_full_replay_and_a_log_message(swarm: Swarm,
     swarm.sum_up(*AGENTS[:4])
     _harm(snapshot_path(swarm.one.store.path), how)
 
-    with capture_logs() as said:
+    with capture_logs() as logs:
         again = swarm.follower()
 
-    assert again.folded == len(swarm.entries)
+    assert again.applied == len(swarm.entries)
     assert again.replay.state() == swarm.one.replay.state()
-    assert said[0]["event"] == "snapshot_not_used"
-    assert "the whole ledger is replayed" in said[0]["remedy"]
+    assert logs[0]["event"] == "snapshot_not_used"
+    assert "the whole ledger is replayed" in logs[0]["remedy"]
     # The snapshot that the log proves is rewritten at once.
     assert again.keeper.kept == 2 * PERIOD
 
@@ -182,31 +184,31 @@ def test_a_snapshot_with_a_different_schema_is_not_used(
 
     again = swarm.follower()
 
-    assert again.folded == len(swarm.entries)
-    assert list(again.story.ledger()) == list(swarm.one.story.ledger())
+    assert again.applied == len(swarm.entries)
+    assert list(again.timelines.ledger()) == list(swarm.one.timelines.ledger())
 
 
 def test_a_snapshot_that_is_ahead_of_its_ledger_is_not_used(swarm: Swarm) -> None:
     swarm.sum_up(*AGENTS[:4])
-    other = swarm.folder / "other"
+    other = swarm.directory / "other"
     other.mkdir()
     shutil.copy(snapshot_path(swarm.one.store.path), other)
 
-    assert swarm.follower("other").folded == 0
+    assert swarm.follower("other").applied == 0
 
 
 def test_a_ledger_can_start_from_a_snapshot_that_a_quorum_signed(swarm: Swarm) -> None:
     swarm.sum_up(*AGENTS[:4])
     swarm.go_on_to(2 * PERIOD + 10)
-    source, founding = swarm.one.store.path, swarm.harness.genesis
-    (swarm.folder / "new").mkdir()
-    store = SqliteLedger(swarm.folder / "new" / "ledger.sqlite", founding)
+    source, genesis = swarm.one.store.path, swarm.harness.genesis
+    (swarm.directory / "new").mkdir()
+    store = SqliteLedger(swarm.directory / "new" / "ledger.sqlite", genesis)
 
-    start_ledger_from_snapshot(source, store, [founding])
+    start_ledger_from_snapshot(source, store, [genesis])
     store.append(swarm.entries[2 * PERIOD :], 0)
     store.close()
-    again = open_ledger(swarm.folder / "new" / "ledger.sqlite")
-    replay = Replay(swarm.harness.new_council())
+    again = open_ledger(swarm.directory / "new" / "ledger.sqlite")
+    replay = Replay(swarm.harness.new_state_machine())
     following = list(again.read_all(SnapshotKeeper(replay, again, period=PERIOD).start()))
     for entry in following:
         replay.apply(entry)
@@ -221,28 +223,28 @@ def test_a_snapshot_not_signed_by_a_quorum_of_the_same_cluster_is_not_used(
     swarm: Swarm, how: str
 ) -> None:
     swarm.sum_up(*AGENTS[:4])
-    source, founding = swarm.one.store.path, swarm.harness.genesis
+    source, genesis = swarm.one.store.path, swarm.harness.genesis
     if how == "another cluster's":
-        founding = ClusterHarness(name="other").genesis
+        genesis = ClusterHarness(name="other").genesis
     else:
         _harm(snapshot_path(source), how)
-    store = SqliteLedger(swarm.folder / "new.sqlite", founding)
+    store = SqliteLedger(swarm.directory / "new.sqlite", genesis)
 
-    with capture_logs() as said:
-        start_ledger_from_snapshot(source, store, [founding])
+    with capture_logs() as logs:
+        start_ledger_from_snapshot(source, store, [genesis])
 
     assert store.head[0] == 0
-    assert [line["event"] for line in said] == ["snapshot_not_used"]
+    assert [line["event"] for line in logs] == ["snapshot_not_used"]
 
 
 def test_a_truncated_ledger_cannot_be_used_without_its_snapshot(swarm: Swarm) -> None:
     swarm.sum_up(*AGENTS[:4])
-    store = SqliteLedger(swarm.folder / "ledger.sqlite", swarm.harness.genesis)
+    store = SqliteLedger(swarm.directory / "ledger.sqlite", swarm.harness.genesis)
     start_ledger_from_snapshot(swarm.one.store.path, store, [swarm.harness.genesis])
     snapshot_path(store.path).unlink()
 
     with pytest.raises(LedgerDamaged, match=r"Move both .* and the ledger away"):
-        SnapshotKeeper(Replay(swarm.harness.new_council()), store, period=PERIOD).start()
+        SnapshotKeeper(Replay(swarm.harness.new_state_machine()), store, period=PERIOD).start()
 
 
 def test_entries_before_a_snapshot_move_to_archives(
@@ -255,7 +257,7 @@ def test_entries_before_a_snapshot_move_to_archives(
     archive = swarm.one.store.path.with_suffix(".archive")
     assert len(list(archive.iterdir())) == 2
     assert list(swarm.one.store.read_all()) == swarm.entries
-    assert swarm.follower().folded == 5
+    assert swarm.follower().applied == 5
 
 
 def test_a_full_disk_skips_the_snapshot_but_does_not_stop_progress(
@@ -264,11 +266,11 @@ def test_a_full_disk_skips_the_snapshot_but_does_not_stop_progress(
     def full(*_: object) -> None:
         raise OSError(28, "No space left on device")
 
-    with monkeypatch.context() as while_full, capture_logs() as said:
+    with monkeypatch.context() as while_full, capture_logs() as logs:
         while_full.setattr("engine.consensus.ledger.snapshot_keeper.write_snapshot", full)
         swarm.sum_up(*AGENTS[:4])
         swarm.go_on_to(3 * PERIOD)
-    assert [line["event"] for line in said] == ["snapshot_not_kept"]
+    assert [line["event"] for line in logs] == ["snapshot_not_kept"]
     assert swarm.one.keeper.kept == 0
 
     swarm.sum_up(*AGENTS[:4])
@@ -276,15 +278,15 @@ def test_a_full_disk_skips_the_snapshot_but_does_not_stop_progress(
 
 
 def test_no_snapshot_is_written_before_the_ledger_has_its_entries(swarm: Swarm) -> None:
-    fold, behind = swarm.follower("two"), [*swarm.entries]
+    follower, behind = swarm.follower("two"), [*swarm.entries]
     swarm.sum_up(*AGENTS[:4])
     for entry in swarm.entries:
-        fold.replay.apply(entry)
-        fold.keeper.folded(entry.sequence_number)
+        follower.replay.apply(entry)
+        follower.keeper.on_applied(entry.sequence_number)
 
-    fold.keeper.settle()
-    assert fold.keeper.kept == 0
+    follower.keeper.settle()
+    assert follower.keeper.kept == 0
 
-    fold.store.append(behind, 0)
-    fold.keeper.settle()
-    assert fold.keeper.kept == 2 * PERIOD
+    follower.store.append(behind, 0)
+    follower.keeper.settle()
+    assert follower.keeper.kept == 2 * PERIOD

@@ -38,10 +38,10 @@ def resolved_incident() -> ClusterHarness:
     harness = ClusterHarness(probe=True)
     harness.run_to_acted(roll_back())
     harness.worsen()
-    harness.say(ACTUATOR, UndoStepExecuted(harness.certificate_name, 0, OutcomeKind.DONE))
+    harness.submit(ACTUATOR, UndoStepExecuted(harness.certificate_name, 0, OutcomeKind.DONE))
     harness.run_to_acted(restart())
     harness.recover()
-    harness.probe_says(green=True, held_ms=6_000)
+    harness.submit_probe_result(green=True, held_ms=6_000)
     return harness
 
 
@@ -73,13 +73,13 @@ Ask = Callable[..., Answer]
 
 @pytest.fixture
 def ask(capsys: pytest.CaptureFixture[str], notary: Notary) -> Ask:
-    def asked(path: Path, *options: str, trust: Path | None = notary.keys) -> Answer:
+    def run_verify(path: Path, *options: str, trust: Path | None = notary.keys) -> Answer:
         keys = [] if trust is None else ["--trust", str(trust)]
         code = main.main(["admin", "verify", *keys, *options, str(path)])
         captured = capsys.readouterr()
         return Answer(code, captured.out, captured.err)
 
-    return asked
+    return run_verify
 
 
 # --- valid input ----------------------------------------------------------------------------------
@@ -112,14 +112,14 @@ def test_pinned_keys_are_used_and_named(
     notary: Notary, ask: Ask, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-    folder = tmp_path / "state" / "incident-commander" / "trust"
-    folder.mkdir(parents=True)
-    genesis_file.write(notary.genesis, folder / f"{notary.genesis.cluster.hex()}.json")
+    directory = tmp_path / "state" / "incident-commander" / "trust"
+    directory.mkdir(parents=True)
+    genesis_file.write(notary.genesis, directory / f"{notary.genesis.cluster.hex()}.json")
 
     answer = ask(notary.export(), trust=None)
 
     assert answer.code == 0
-    assert f"pinned on this machine in {folder}" in answer.lines[0]
+    assert f"pinned on this machine in {directory}" in answer.lines[0]
 
 
 def test_without_any_keys_the_error_gives_the_fix(
@@ -175,13 +175,13 @@ def with_batch(entry: LedgerEntry, *batch: bytes) -> LedgerEntry:
     return msgspec.structs.replace(entry, batch=batch)
 
 
-@pytest.mark.parametrize("place", [0.0, 0.1, 0.3, 0.5, 0.7, 0.9, 1.0])
-def test_changed_byte_in_an_export_is_found(notary: Notary, ask: Ask, place: float) -> None:
+@pytest.mark.parametrize("position", [0.0, 0.1, 0.3, 0.5, 0.7, 0.9, 1.0])
+def test_changed_byte_in_an_export_is_found(notary: Notary, ask: Ask, position: float) -> None:
     path = notary.export()
     lines = path.read_text().splitlines()
     fields = json.loads(lines[3])
     data = bytearray(base64.b64decode(fields["entry"]))
-    data[int((len(data) - 1) * place)] ^= 1
+    data[int((len(data) - 1) * position)] ^= 1
     fields["entry"] = base64.b64encode(data).decode()
     lines[3] = json.dumps(fields, separators=(",", ":"))
     path.write_text("\n".join(lines) + "\n")
@@ -307,9 +307,9 @@ def test_another_clusters_ledger_is_rejected(notary: Notary, ask: Ask, tmp_path:
 # --- attacks on the policy ------------------------------------------------------------------------
 
 
-def resigned(notary: Notary, *said: Submission) -> Path:
+def resigned(notary: Notary, *submissions: Submission) -> Path:
     """Return the ledger with extra submissions at its end, all correctly committed and sealed."""
-    for submission in said:
+    for submission in submissions:
         payload = encode(submission)
         signer = signer_of(submission.author, notary.harness.name)
         frame = encode(Signed(payload, signer.sign(Domain.SUBMISSION, payload)))
@@ -342,7 +342,7 @@ def test_action_before_its_certificate_was_complete_is_found(tmp_path: Path, ask
 def test_an_undo_that_was_not_requested_is_found(tmp_path: Path, ask: Ask) -> None:
     harness = ClusterHarness()
     harness.run_to_acted(roll_back())
-    harness.say(ACTUATOR, UndoStepExecuted(harness.certificate_name, 0, OutcomeKind.DONE))
+    harness.submit(ACTUATOR, UndoStepExecuted(harness.certificate_name, 0, OutcomeKind.DONE))
     other = Notary(harness, tmp_path / "undone")
 
     assert "no undo was requested" in ask(other.export(), trust=other.keys).finding
@@ -351,14 +351,14 @@ def test_an_undo_that_was_not_requested_is_found(tmp_path: Path, ask: Ask) -> No
 @pytest.mark.parametrize("name", ["policy.toml", "fleet.toml"])
 def test_missing_policy_and_fleet_files_are_named(notary: Notary, ask: Ask, name: str) -> None:
     path = notary.export()
-    (notary.folder / name).unlink()
+    (notary.directory / name).unlink()
 
     assert "policy.toml and fleet.toml are missing" in ask(path).finding
 
 
 def test_another_policy_is_found(notary: Notary, ask: Ask) -> None:
     path = notary.export()
-    write_rules(Rules(), notary.folder / "policy.toml")
+    write_rules(Rules(), notary.directory / "policy.toml")
 
     assert "policy.toml: the file does not match its hash in the genesis" in ask(path).finding
 

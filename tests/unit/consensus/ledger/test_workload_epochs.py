@@ -39,7 +39,7 @@ class BusyCluster:
 
     def __init__(self) -> None:
         self._harness = ClusterHarness()
-        self.replay = Replay(ClusterHarness().council)
+        self.replay = Replay(ClusterHarness().state_machine)
         self._apply(OPERATOR, self._harness.edited(replace(watched(), call=())))
         for batch in range(3):
             added = tuple(workload(f"app-{batch}-{it}") for it in range(MAX_ITEMS))
@@ -55,16 +55,16 @@ class BusyCluster:
 
     def _apply(self, author: AuthorId, operation: Operation) -> None:
         epochs = self.replay.epochs
-        before = self._harness.genesis = epochs.constitution
+        before = self._harness.genesis = epochs.epoch_config
         self.replay.apply(
             LedgerEntry(epochs.head[0] + 1, 0, (self._harness.sign(author, operation)[1],), ())
         )
         assert epochs.boundary is not None
-        while epochs.constitution is before:
+        while epochs.epoch_config is before:
             self.replay.apply(LedgerEntry(epochs.head[0] + 1, 0, (), ()))
 
     def write(self, path: Path) -> tuple[EpochStartProof, ...]:
-        configs = self.replay.epochs.constitutions
+        configs = self.replay.epochs.epoch_configs
         proofs = tuple(EpochStartProof(it, ()) for it in configs if isinstance(it, EpochConfig))
         write_epoch_proofs(path, proofs)
         return proofs
@@ -76,11 +76,11 @@ def test_a_change_of_workloads_adds_only_its_difference_to_the_snapshot() -> Non
 
     cluster.churn()
 
-    state, resumed = cluster.replay.state(), Replay(ClusterHarness().council)
+    state, resumed = cluster.replay.state(), Replay(ClusterHarness().state_machine)
     assert len(state) - before < CHANGES * MAX_BYTES_PER_CHANGE
     resumed.resume(state)
-    assert resumed.epochs.constitutions == cluster.replay.epochs.constitutions
-    assert resumed.council.manifest.spec(f"preview-{CHANGES - 1}") is not None
+    assert resumed.epochs.epoch_configs == cluster.replay.epochs.epoch_configs
+    assert resumed.state_machine.manifest.spec(f"preview-{CHANGES - 1}") is not None
     assert resumed.state() == state
 
 
@@ -90,7 +90,7 @@ def test_the_ledgers_copy_of_the_epochs_restores_their_hashes() -> None:
     epochs = cluster.replay.epochs
 
     kept = decode(encode(epochs.kept()), SavedEpochState)
-    resumed = Epochs(Committee(epochs.constitutions[0], VERIFIER), kept=kept)
+    resumed = Epochs(Committee(epochs.epoch_configs[0], VERIFIER), kept=kept)
 
     assert [it.base for it in resumed.committees] == [it.base for it in epochs.committees]
 

@@ -74,10 +74,10 @@ def succeeds(write: Callable[[], object]) -> bool:
 
 def after_crash(path: Path) -> Path:
     """Return a copy of the file as a process that is killed now would leave it."""
-    folder = path.parent.with_name(f"{path.parent.name}-crashed")
-    shutil.rmtree(folder, ignore_errors=True)
-    shutil.copytree(path.parent, folder, ignore=shutil.ignore_patterns("*-shm"))
-    return folder / path.name
+    directory = path.parent.with_name(f"{path.parent.name}-crashed")
+    shutil.rmtree(directory, ignore_errors=True)
+    shutil.copytree(path.parent, directory, ignore=shutil.ignore_patterns("*-shm"))
+    return directory / path.name
 
 
 def new_file(tmp_path: Path, after: int, name: str = "ledger.sqlite") -> Path:
@@ -145,11 +145,11 @@ def test_snapshots_and_archives_lose_no_entry(
     genesis = swarm.harness.genesis
 
     def start(store: SqliteLedger) -> tuple[Replay, SnapshotKeeper]:
-        replay = Replay(swarm.harness.new_council())
+        replay = Replay(swarm.harness.new_state_machine())
         keeper = SnapshotKeeper(replay, store, period=PERIOD, archives=archives)
         for entry in store.read_all(keeper.start()):
             replay.apply(entry)
-            keeper.folded(entry.sequence_number)
+            keeper.on_applied(entry.sequence_number)
         return replay, keeper
 
     for after in disk.each_write():
@@ -186,7 +186,7 @@ def test_a_successor_takes_over_a_snapshot_after_a_failed_attempt(
             disk.repair()
             take_over()
 
-            keeper = SnapshotKeeper(Replay(swarm.harness.new_council()), store, period=PERIOD)
+            keeper = SnapshotKeeper(Replay(swarm.harness.new_state_machine()), store, period=PERIOD)
             assert keeper.start() - 1 == store.head[0] == 3 * PERIOD
 
 
@@ -315,15 +315,15 @@ async def test_the_actuator_acts_once_and_reports_it(
         machine = Machine(new_file(tmp_path, after), harness)
         disk.fail(fault, after)
         with suppress(sqlite3.OperationalError):
-            await machine.obey(order)
+            await machine.execute(order)
         disk.repair()
         with closing(machine.journal):
             machine.path = after_crash(machine.path)
         await machine.restart()
-        await machine.obey(order)
+        await machine.execute(order)
 
         assert len(machine.shop.effects) == 1
-        assert set(machine.council.outcomes) == {("StepExecuted", 0, OutcomeKind.DONE)}
+        assert set(machine.log.outcomes) == {("StepExecuted", 0, OutcomeKind.DONE)}
         assert machine.journal.unsettled() == []
         machine.journal.close()
 
@@ -343,7 +343,7 @@ def test_a_freeze_takes_effect_at_once_and_is_stored_when_the_disk_allows(
             assert journal.freeze_state == (True, 1, b"signed")
             with closing(ActuatorJournal(after_crash(path))) as stored:
                 assert stored.freeze_state == journal.freeze_state
-                assert stored.thaw(2)
+                assert stored.unfreeze(2)
                 assert not stored.freeze(1, b"digest")
 
 
@@ -356,7 +356,7 @@ def test_an_unfreeze_takes_effect_only_once_it_is_stored(
         with closing(ActuatorJournal(path)) as journal:
             disk.fail(fault, after)
             journal.freeze(1, b"digest")
-            is_unfrozen = succeeds(partial(journal.thaw, 2))
+            is_unfrozen = succeeds(partial(journal.unfreeze, 2))
             disk.repair()
 
             assert journal.frozen != is_unfrozen
@@ -385,14 +385,14 @@ def test_the_notifier_continues_and_stores_its_journal_once_it_can(
             journal.receive("pager", "sent", receipt)
             journal.intend("pager", "pending", intent)
             journal.keep_sheet("sent", b"page")
-            assert journal.letter("pager", "sent") == (receipt, None)
+            assert journal.delivery_state("pager", "sent") == (receipt, None)
             disk.repair()
             journal.keep(b"state")  # The notifier calls this at every step.
 
             with closing(NotifierJournal(after_crash(path))) as stored:
                 assert (stored.state, stored.sheet("sent")) == (b"state", b"page")
-                assert stored.letter("pager", "sent") == (receipt, None)
-                assert stored.letter("pager", "pending") == (None, intent)
+                assert stored.delivery_state("pager", "sent") == (receipt, None)
+                assert stored.delivery_state("pager", "pending") == (None, intent)
 
 
 # --- files that the engine derives from entries -----------------------------------------------------

@@ -23,10 +23,10 @@ from tests.cluster_harness import (
     COMMUNICATION,
     DETECTION,
     DIAGNOSIS,
-    GENERATION,
     OPERATOR,
     PAYMENTS,
     PREDICTION,
+    PROCESS_INSTANCE,
     ClusterHarness,
     plan_of,
     restart,
@@ -47,7 +47,7 @@ def undo_request(harness: ClusterHarness) -> UndoRequested:
 
 
 def report_undone(harness: ClusterHarness, outcome: OutcomeKind = OutcomeKind.DONE) -> None:
-    harness.say(ACTUATOR, UndoStepExecuted(harness.certificate_name, 0, outcome))
+    harness.submit(ACTUATOR, UndoStepExecuted(harness.certificate_name, 0, outcome))
 
 
 # --- what the actuator reports --------------------------------------------------------------------
@@ -72,9 +72,9 @@ def test_a_not_done_or_unknown_outcome_starts_a_new_attempt(
     harness.decide(restart())
     harness.certify()
 
-    happenings = harness.act(outcome)
+    events = harness.act(outcome)
 
-    assert happenings[-1].note == note
+    assert events[-1].note == note
     assert harness.attempt.number == 2
 
 
@@ -82,8 +82,8 @@ def test_every_step_must_be_done() -> None:
     harness = ClusterHarness()
     harness.open()
     actions = (
-        RestartService(PAYMENTS, GENERATION),
-        RestartService(PAYMENTS, type(GENERATION)(4712, 2_000, "1.1.0")),
+        RestartService(PAYMENTS, PROCESS_INSTANCE),
+        RestartService(PAYMENTS, type(PROCESS_INSTANCE)(4712, 2_000, "1.1.0")),
     )
     harness.decide(plan_of(*actions, service=PAYMENTS))
     harness.certify()
@@ -183,7 +183,7 @@ def test_a_failed_undo_is_escalated(outcome: OutcomeKind) -> None:
 
     report_undone(harness, outcome)
 
-    assert harness.status() is IncidentStatus.HANDED_OVER
+    assert harness.status() is IncidentStatus.ESCALATED
 
 
 def test_an_undo_that_times_out_is_escalated() -> None:
@@ -192,21 +192,23 @@ def test_an_undo_that_times_out_is_escalated() -> None:
 
     harness.elapse(IncidentStep.UNDO)
 
-    assert harness.status() is IncidentStatus.HANDED_OVER
+    assert harness.status() is IncidentStatus.ESCALATED
 
 
 def test_one_operator_can_trigger_the_undo() -> None:
     harness = acted()
 
-    harness.say(OPERATOR, undo_request(harness))
+    harness.submit(OPERATOR, undo_request(harness))
 
     assert harness.status() is IncidentStatus.UNDOING
 
 
 def test_operator_who_took_over_keeps_it_after_the_undo() -> None:
     harness = acted()
-    harness.say(OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.incident.version))
-    harness.say(OPERATOR, undo_request(harness))
+    harness.submit(
+        OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.incident.version)
+    )
+    harness.submit(OPERATOR, undo_request(harness))
 
     report_undone(harness)
 
@@ -216,7 +218,7 @@ def test_operator_who_took_over_keeps_it_after_the_undo() -> None:
 
 def test_undo_is_fired_once() -> None:
     harness = acted()
-    harness.say(OPERATOR, undo_request(harness))
+    harness.submit(OPERATOR, undo_request(harness))
 
     harness.ignored(OPERATOR, undo_request(harness))
 
@@ -249,7 +251,7 @@ def test_three_agents_reporting_recovery_resolve_the_incident() -> None:
     harness.recover(AGENTS[2])
 
     assert harness.status() is IncidentStatus.RECOVERED
-    assert harness.council.closed == 1
+    assert harness.state_machine.closed == 1
 
 
 def test_an_incident_that_ends_without_an_action_is_marked_subsided() -> None:
@@ -290,11 +292,11 @@ def test_recovery_seen_before_the_action_does_not_count_after_it() -> None:
 def test_probe_has_to_agree_for_its_hold_time(green: bool, held_ms: int) -> None:
     harness = ClusterHarness(probe=True)
     harness.run_to_acted(restart())
-    harness.probe_says(green=green, held_ms=held_ms)
+    harness.submit_probe_result(green=green, held_ms=held_ms)
 
     harness.recover()
     assert harness.status() is IncidentStatus.ACTED
-    harness.probe_says(green=True, held_ms=5_000)
+    harness.submit_probe_result(green=True, held_ms=5_000)
 
     assert harness.status() is IncidentStatus.RECOVERED
 
@@ -312,7 +314,7 @@ def test_probe_alone_ends_nothing() -> None:
     harness = ClusterHarness(probe=True)
     harness.run_to_acted(restart())
 
-    harness.probe_says(green=True, held_ms=60_000)
+    harness.submit_probe_result(green=True, held_ms=60_000)
 
     assert harness.status() is IncidentStatus.ACTED
 
@@ -340,7 +342,7 @@ def test_an_incident_escalated_after_the_last_attempt_still_closes_on_recovery()
     for attempt in range(harness.rules.limits.attempts):
         harness.run_to_acted(restart(pid=attempt))
         harness.elapse(IncidentStep.RECOVER)
-    assert harness.status() is IncidentStatus.HANDED_OVER
+    assert harness.status() is IncidentStatus.ESCALATED
 
     harness.recover()
 
@@ -406,9 +408,9 @@ def test_the_reason_that_an_action_was_not_done_is_shown() -> None:
     harness.decide(restart())
     harness.certify()
 
-    harness.say(
+    harness.submit(
         ACTUATOR, StepFailureExplained(harness.certificate_name, 0, "Argo CD would undo it")
     )
-    happenings = harness.act(OutcomeKind.NOT_DONE)
+    events = harness.act(OutcomeKind.NOT_DONE)
 
-    assert "the action was not done: Argo CD would undo it" in [it.note for it in happenings]
+    assert "the action was not done: Argo CD would undo it" in [it.note for it in events]

@@ -135,7 +135,7 @@ from tests.cluster_harness import (
     OTHER_OPERATOR,
     PREDICTION,
     RESOLUTION,
-    STRANGER,
+    UNKNOWN_AUTHOR,
     ClusterHarness,
     plan_of,
     restart,
@@ -153,7 +153,7 @@ def is_open(harness: ClusterHarness) -> None:
 
 def is_closed(harness: ClusterHarness) -> None:
     harness.open()
-    harness.probe_says(green=True, held_ms=60_000)
+    harness.submit_probe_result(green=True, held_ms=60_000)
     harness.recover()
 
 
@@ -183,48 +183,48 @@ def is_being_undone(harness: ClusterHarness) -> None:
 
 PAYMENTS = ServiceName("payments")
 SMALLER = msgspec.structs.replace(MANIFEST, call=MANIFEST.call[:-1])
-CAREFUL = msgspec.structs.replace(NEWEST, most_actions=1)
+CAREFUL = msgspec.structs.replace(NEWEST, max_actions=1)
 
 
 MUTED = "service:payments"
 
 
 def is_muted(harness: ClusterHarness) -> None:
-    harness.say(OPERATOR, MuteStarted(CommandId("mute"), MUTED))
+    harness.submit(OPERATOR, MuteStarted(CommandId("mute"), MUTED))
 
 
-def is_paused(harness: ClusterHarness) -> None:
-    harness.say(OPERATOR, MaintenanceStarted(CommandId("pause"), (PAYMENTS,), 9))
+def in_maintenance(harness: ClusterHarness) -> None:
+    harness.submit(OPERATOR, MaintenanceStarted(CommandId("pause"), (PAYMENTS,), 9))
 
 
 NORTH, ANA = AuthorId("north"), AuthorId("ana")
-SOURCES = (SymptomSource(SourceKind.PROMISE, PAYMENTS),)
-MENDED_THERE = Permit(PAYMENTS, "restart-service", 1, 60_000, 9)
+SOURCES = (SymptomSource(SourceKind.PROBE, PAYMENTS),)
+FIXED_LOCALLY = Permit(PAYMENTS, "restart-service", 1, 60_000, 9)
 AT_NORTH = msgspec.structs.replace(
     MANIFEST,
     service=tuple(
-        msgspec.structs.replace(it, place="north") if it.name == PAYMENTS else it
+        msgspec.structs.replace(it, node="north") if it.name == PAYMENTS else it
         for it in MANIFEST.service
     ),
-    permit=(MENDED_THERE,),
+    permit=(FIXED_LOCALLY,),
 )
 
 
 def is_cited(harness: ClusterHarness) -> None:
     harness.open()
-    harness.all_say(AGENTS, SymptomSourcesCited(CHECKOUT, SOURCES))
+    harness.submit_from_all(AGENTS, SymptomSourcesCited(CHECKOUT, SOURCES))
 
 
 def is_apart(harness: ClusterHarness) -> None:
     """Move payments to another node with its own executor, and invite Ana."""
-    harness.say(
+    harness.submit(
         OPERATOR,
         MemberEnrolled(
-            harness.command(), NORTH, EnrolledRole.HANDS, *harness.key_of(NORTH), "north"
+            harness.command(), NORTH, EnrolledRole.EXECUTOR, *harness.key_of(NORTH), "north"
         ),
     )
-    harness.say(OPERATOR, harness.edited(AT_NORTH))
-    harness.say(
+    harness.submit(OPERATOR, harness.edited(AT_NORTH))
+    harness.submit(
         OPERATOR,
         OperatorInvited(harness.command(), ANA, *harness.key_of(ANA), OperatorRole.RESPOND, 9),
     )
@@ -235,7 +235,7 @@ FINDING = Finding("disk.space", PAYMENTS, ObjectRef("mount", "/data"), 2)
 
 
 def has_finding(harness: ClusterHarness) -> None:
-    harness.all_say(AGENTS, FindingsRaised((FINDING,)))
+    harness.submit_from_all(AGENTS, FindingsRaised((FINDING,)))
 
 
 CHANGE = ChangeObserved(
@@ -244,7 +244,7 @@ CHANGE = ChangeObserved(
 
 
 def has_change(harness: ClusterHarness) -> None:
-    harness.all_say(AGENTS, CHANGE)
+    harness.submit_from_all(AGENTS, CHANGE)
 
 
 def is_open_and_apart(harness: ClusterHarness) -> None:
@@ -265,13 +265,13 @@ def token_created(harness: ClusterHarness) -> JoinTokenCreated:
 
 
 def has_token(harness: ClusterHarness) -> None:
-    harness.say(OPERATOR, token_created(harness))
+    harness.submit(OPERATOR, token_created(harness))
     harness.begin_epoch()
 
 
 def is_requested(harness: ClusterHarness) -> None:
     harness.open()
-    harness.say(OPERATOR, PlanRequested(harness.command(), CHECKOUT, restart()))
+    harness.submit(OPERATOR, PlanRequested(harness.command(), CHECKOUT, restart()))
 
 
 @dataclass(frozen=True)
@@ -383,7 +383,7 @@ TABLE: dict[type[Operation], Row] = {
         (ACTUATOR,),
     ),
     CommandExpired: Row(
-        is_paused, lambda c, a: CommandExpired(OPERATOR, CommandId("pause")), AGENTS
+        in_maintenance, lambda c, a: CommandExpired(OPERATOR, CommandId("pause")), AGENTS
     ),
     StateDigestReported: Row(
         is_open, lambda c, a: StateDigestReported(1, Digest(bytes(32))), AGENTS
@@ -399,7 +399,7 @@ TABLE: dict[type[Operation], Row] = {
     IncidentClosedManually: Row(
         is_open,
         lambda c, a: IncidentClosedManually(
-            c.command(), CHECKOUT, c.incident.version, ManualResolution.MENDED
+            c.command(), CHECKOUT, c.incident.version, ManualResolution.FIXED
         ),
         (OPERATOR,),
     ),
@@ -407,7 +407,7 @@ TABLE: dict[type[Operation], Row] = {
         nothing, lambda c, a: MaintenanceStarted(c.command(), (PAYMENTS,), 9), (OPERATOR,)
     ),
     MaintenanceEnded: Row(
-        is_paused, lambda c, a: MaintenanceEnded(c.command(), (PAYMENTS,)), (OPERATOR,)
+        in_maintenance, lambda c, a: MaintenanceEnded(c.command(), (PAYMENTS,)), (OPERATOR,)
     ),
     MuteStarted: Row(nothing, lambda c, a: MuteStarted(c.command(), MUTED), (OPERATOR,)),
     MuteEnded: Row(is_muted, lambda c, a: MuteEnded(c.command(), MUTED), (OPERATOR,)),
@@ -415,7 +415,7 @@ TABLE: dict[type[Operation], Row] = {
         nothing, lambda c, a: MuteSuggested(MUTED, MuteOrigin.KNOWN_PROBLEM, 9), AGENTS
     ),
     MuteOutlived: Row(
-        is_muted, lambda c, a: MuteOutlived(MUTED, c.council.mutes[MUTED].entry), AGENTS
+        is_muted, lambda c, a: MuteOutlived(MUTED, c.state_machine.mutes[MUTED].entry), AGENTS
     ),
     FleetReplaced: Row(
         nothing, lambda c, a: FleetReplaced(c.command(), encode(SMALLER)), (OPERATOR,)
@@ -484,7 +484,9 @@ TABLE: dict[type[Operation], Row] = {
     FleetEdited: Row(nothing, lambda c, a: c.edited(SMALLER), (OPERATOR,)),
     MemberEnrolled: Row(
         nothing,
-        lambda c, a: MemberEnrolled(c.command(), NORTH, EnrolledRole.WATCHER, *c.key_of(NORTH)),
+        lambda c, a: MemberEnrolled(
+            c.command(), NORTH, EnrolledRole.EXTERNAL_MONITOR, *c.key_of(NORTH)
+        ),
         (OPERATOR,),
     ),
     MemberMoved: Row(
@@ -527,11 +529,11 @@ TABLE: dict[type[Operation], Row] = {
         (OPERATOR,),
     ),
 }
-EVERYONE = (*AGENTS, OPERATOR, ACTUATOR, PROBE, NORTH, ANA, TOKEN, STRANGER)
+EVERYONE = (*AGENTS, OPERATOR, ACTUATOR, PROBE, NORTH, ANA, TOKEN, UNKNOWN_AUTHOR)
 
 
 def court_with_everything() -> ClusterHarness:
-    return ClusterHarness(probe=True, convict=lambda *_: True)
+    return ClusterHarness(probe=True, evidence_checker=lambda *_: True)
 
 
 @pytest.mark.parametrize("author", EVERYONE)
@@ -543,11 +545,11 @@ def test_an_operation_is_accepted_only_from_its_allowed_authors(
     row.state(harness)
     operation = row.operation(harness, author)
 
-    happenings = harness.say(author, operation)
+    events = harness.submit(author, operation)
 
     tag = str(operation.__struct_config__.tag)
-    assert happenings[0].kind == (tag if author in row.counts_from else "ignored")
-    assert happenings[0].operation == operation
+    assert events[0].kind == (tag if author in row.counts_from else "ignored")
+    assert events[0].operation == operation
 
 
 @pytest.mark.parametrize("kind", TABLE, ids=lambda kind: kind.__name__)
@@ -555,7 +557,7 @@ def test_operation_without_authority_leaves_no_trace(kind: type[Operation]) -> N
     harness, row = court_with_everything(), TABLE[kind]
     row.state(harness)
 
-    reason = harness.ignored(STRANGER, row.operation(harness, STRANGER))
+    reason = harness.ignored(UNKNOWN_AUTHOR, row.operation(harness, UNKNOWN_AUTHOR))
 
     assert reason == "the signer is not authorized for this operation"
 
@@ -568,7 +570,7 @@ def test_a_quarantined_agent_is_ignored(kind: type[Operation]) -> None:
     harness, row = court_with_everything(), TABLE[kind]
     row.state(harness)
     culprit = AgentId([it for it in row.counts_from if it in AGENTS][-1])
-    harness.say(DETECTION, EquivocationProven(culprit, "double commit", b"1", b"2"))
+    harness.submit(DETECTION, EquivocationProven(culprit, "double commit", b"1", b"2"))
 
     reason = harness.ignored(culprit, row.operation(harness, culprit))
 
@@ -589,7 +591,7 @@ def test_second_identical_operation_is_ignored(kind: type[Operation]) -> None:
     row.state(harness)
     author = row.counts_from[0]
     operation = row.operation(harness, author)
-    harness.say(author, operation)
+    harness.submit(author, operation)
 
     assert harness.ignored(author, operation)
 
@@ -602,18 +604,17 @@ def test_submission_of_another_cluster_is_ignored() -> None:
     harness, other = ClusterHarness(), ClusterHarness(name="other")
     submission, signed = other.sign(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
 
-    (happening,) = harness.council.apply(1, submission, signed)
+    (event,) = harness.state_machine.apply(1, submission, signed)
 
     assert (
-        happening.note
-        == "the operation was signed for the configuration of another cluster or epoch"
+        event.note == "the operation was signed for the configuration of another cluster or epoch"
     )
-    assert not harness.council.incidents
+    assert not harness.state_machine.incidents
 
 
 def test_prediction_may_open_an_incident_as_a_backup_for_detection() -> None:
     harness = ClusterHarness()
 
-    harness.say(PREDICTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
+    harness.submit(PREDICTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
 
     assert harness.incident.witnesses.keys() == {PREDICTION}

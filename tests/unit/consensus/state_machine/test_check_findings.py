@@ -66,44 +66,44 @@ FIRST_OF_FORMAT_4 = next(it for it in RELEASED if it.version == (4, 0))
 def with_confirmed_cause() -> ClusterHarness:
     harness = ClusterHarness()
     harness.open()
-    harness.all_say(PAIR, RAISED)
-    harness.all_say(PAIR, CAUSE)
+    harness.submit_from_all(PAIR, RAISED)
+    harness.submit_from_all(PAIR, CAUSE)
     return harness
 
 
 def of_first_catalogue() -> ClusterHarness:
     harness = ClusterHarness()
     harness.genesis = replace(harness.genesis, catalogue=FIRST_OF_FORMAT_4.digest)
-    harness.council = harness.new_council()
+    harness.state_machine = harness.new_state_machine()
     return harness
 
 
 def test_a_finding_is_active_while_two_agents_report_it() -> None:
     harness = ClusterHarness()
-    harness.say(FIRST, RAISED)
-    assert not active_findings(harness.council)
+    harness.submit(FIRST, RAISED)
+    assert not active_findings(harness.state_machine)
 
-    assert harness.say(SECOND, RAISED)[-1].kind == "finding-active"
-    assert active_findings(harness.council) == {DIGEST: FULL}
+    assert harness.submit(SECOND, RAISED)[-1].kind == "finding-active"
+    assert active_findings(harness.state_machine) == {DIGEST: FULL}
 
-    assert harness.say(FIRST, FindingsCleared((DIGEST, DIGEST)))[-1].kind == "finding-inactive"
-    harness.say(SECOND, FindingsCleared((DIGEST,)))
-    assert not harness.council.findings
+    assert harness.submit(FIRST, FindingsCleared((DIGEST, DIGEST)))[-1].kind == "finding-inactive"
+    harness.submit(SECOND, FindingsCleared((DIGEST,)))
+    assert not harness.state_machine.findings
 
 
 def test_one_agent_can_raise_neither_the_severity_nor_the_value() -> None:
     harness, warning = ClusterHarness(), replace(FULL, severity=1)
-    harness.all_say(AGENTS[1:], FindingsRaised((warning,)))
-    harness.say(FIRST, FindingsRaised((replace(FULL, value=10**9),)))
-    assert active_findings(harness.council) == {DIGEST: warning}
+    harness.submit_from_all(AGENTS[1:], FindingsRaised((warning,)))
+    harness.submit(FIRST, FindingsRaised((replace(FULL, value=10**9),)))
+    assert active_findings(harness.state_machine) == {DIGEST: warning}
 
-    harness.all_say((SECOND, THIRD), RAISED)
-    assert active_findings(harness.council) == {DIGEST: FULL}
+    harness.submit_from_all((SECOND, THIRD), RAISED)
+    assert active_findings(harness.state_machine) == {DIGEST: FULL}
 
 
 def test_a_changed_value_is_not_recorded() -> None:
     harness = ClusterHarness()
-    harness.say(FIRST, RAISED)
+    harness.submit(FIRST, RAISED)
 
     assert harness.ignored(FIRST, FindingsRaised((replace(FULL, value=100),)))
 
@@ -124,43 +124,43 @@ def test_one_agent_cannot_use_up_the_share_of_another() -> None:
     harness = ClusterHarness()
     many = [replace(FULL, check=f"check.{n}") for n in range(MAX_FINDINGS_PER_AGENT)]
     for start in range(0, len(many), MAX_ITEMS):
-        harness.say(FIRST, FindingsRaised(tuple(many[start : start + MAX_ITEMS])))
+        harness.submit(FIRST, FindingsRaised(tuple(many[start : start + MAX_ITEMS])))
 
     assert "at most" in harness.ignored(FIRST, RAISED)
-    assert harness.say(SECOND, RAISED)[0].kind == "findings-raised"
+    assert harness.submit(SECOND, RAISED)[0].kind == "findings-raised"
 
 
 def test_a_cause_needs_two_agents_and_outlasts_its_finding() -> None:
     harness = ClusterHarness()
     harness.open()
-    harness.all_say(AGENTS, RAISED)
-    harness.say(FIRST, CAUSE)
-    assert incident_cause(harness.council, harness.incident).status is CauseStatus.UNKNOWN
+    harness.submit_from_all(AGENTS, RAISED)
+    harness.submit(FIRST, CAUSE)
+    assert incident_cause(harness.state_machine, harness.incident).status is CauseStatus.UNKNOWN
 
-    assert harness.say(SECOND, CAUSE)[-1].kind == "cause-confirmed"
-    assert harness.say(THIRD, CAUSE)[-1].kind == "cause-identified"
-    harness.all_say(AGENTS, FindingsCleared((DIGEST,)))
+    assert harness.submit(SECOND, CAUSE)[-1].kind == "cause-confirmed"
+    assert harness.submit(THIRD, CAUSE)[-1].kind == "cause-identified"
+    harness.submit_from_all(AGENTS, FindingsCleared((DIGEST,)))
 
-    cause = incident_cause(harness.council, harness.incident)
+    cause = incident_cause(harness.state_machine, harness.incident)
     assert cause[:4] == (CauseStatus.CONFIRMED, PAYMENTS, FaultKind.USED_UP, FULL)
 
 
 def test_a_finding_that_is_no_longer_active_confirms_nothing() -> None:
     harness = ClusterHarness()
     harness.open()
-    harness.say(FIRST, RAISED, CAUSE, FindingsCleared((DIGEST,)))
-    harness.say(SECOND, RAISED, CAUSE)
+    harness.submit(FIRST, RAISED, CAUSE, FindingsCleared((DIGEST,)))
+    harness.submit(SECOND, RAISED, CAUSE)
 
-    assert incident_cause(harness.council, harness.incident).status is CauseStatus.UNKNOWN
+    assert incident_cause(harness.state_machine, harness.incident).status is CauseStatus.UNKNOWN
 
 
 def test_two_agents_replace_a_confirmed_cause_and_one_does_not() -> None:
     harness, crash = with_confirmed_cause(), CauseIdentified(CHECKOUT, CATALOG, FaultKind.CRASH)
-    harness.say(FIRST, crash)
-    assert incident_cause(harness.council, harness.incident).finding == FULL
+    harness.submit(FIRST, crash)
+    assert incident_cause(harness.state_machine, harness.incident).finding == FULL
 
-    harness.say(SECOND, crash)
-    cause = incident_cause(harness.council, harness.incident)
+    harness.submit(SECOND, crash)
+    cause = incident_cause(harness.state_machine, harness.incident)
     assert cause[:4] == (CauseStatus.CONFIRMED, CATALOG, FaultKind.CRASH, None)
 
 
@@ -179,35 +179,35 @@ def test_a_cause_without_evidence_is_ignored(cause: CauseIdentified) -> None:
 def test_an_inconclusive_round_keeps_the_earlier_suspect() -> None:
     harness, suspect = ClusterHarness(), Hypothesis(PAYMENTS, FaultKind.SLOW, 900)
     harness.open()
-    harness.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (suspect,)))
+    harness.submit(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (suspect,)))
     harness.elapse(IncidentStep.PLAN)
-    harness.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 2, ()))
+    harness.submit(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 2, ()))
     assert harness.incident.last_diagnosis == IncidentDiagnosed(CHECKOUT, 2, ())
 
-    cause = incident_cause(harness.council, harness.incident)
+    cause = incident_cause(harness.state_machine, harness.incident)
     assert (cause.status, cause.hypothesis) == (CauseStatus.SUSPECTED, suspect)
 
 
 def test_a_replaced_agent_leaves_no_reports() -> None:
     harness = with_confirmed_cause()
-    harness.say(OPERATOR, harness.replaced(FIRST))
+    harness.submit(OPERATOR, harness.replaced(FIRST))
     harness.begin_epoch()
 
-    assert not active_findings(harness.council)
-    assert list(harness.council.causes[CHECKOUT].reports) == [SECOND]
+    assert not active_findings(harness.state_machine)
+    assert list(harness.state_machine.causes[CHECKOUT].reports) == [SECOND]
 
 
 def test_a_snapshot_keeps_findings_and_causes() -> None:
     harness, packer = with_confirmed_cause(), Packer()
-    packed = msgpack.decode(encode(packer.pack(export_state(harness.council))))
-    restored = harness.new_council()
+    packed = msgpack.decode(encode(packer.pack(export_state(harness.state_machine))))
+    restored = harness.new_state_machine()
     exported = make_unpacker(packer.kinds)(packed)
     assert isinstance(exported, dict)
 
     restore_state(restored, exported, ())
 
-    assert restored.causes == harness.council.causes
-    assert restored.digest() == harness.council.digest()
+    assert restored.causes == harness.state_machine.causes
+    assert restored.digest() == harness.state_machine.digest()
 
 
 def test_a_machine_can_be_the_subject_of_an_incident() -> None:
@@ -215,11 +215,11 @@ def test_a_machine_can_be_the_subject_of_an_incident() -> None:
         ClusterHarness(key=IncidentKey("shop/host#1")),
         IncidentOpened(IncidentKey("shop/host#1"), (ANOMALY,)),
     )
-    harness.all_say(PAIR, opened)
-    harness.all_say(PAIR, SymptomSourcesCited(harness.key, (MACHINE_SOURCE,)))
+    harness.submit_from_all(PAIR, opened)
+    harness.submit_from_all(PAIR, SymptomSourcesCited(harness.key, (MACHINE_SOURCE,)))
 
     assert harness.status() is IncidentStatus.OPEN
-    assert MACHINE_SOURCE in harness.council.cases[harness.key].sources
+    assert MACHINE_SOURCE in harness.state_machine.cases[harness.key].sources
     assert of_first_catalogue().ignored(FIRST, opened)
 
 
@@ -231,16 +231,16 @@ def test_the_first_catalogue_of_format_4_ignores_findings(operation: Operation) 
     harness.open()
 
     assert "format" in harness.ignored(FIRST, operation)
-    assert not {"findings", "causes"} & export_state(harness.council).keys()
+    assert not {"findings", "causes"} & export_state(harness.state_machine).keys()
 
 
 def test_findings_count_after_an_upgrade_that_cannot_be_reverted() -> None:
     harness = of_first_catalogue()
-    harness.say(OPERATOR, CatalogueUpgraded(harness.command(), encode(NEWEST)))
+    harness.submit(OPERATOR, CatalogueUpgraded(harness.command(), encode(NEWEST)))
     harness.begin_epoch()
-    harness.all_say(PAIR, RAISED)
+    harness.submit_from_all(PAIR, RAISED)
 
-    assert active_findings(harness.council)
+    assert active_findings(harness.state_machine)
     back = CatalogueUpgraded(harness.command(), encode(FIRST_OF_FORMAT_4))
     assert "downgraded" in harness.ignored(OPERATOR, back)
 
@@ -258,7 +258,7 @@ def test_impact_must_be_plausible_and_follow_the_close() -> None:
 
     assert harness.ignored(FIRST, replace(impact, failed=11))
     assert harness.ignored(FIRST, replace(impact, last_age_ms=901))
-    assert harness.say(FIRST, impact)[0].kind == "impact-measured"
+    assert harness.submit(FIRST, impact)[0].kind == "impact-measured"
 
 
 def test_saved_evidence_names_an_incident_and_its_authors_node() -> None:

@@ -76,7 +76,7 @@ def test_both_answers_in_one_submission_are_a_contradiction() -> None:
     harness = ClusterHarness()
     submission, signed = harness.sign(COMMUNICATION, YES, NO)
 
-    proof = AssessmentHistory().hear(submission, signed)
+    proof = AssessmentHistory().record(submission, signed)
 
     assert proof == EquivocationProven(COMMUNICATION, DOUBLE_ASSESSMENT, signed, signed)
     assert proof is not None
@@ -85,10 +85,10 @@ def test_both_answers_in_one_submission_are_a_contradiction() -> None:
 
 def proof_in(harness: ClusterHarness) -> EquivocationProven:
     memory = AssessmentHistory()
-    assert memory.hear(*harness.sign(COMMUNICATION, YES)) is None
-    assert memory.hear(*harness.sign(DETECTION, NO)) is None
-    assert memory.hear(*harness.sign(COMMUNICATION, OTHERWISE)) is None
-    proof = memory.hear(*harness.sign(COMMUNICATION, NO))
+    assert memory.record(*harness.sign(COMMUNICATION, YES)) is None
+    assert memory.record(*harness.sign(DETECTION, NO)) is None
+    assert memory.record(*harness.sign(COMMUNICATION, OTHERWISE)) is None
+    proof = memory.record(*harness.sign(COMMUNICATION, NO))
     assert proof is not None
     return proof
 
@@ -96,11 +96,11 @@ def proof_in(harness: ClusterHarness) -> EquivocationProven:
 def test_the_proof_quarantines_the_agent_in_any_replicas_state_machine() -> None:
     harness = ClusterHarness()
     proof = proof_in(harness)
-    elsewhere = ClusterHarness(convict=make_evidence_checker(VERIFIER))
+    elsewhere = ClusterHarness(evidence_checker=make_evidence_checker(VERIFIER))
 
-    elsewhere.say(DETECTION, proof)
+    elsewhere.submit(DETECTION, proof)
 
-    assert elsewhere.council.convicted == {COMMUNICATION}
+    assert elsewhere.state_machine.quarantined == {COMMUNICATION}
 
 
 def test_the_proof_is_a_file_that_the_verifier_accepts(tmp_path: Path) -> None:
@@ -152,8 +152,8 @@ def test_an_operator_cannot_be_quarantined() -> None:
 
 
 def test_a_log_with_two_answers_holds_its_own_proof() -> None:
-    harness = ClusterHarness(convict=lambda *_: True)
-    replay = Replay(harness.council)
+    harness = ClusterHarness(evidence_checker=lambda *_: True)
+    replay = Replay(harness.state_machine)
     batch = tuple(harness.sign(COMMUNICATION, answer)[1] for answer in (YES, OTHERWISE, NO))
 
     replay.apply(LedgerEntry(1, 0, batch, ()))
@@ -165,8 +165,8 @@ def test_a_log_with_two_answers_holds_its_own_proof() -> None:
 
 
 def test_a_quarantine_in_the_log_is_kept_as_proof() -> None:
-    harness = ClusterHarness(convict=lambda *_: True)
-    replay = Replay(harness.council)
+    harness = ClusterHarness(evidence_checker=lambda *_: True)
+    replay = Replay(harness.state_machine)
     charge = EquivocationProven(COMMUNICATION, "double-commit", b"1", b"2")
 
     replay.apply(LedgerEntry(1, 0, (harness.sign(DETECTION, charge)[1],), ()))
@@ -178,11 +178,11 @@ def test_the_memory_of_past_assessments_is_bounded() -> None:
     harness = ClusterHarness()
     memory = AssessmentHistory()
     first = harness.sign(COMMUNICATION, YES)
-    memory.hear(*first)
+    memory.record(*first)
     for number in range(300):
         digest = Digest(number.to_bytes(32, "big"))
         answer = PlanAssessed(CHECKOUT, digest, AssessmentVerdict.ACCEPT, 900)
-        memory.hear(*harness.sign(AuthorId(COMMUNICATION), answer))
+        memory.record(*harness.sign(AuthorId(COMMUNICATION), answer))
 
-    assert memory.hear(*harness.sign(COMMUNICATION, NO)) is None
+    assert memory.record(*harness.sign(COMMUNICATION, NO)) is None
     assert encode(NO) != encode(YES)

@@ -95,7 +95,7 @@ def test_a_backup_may_take_a_step_only_after_two_agents_report_its_timeout(
     harness.elapse(step, DETECTION)
     still = harness.ignored(deputy, operation)
     harness.elapse(step, PREDICTION)
-    after = harness.say(deputy, operation)
+    after = harness.submit(deputy, operation)
 
     assert before == still == "another role is responsible for this step and has not timed out"
     assert after[0].kind != "ignored"
@@ -207,9 +207,9 @@ def test_plan_is_refused_as_soon_as_its_threshold_is_out_of_reach(
     for agent in AGENTS[: rejects - 1]:
         harness.assess(agent, verdict)
     assert harness.attempt.number == 1
-    happenings = harness.assess(AGENTS[rejects - 1], verdict)
+    events = harness.assess(AGENTS[rejects - 1], verdict)
 
-    assert happenings[-1].note == "the agents rejected the plan"
+    assert events[-1].note == "the agents rejected the plan"
     assert harness.attempt.number == 2
     assert harness.status() is IncidentStatus.OPEN
 
@@ -226,20 +226,20 @@ def test_silent_agents_count_as_abstaining_after_the_assessment_timeout() -> Non
 
 
 def test_a_quarantine_may_put_a_threshold_out_of_reach() -> None:
-    harness = ClusterHarness(convict=lambda *_: True)
+    harness = ClusterHarness(evidence_checker=lambda *_: True)
     harness.open()
     harness.propose(restart("postgres"))
     harness.assess(AGENTS[0], AssessmentVerdict.REJECT)
 
-    harness.say(DETECTION, EquivocationProven(COMMUNICATION, "double commit", b"1", b"2"))
+    harness.submit(DETECTION, EquivocationProven(COMMUNICATION, "double commit", b"1", b"2"))
 
     assert harness.attempt.number == 2
 
 
 def test_a_quarantine_changes_no_threshold() -> None:
-    harness = ClusterHarness(convict=lambda *_: True)
+    harness = ClusterHarness(evidence_checker=lambda *_: True)
     harness.open()
-    harness.say(DETECTION, EquivocationProven(COMMUNICATION, "double commit", b"1", b"2"))
+    harness.submit(DETECTION, EquivocationProven(COMMUNICATION, "double commit", b"1", b"2"))
     harness.propose(restart("postgres"))
 
     harness.accept(*AGENTS[:3])
@@ -250,14 +250,14 @@ def test_a_quarantine_changes_no_threshold() -> None:
 
 
 def test_never_more_than_f_agents_are_quarantined() -> None:
-    harness = ClusterHarness(convict=lambda *_: True)
-    harness.say(DETECTION, EquivocationProven(COMMUNICATION, "double commit", b"1", b"2"))
+    harness = ClusterHarness(evidence_checker=lambda *_: True)
+    harness.submit(DETECTION, EquivocationProven(COMMUNICATION, "double commit", b"1", b"2"))
 
-    told = harness.say(DETECTION, EquivocationProven(RESOLUTION, "double commit", b"1", b"2"))
+    events = harness.submit(DETECTION, EquivocationProven(RESOLUTION, "double commit", b"1", b"2"))
 
-    assert harness.council.convicted == {COMMUNICATION}
-    assert harness.council.proven == {COMMUNICATION, RESOLUTION}
-    assert "violated" in {happening.kind for happening in told}
+    assert harness.state_machine.quarantined == {COMMUNICATION}
+    assert harness.state_machine.proven == {COMMUNICATION, RESOLUTION}
+    assert "violated" in {event.kind for event in events}
 
 
 def test_an_accusation_without_proof_is_ignored() -> None:
@@ -265,7 +265,7 @@ def test_an_accusation_without_proof_is_ignored() -> None:
 
     harness.ignored(DETECTION, EquivocationProven(COMMUNICATION, "double commit", b"1", b"2"))
 
-    assert not harness.council.convicted
+    assert not harness.state_machine.quarantined
 
 
 # --- identity -------------------------------------------------------------------------------------
@@ -275,11 +275,11 @@ def test_a_second_different_assessment_is_ignored_and_quarantines_its_author() -
     harness = court_with_proposal()
     harness.assess(COMMUNICATION, AssessmentVerdict.ACCEPT)
 
-    happenings = harness.assess(COMMUNICATION, AssessmentVerdict.REJECT)
+    events = harness.assess(COMMUNICATION, AssessmentVerdict.REJECT)
 
-    assert [happening.kind for happening in happenings] == ["ignored", "convicted"]
+    assert [event.kind for event in events] == ["ignored", "convicted"]
     assert harness.proposal.assessments[COMMUNICATION].verdict is AssessmentVerdict.ACCEPT
-    assert harness.council.convicted == {COMMUNICATION}
+    assert harness.state_machine.quarantined == {COMMUNICATION}
 
 
 def test_a_resent_assessment_quarantines_no_agent() -> None:
@@ -288,7 +288,7 @@ def test_a_resent_assessment_quarantines_no_agent() -> None:
 
     harness.assess(COMMUNICATION, AssessmentVerdict.ACCEPT)
 
-    assert not harness.council.convicted
+    assert not harness.state_machine.quarantined
 
 
 def test_score_is_per_mille() -> None:
@@ -301,13 +301,13 @@ def test_score_is_per_mille() -> None:
 def test_a_command_id_is_accepted_once_whatever_its_content() -> None:
     harness = court_with_proposal()
     command = harness.command()
-    harness.say(OPERATOR, NoteAdded(command, CHECKOUT, "looking"))
+    harness.submit(OPERATOR, NoteAdded(command, CHECKOUT, "looking"))
 
-    harness.say(OPERATOR, AutomationFrozen(command))
-    assert not harness.council.frozen
-    harness.say(OTHER_OPERATOR, AutomationFrozen(command))
+    harness.submit(OPERATOR, AutomationFrozen(command))
+    assert not harness.state_machine.frozen
+    harness.submit(OTHER_OPERATOR, AutomationFrozen(command))
 
-    assert harness.council.frozen
+    assert harness.state_machine.frozen
 
 
 # --- competing proposals --------------------------------------------------------------------------
@@ -420,7 +420,7 @@ def test_an_operator_may_approve_an_accepted_plan_other_than_the_best() -> None:
         harness.assess(agent, score=900, proposal=best)
 
     plan = first.plan
-    harness.say(
+    harness.submit(
         OPERATOR,
         PlanApproved(
             harness.command(),
@@ -438,12 +438,12 @@ def test_an_operators_rejection_of_the_last_plan_ends_the_attempt() -> None:
     harness = court_with_proposal(restart(), ASK)
     harness.accept(*AGENTS[:3])
 
-    happenings = harness.say(
+    events = harness.submit(
         OPERATOR,
         PlanRejected(harness.command(), CHECKOUT, harness.incident.version, plan_digest(restart())),
     )
 
-    assert happenings[-1].note == "an operator rejected the plan"
+    assert events[-1].note == "an operator rejected the plan"
     assert harness.attempt.number == 2
 
 
@@ -458,7 +458,7 @@ def test_an_operators_rejection_leaves_the_other_accepted_plan() -> None:
         harness.assess(agent, score=900, proposal=best)
 
     version = harness.incident.version
-    harness.say(
+    harness.submit(
         OPERATOR,
         PlanRejected(harness.command(), CHECKOUT, version, plan_digest(restart(pid=4712))),
     )
@@ -474,7 +474,7 @@ def test_an_approval_timeout_escalates() -> None:
 
     harness.elapse(IncidentStep.APPROVE)
 
-    assert harness.status() is IncidentStatus.HANDED_OVER
+    assert harness.status() is IncidentStatus.ESCALATED
 
 
 # --- freeze and operators -------------------------------------------------------------------------
@@ -482,18 +482,20 @@ def test_an_approval_timeout_escalates() -> None:
 
 def test_nothing_is_decided_during_a_freeze() -> None:
     harness = court_with_proposal()
-    harness.say(OPERATOR, AutomationFrozen(harness.command()))
+    harness.submit(OPERATOR, AutomationFrozen(harness.command()))
 
     harness.accept(*AGENTS)
     assert harness.status() is IncidentStatus.PROPOSED
-    harness.say(OPERATOR, AutomationUnfrozen(harness.command()))
+    harness.submit(OPERATOR, AutomationUnfrozen(harness.command()))
 
     assert harness.status() is IncidentStatus.DECIDED
 
 
 def test_taken_over_incident_is_left_to_the_operator() -> None:
     harness = court_with_proposal()
-    harness.say(OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.incident.version))
+    harness.submit(
+        OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.incident.version)
+    )
 
     harness.accept(*AGENTS)
 
@@ -577,5 +579,5 @@ def test_an_incident_is_escalated_after_the_attempts_that_policy_allows() -> Non
     assert harness.attempt.number == 2
     harness.elapse(IncidentStep.PLAN)
 
-    assert harness.status() is IncidentStatus.HANDED_OVER
+    assert harness.status() is IncidentStatus.ESCALATED
     assert harness.attempt.number == 2

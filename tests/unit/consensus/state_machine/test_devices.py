@@ -49,25 +49,25 @@ def authorized(harness: ClusterHarness, name: str, *scopes: ClientScope) -> Clie
 
 def with_phone(role: OperatorRole = OperatorRole.RESPOND) -> ClusterHarness:
     harness = ClusterHarness()
-    harness.say(OPERATOR, harness.appointed(ANA, role))
+    harness.submit(OPERATOR, harness.appointed(ANA, role))
     harness.begin_epoch()
-    harness.say(ANA, enrolled(harness))
+    harness.submit(ANA, enrolled(harness))
     harness.begin_epoch()
     return harness
 
 
 def test_a_device_approves_acknowledges_and_freezes_as_its_operator() -> None:
     harness = with_phone()
-    harness.say(OPERATOR, IncidentDeclared(harness.command(), "checkout", 2, "Slow"))
+    harness.submit(OPERATOR, IncidentDeclared(harness.command(), "checkout", 2, "Slow"))
     harness.decide(restart())
     approval = AttemptApproved(harness.command(), CHECKOUT, 1, plan_digest(restart()), True)
 
-    events = harness.say(PHONE, approval, IncidentAcknowledged(harness.command(), CHECKOUT, 9))
-    harness.say(PHONE, AutomationFrozen(harness.command()))
+    events = harness.submit(PHONE, approval, IncidentAcknowledged(harness.command(), CHECKOUT, 9))
+    harness.submit(PHONE, AutomationFrozen(harness.command()))
 
     assert {it.author for it in events} == {ANA}
     assert harness.status() is IncidentStatus.DECIDED
-    assert harness.council.frozen
+    assert harness.state_machine.frozen
 
 
 def test_a_device_may_sign_nothing_else() -> None:
@@ -92,8 +92,8 @@ def test_a_device_has_no_more_than_its_operators_role() -> None:
 
 def test_revoking_an_operator_revokes_the_operators_devices() -> None:
     harness = with_phone()
-    harness.say(ANA, enrolled(harness, "tablet"))
-    harness.say(OPERATOR, KeyRevoked(harness.command(), ANA))
+    harness.submit(ANA, enrolled(harness, "tablet"))
+    harness.submit(OPERATOR, KeyRevoked(harness.command(), ANA))
     assert "not authorized" in harness.ignored(ANA, enrolled(harness, "watch"))
 
     keys = harness.begin_epoch().author_keys()
@@ -104,7 +104,7 @@ def test_revoking_an_operator_revokes_the_operators_devices() -> None:
 def test_replacing_an_operators_key_revokes_the_devices_that_the_old_key_enrolled() -> None:
     harness = with_phone()
     held = harness.key_of(ANA, held_by="new key")
-    harness.say(OPERATOR, RoleGranted(harness.command(), ANA, *held, OperatorRole.RESPOND))
+    harness.submit(OPERATOR, RoleGranted(harness.command(), ANA, *held, OperatorRole.RESPOND))
     assert "being replaced" in harness.ignored(ANA, enrolled(harness, "tablet"))
 
     keys = harness.begin_epoch().author_keys()
@@ -115,10 +115,10 @@ def test_replacing_an_operators_key_revokes_the_devices_that_the_old_key_enrolle
 
 def test_an_observer_revokes_only_their_own_device() -> None:
     harness = with_phone(OperatorRole.ANSWER)
-    harness.say(OPERATOR, enrolled(harness, "laptop"))
+    harness.submit(OPERATOR, enrolled(harness, "laptop"))
 
     assert "role" in harness.ignored(ANA, KeyRevoked(harness.command(), AuthorId("laptop")))
-    harness.say(ANA, KeyRevoked(harness.command(), PHONE))
+    harness.submit(ANA, KeyRevoked(harness.command(), PHONE))
 
     assert amendments_of(harness.begin_epoch()).device_owners == {"laptop": OPERATOR}
 
@@ -135,13 +135,13 @@ def test_names_of_devices_and_operators_cannot_collide() -> None:
 def test_devices_are_limited_and_cannot_crowd_out_a_revocation() -> None:
     harness = ClusterHarness()
     names = [AuthorId(f"device-{it}") for it in range(MAX_DEVICES)]
-    harness.say(OPERATOR, *(enrolled(harness, it) for it in names))
+    harness.submit(OPERATOR, *(enrolled(harness, it) for it in names))
     assert "limit" in harness.ignored(OPERATOR, enrolled(harness))
-    harness.say(OPERATOR, *(KeyRevoked(harness.command(), it) for it in names))
+    harness.submit(OPERATOR, *(KeyRevoked(harness.command(), it) for it in names))
     assert "wait for the next epoch" in harness.ignored(OPERATOR, enrolled(harness))
-    assert len(harness.council.changes.orders) >= MAX_CHANGES
+    assert len(harness.state_machine.changes.orders) >= MAX_CHANGES
 
-    events = harness.say(OTHER_OPERATOR, KeyRevoked(harness.command(), OPERATOR))
+    events = harness.submit(OTHER_OPERATOR, KeyRevoked(harness.command(), OPERATOR))
 
     assert events[0].kind == "dismissed"
 
@@ -149,11 +149,11 @@ def test_devices_are_limited_and_cannot_crowd_out_a_revocation() -> None:
 def test_an_api_client_signs_only_within_its_scopes() -> None:
     harness = ClusterHarness()
     assert "scope" in harness.ignored(OPERATOR, authorized(harness, BOT))
-    harness.say(OPERATOR, authorized(harness, BOT, ClientScope.DECLARE_CHANGES))
+    harness.submit(OPERATOR, authorized(harness, BOT, ClientScope.DECLARE_CHANGES))
     genesis, command = harness.begin_epoch(), harness.command()
 
     change = ChangeDeclared(command, PAYMENTS, ChangeKind.RELEASE, "v2", 7)
-    assert harness.say(BOT, change)[0].kind == "change-declared"
+    assert harness.submit(BOT, change)[0].kind == "change-declared"
     assert not may_sign(PlanRequested(command, CHECKOUT, restart()), BOT, genesis)
     assert not may_sign(
         AttemptApproved(command, CHECKOUT, 1, plan_digest(restart()), True), BOT, genesis
@@ -163,7 +163,7 @@ def test_an_api_client_signs_only_within_its_scopes() -> None:
 def test_the_number_of_api_clients_is_limited() -> None:
     harness = ClusterHarness()
     for number in range(MAX_CLIENTS):
-        harness.say(OPERATOR, authorized(harness, f"bot-{number}", ClientScope.PROPOSE))
+        harness.submit(OPERATOR, authorized(harness, f"bot-{number}", ClientScope.PROPOSE))
     harness.begin_epoch()
 
     assert "limit" in harness.ignored(OPERATOR, authorized(harness, BOT, ClientScope.PROPOSE))
@@ -172,7 +172,7 @@ def test_the_number_of_api_clients_is_limited() -> None:
 def test_replicas_of_an_older_revision_do_not_end_the_epoch_for_a_device() -> None:
     harness = ClusterHarness()
     harness.genesis = replace(harness.genesis, catalogue=RELEASED[6].digest)
-    harness.council = harness.new_council()
+    harness.state_machine = harness.new_state_machine()
 
-    assert "format 4.2" in harness.council.changes.order(1, OPERATOR, 0, enrolled(harness))
-    assert harness.council.changes.boundary is None
+    assert "format 4.2" in harness.state_machine.changes.order(1, OPERATOR, 0, enrolled(harness))
+    assert harness.state_machine.changes.boundary is None

@@ -26,47 +26,47 @@ from tests.cluster_harness import (
 
 def begin(harness: ClusterHarness) -> EpochConfig:
     """Start the next epoch so that pending changes take effect."""
-    charter = harness.council.changes.charter(bytes(32))
-    harness.council.begin(charter)
-    return charter
+    epoch_config = harness.state_machine.changes.build_next_config(bytes(32))
+    harness.state_machine.begin(epoch_config)
+    return epoch_config
 
 
 def test_a_key_replacement_is_accepted_and_reported_with_the_epochs_end() -> None:
     harness = ClusterHarness()
 
-    happenings = harness.say(OPERATOR, harness.replaced(COMMUNICATION))
+    events = harness.submit(OPERATOR, harness.replaced(COMMUNICATION))
 
-    assert [it.kind for it in happenings] == ["replaced", "changing"]
-    assert happenings[1].note == "communication-1: takes effect after entry 48"
+    assert [it.kind for it in events] == ["replaced", "changing"]
+    assert events[1].note == "communication-1: takes effect after entry 48"
 
 
 def test_a_quarantine_ends_when_the_offending_key_is_replaced() -> None:
-    harness = ClusterHarness(convict=lambda *_: True)
+    harness = ClusterHarness(evidence_checker=lambda *_: True)
     for culprit in (COMMUNICATION,):
-        harness.say(DETECTION, EquivocationProven(culprit, "double-commit", b"1", b"2"))
-    harness.say(OPERATOR, harness.replaced(COMMUNICATION))
-    assert harness.council.convicted == {COMMUNICATION}
+        harness.submit(DETECTION, EquivocationProven(culprit, "double-commit", b"1", b"2"))
+    harness.submit(OPERATOR, harness.replaced(COMMUNICATION))
+    assert harness.state_machine.quarantined == {COMMUNICATION}
 
-    happenings = harness.council.begin(harness.council.changes.charter(bytes(32)))
+    events = harness.state_machine.begin(harness.state_machine.changes.build_next_config(bytes(32)))
 
-    assert harness.council.convicted == set()
-    assert harness.council.genesis.epoch == 1
-    assert happenings[0].note == "epoch 1: new key for communication-1"
+    assert harness.state_machine.quarantined == set()
+    assert harness.state_machine.genesis.epoch == 1
+    assert events[0].note == "epoch 1: new key for communication-1"
 
 
 def test_another_agents_quarantine_outlives_the_epoch() -> None:
-    harness = ClusterHarness(convict=lambda *_: True)
-    harness.say(DETECTION, EquivocationProven(AGENTS[1], "double-commit", b"1", b"2"))
-    harness.say(OPERATOR, harness.replaced(COMMUNICATION))
+    harness = ClusterHarness(evidence_checker=lambda *_: True)
+    harness.submit(DETECTION, EquivocationProven(AGENTS[1], "double-commit", b"1", b"2"))
+    harness.submit(OPERATOR, harness.replaced(COMMUNICATION))
 
     begin(harness)
 
-    assert harness.council.convicted == {AGENTS[1]}
+    assert harness.state_machine.quarantined == {AGENTS[1]}
 
 
 def test_what_is_signed_for_the_old_epoch_is_ignored_in_the_new_one() -> None:
     harness = ClusterHarness()
-    harness.say(OPERATOR, harness.replaced(COMMUNICATION))
+    harness.submit(OPERATOR, harness.replaced(COMMUNICATION))
     begin(harness)
 
     assert harness.ignored(
@@ -82,14 +82,14 @@ def test_a_successor_may_assess_differently_from_its_predecessor() -> None:
     proposal = harness.propose(restart())
     harness.assess(COMMUNICATION, AssessmentVerdict.REJECT)
     harness.assess(DETECTION)
-    harness.say(OPERATOR, harness.replaced(COMMUNICATION))
+    harness.submit(OPERATOR, harness.replaced(COMMUNICATION))
     harness.genesis = begin(harness)
 
     harness.assess(COMMUNICATION, AssessmentVerdict.ACCEPT)
 
     assert set(proposal.assessments) == {COMMUNICATION, DETECTION}
     assert proposal.assessments[COMMUNICATION].verdict is AssessmentVerdict.ACCEPT
-    assert not harness.council.proven
+    assert not harness.state_machine.proven
 
 
 def test_what_was_decided_and_not_certified_is_tried_again_in_the_new_epoch() -> None:
@@ -97,7 +97,7 @@ def test_what_was_decided_and_not_certified_is_tried_again_in_the_new_epoch() ->
     harness.open()
     harness.decide(restart())
     assert harness.status() is IncidentStatus.DECIDED
-    harness.say(OPERATOR, harness.replaced(COMMUNICATION))
+    harness.submit(OPERATOR, harness.replaced(COMMUNICATION))
 
     begin(harness)
 
@@ -110,7 +110,7 @@ def test_a_certified_plan_remains_valid() -> None:
     harness.open()
     harness.decide(restart())
     harness.certify()
-    harness.say(OPERATOR, harness.replaced(COMMUNICATION))
+    harness.submit(OPERATOR, harness.replaced(COMMUNICATION))
 
     harness.genesis = begin(harness)
     harness.act()
@@ -126,25 +126,25 @@ ASKS = msgspec.structs.replace(DRILL_RULES, automation=Automation(low=Policy.ASK
 def test_a_policy_change_reports_the_epochs_end_and_the_new_epoch_reports_the_changes() -> None:
     harness = ClusterHarness()
 
-    ordered = harness.say(OPERATOR, harness.configured(ASKS))
-    begun = harness.council.begin(harness.council.changes.charter(bytes(32)))
+    ordered = harness.submit(OPERATOR, harness.configured(ASKS))
+    begun = harness.state_machine.begin(harness.state_machine.changes.build_next_config(bytes(32)))
 
     assert [(it.kind, it.note) for it in ordered] == [
         ("configured", ""),
         ("changing", "policy: takes effect after entry 48"),
     ]
-    (told,) = [it.note for it in begun]
-    assert told == (
+    (note,) = [it.note for it in begun]
+    assert note == (
         "epoch 1: policy automation.low ask (was auto), automation.medium ask (was auto), "
         "automation.high ask (was auto)"
     )
-    assert harness.council.rules == ASKS
+    assert harness.state_machine.rules == ASKS
 
 
 def test_a_policy_takes_effect_in_its_epoch_and_no_earlier() -> None:
     harness = ClusterHarness()
     harness.open()
-    harness.say(OPERATOR, harness.configured(ASKS))
+    harness.submit(OPERATOR, harness.configured(ASKS))
     harness.propose(restart())
     harness.accept(*AGENTS[:3])
     assert harness.status() is IncidentStatus.DECIDED
@@ -157,7 +157,7 @@ def test_a_policy_takes_effect_in_its_epoch_and_no_earlier() -> None:
     assert harness.status() is IncidentStatus.AWAITING_APPROVAL
     harness.approve()
     assert harness.attempt.body is not None
-    assert harness.attempt.body.policy == ASKS.digest == harness.council.genesis.policy
+    assert harness.attempt.body.policy == ASKS.digest == harness.state_machine.genesis.policy
 
 
 @pytest.mark.parametrize(
@@ -180,7 +180,7 @@ def test_a_plan_awaiting_approval_is_replanned_under_a_different_policy(
     harness.propose(restart())
     harness.accept(*AGENTS[:3])
     assert harness.status() is IncidentStatus.AWAITING_APPROVAL
-    harness.say(OPERATOR, harness.configured(rules))
+    harness.submit(OPERATOR, harness.configured(rules))
 
     harness.genesis = begin(harness)
     assert (harness.status(), harness.attempt.number) == (IncidentStatus.OPEN, 2)
@@ -195,7 +195,7 @@ def test_a_plan_keeps_awaiting_approval_if_the_new_policy_treats_it_the_same() -
     harness.open()
     harness.propose(restart())
     harness.accept(*AGENTS[:3])
-    harness.say(
+    harness.submit(
         OPERATOR, harness.configured(msgspec.structs.replace(ASKS, limits=Limits(attempts=2)))
     )
 
@@ -211,20 +211,20 @@ def test_the_attempt_limit_follows_the_effective_policy() -> None:
     harness.open()
     harness.decide(restart())
     once = msgspec.structs.replace(DRILL_RULES, limits=Limits(attempts=1))
-    harness.say(OPERATOR, harness.configured(once))
+    harness.submit(OPERATOR, harness.configured(once))
 
     begin(harness)
 
-    assert harness.status() is IncidentStatus.HANDED_OVER
+    assert harness.status() is IncidentStatus.ESCALATED
 
 
 def test_another_policy_is_part_of_the_state_that_agents_compare() -> None:
     one, other = ClusterHarness(), ClusterHarness()
-    one.say(OPERATOR, one.configured(ASKS))
-    other.say(OPERATOR, other.configured(Rules(limits=Limits(attempts=1))))
-    assert one.council.digest() != other.council.digest()
+    one.submit(OPERATOR, one.configured(ASKS))
+    other.submit(OPERATOR, other.configured(Rules(limits=Limits(attempts=1))))
+    assert one.state_machine.digest() != other.state_machine.digest()
 
     begin(one)
     begin(other)
 
-    assert one.council.digest() != other.council.digest()
+    assert one.state_machine.digest() != other.state_machine.digest()

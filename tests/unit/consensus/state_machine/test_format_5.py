@@ -57,9 +57,9 @@ ACTION = GenericAction(
 
 def opened(ledger_format=5):
     harness = ClusterHarness()
-    catalogue = [it for it in RELEASED if it.fold == ledger_format][-1]
+    catalogue = [it for it in RELEASED if it.format_version == ledger_format][-1]
     harness.genesis = replace(harness.genesis, catalogue=catalogue.digest)
-    harness.council = harness.new_council()
+    harness.state_machine = harness.new_state_machine()
     harness.open()
     return harness
 
@@ -71,21 +71,21 @@ def plan_with(action):
 def test_an_attribute_is_agreed_while_two_agents_report_the_same_value():
     harness, agreed = opened(), []
     for agent, value in [(0, ("red",)), (1, ("blue",)), (2, ("red",)), (0, ())]:
-        harness.say(AGENTS[agent], AttributeReported(CHECKOUT, "colour", value))
-        agreed.append(agreed_attribute(harness.council, CHECKOUT, "colour"))
+        harness.submit(AGENTS[agent], AttributeReported(CHECKOUT, "colour", value))
+        agreed.append(agreed_attribute(harness.state_machine, CHECKOUT, "colour"))
 
     assert agreed == [(), (), ("red",), ()]
 
 
 def test_an_agent_evicts_only_its_own_attributes():
     harness = opened()
-    harness.all_say(AGENTS[:3], AttributeReported(CHECKOUT, "colour", ("red",)))
+    harness.submit_from_all(AGENTS[:3], AttributeReported(CHECKOUT, "colour", ("red",)))
 
     for number in range(MAX_ATTRIBUTES_PER_AGENT + 1):
-        harness.say(AGENTS[0], AttributeReported(f"site:{number}", "colour", ("red",)))
+        harness.submit(AGENTS[0], AttributeReported(f"site:{number}", "colour", ("red",)))
 
-    assert len(harness.council.attributes[AGENTS[0]]) == MAX_ATTRIBUTES_PER_AGENT
-    assert agreed_attribute(harness.council, CHECKOUT, "colour") == ("red",)
+    assert len(harness.state_machine.attributes[AGENTS[0]]) == MAX_ATTRIBUTES_PER_AGENT
+    assert agreed_attribute(harness.state_machine, CHECKOUT, "colour") == ("red",)
 
 
 def test_an_attribute_cannot_hold_text():
@@ -98,7 +98,7 @@ def test_a_new_kind_of_action_needs_only_a_signed_catalogue():
     harness, plan = opened(), plan_with(ACTION)
     assert "not in the current" in harness.ignored(RESOLUTION, PlanProposed(CHECKOUT, 1, plan))
 
-    harness.say(OPERATOR, CatalogueUpgraded(harness.command(), encode(CATALOGUE)))
+    harness.submit(OPERATOR, CatalogueUpgraded(harness.command(), encode(CATALOGUE)))
     harness.begin_epoch()
     harness.decide(plan)
 
@@ -133,12 +133,12 @@ def test_format_4_ignores_a_plan_with_reasons_for_approval():
 @pytest.mark.parametrize(("ledger_format", "is_closed"), [(4, True), (5, False)])
 def test_an_observer_closes_an_incident_only_in_older_ledgers(ledger_format, is_closed):
     harness = opened(ledger_format)
-    harness.say(OPERATOR, harness.appointed("observer", OperatorRole.ANSWER))
+    harness.submit(OPERATOR, harness.appointed("observer", OperatorRole.ANSWER))
     harness.begin_epoch()
 
-    harness.say(
+    harness.submit(
         "observer",
-        IncidentClosedManually("end", CHECKOUT, harness.incident.version, ManualResolution.MENDED),
+        IncidentClosedManually("end", CHECKOUT, harness.incident.version, ManualResolution.FIXED),
     )
 
     assert harness.status().is_closed is is_closed

@@ -104,12 +104,12 @@ def test_some_actions_are_never_automatic(action: GuardedAction) -> None:
     harness.decide(plan_with(action))
 
     assert harness.status() is IncidentStatus.AWAITING_APPROVAL
-    assert ClusterHarness(DRY_RUN_RULES).council.mode(plan_with(action)) is Policy.OBSERVE
+    assert ClusterHarness(DRY_RUN_RULES).state_machine.mode(plan_with(action)) is Policy.OBSERVE
 
 
 def test_a_new_kind_of_fix_asks_until_it_has_helped() -> None:
     harness, plan = ClusterHarness(Rules()), plan_with(RESTART_REPLICA)
-    assert (harness.council.mode(restart()), harness.council.mode(plan)) == (
+    assert (harness.state_machine.mode(restart()), harness.state_machine.mode(plan)) == (
         Policy.AUTO,
         Policy.ASK,
     )
@@ -121,7 +121,7 @@ def test_a_new_kind_of_fix_asks_until_it_has_helped() -> None:
     harness.recover()
 
     harness.end_probation()
-    assert harness.council.mode(plan) is Policy.AUTO
+    assert harness.state_machine.mode(plan) is Policy.AUTO
 
 
 @pytest.mark.parametrize("approved", [True, False])
@@ -134,7 +134,7 @@ def test_an_answer_counts_although_votes_arrived_after_the_plan_was_shown(
     answer = AttemptApproved(harness.command(), CHECKOUT, 1, plan_digest(roll_back()), approved)
     harness.accept(*AGENTS[:4])
 
-    harness.say(OPERATOR, answer)
+    harness.submit(OPERATOR, answer)
 
     first = harness.incident.attempts[0]
     assert (first.body is not None and first.body.approval != NO_DIGEST) is approved
@@ -163,18 +163,18 @@ def test_the_agents_wait_longer_for_a_step_that_has_started() -> None:
     certified(harness)
 
     def deadline() -> int:
-        is_running = has_slow_step(harness.council, harness.incident)
+        is_running = has_slow_step(harness.state_machine, harness.incident)
         awaited = [(IncidentStep.ACT, 60_000)]
         return adjust_deadlines(
             awaited, harness.incident, is_for_people=False, lag_ms=0, is_running=is_running
         )[0][1]
 
     assert deadline() == 60_000
-    harness.say(ACTUATOR, StepStarted(harness.certificate_name, 0))
+    harness.submit(ACTUATOR, StepStarted(harness.certificate_name, 0))
     assert deadline() == 60_000 + SLOW_STEP_MS
     harness.act()
     harness.worsen()
-    assert not has_slow_step(harness.council, harness.incident)
+    assert not has_slow_step(harness.state_machine, harness.incident)
 
 
 def in_time(harness: ClusterHarness) -> None:
@@ -198,12 +198,14 @@ def has_unknown_outcome(harness: ClusterHarness) -> None:
 
 def is_taken_over(harness: ClusterHarness) -> None:
     harness.act()
-    harness.say(OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.incident.version))
+    harness.submit(
+        OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.incident.version)
+    )
 
 
 def is_deployed_over(harness: ClusterHarness) -> None:
     harness.act()
-    harness.all_say(
+    harness.submit_from_all(
         AGENTS[:2],
         ServiceChangeObserved(PAYMENTS, ServiceChangeKind.RELEASED, ChangeInitiator.DEPLOYMENT, 7),
     )
@@ -237,9 +239,10 @@ def test_a_rollback_gets_credit_or_blame_only_if_its_effect_is_known(
     expected = None if helped is None else ActionTrackRecord(int(helped), int(not helped))
     assert harness.status() is IncidentStatus.RECOVERED
     harness.end_probation()
-    assert harness.council.records.get("payments roll-back") == expected
+    assert harness.state_machine.records.get("payments roll-back") == expected
     assert (
-        judge_attempt(harness.incident, harness.incident.attempts[0], harness.council)[0] is helped
+        judge_attempt(harness.incident, harness.incident.attempts[0], harness.state_machine)[0]
+        is helped
     )
 
 
@@ -250,9 +253,9 @@ def test_a_restart_gets_no_credit_for_a_recovery_after_the_escalation(
     harness = ClusterHarness(replace(DRILL_RULES, limits=Limits(attempts=1)))
     catalogue = next(it for it in RELEASED if it.version == version)
     harness.genesis = replace(harness.genesis, catalogue=catalogue.digest)
-    harness.council = harness.new_council()
+    harness.state_machine = harness.new_state_machine()
     harness.run_to_acted(restart())
     harness.elapse(IncidentStep.RECOVER)
     harness.recover()
 
-    assert harness.council.records["payments restart-service"].helped == helped
+    assert harness.state_machine.records["payments restart-service"].helped == helped

@@ -32,13 +32,13 @@ SUBJECTS = ("checkout", *(service.name for service in MANIFEST.service))
 
 
 def claim(harness: ClusterHarness, subject: str) -> IncidentOpened:
-    return IncidentOpened(harness.council.next_key(subject), (ANOMALY,))
+    return IncidentOpened(harness.state_machine.next_key(subject), (ANOMALY,))
 
 
 def test_lone_claim_is_no_incident() -> None:
     harness = ClusterHarness()
 
-    harness.say(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
+    harness.submit(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
 
     assert harness.status() is IncidentStatus.CLAIMED
 
@@ -48,18 +48,18 @@ def test_second_witness_makes_a_claim_an_incident(
     kind: type[IncidentOpened | IncidentCorroborated],
 ) -> None:
     harness = ClusterHarness()
-    harness.say(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
+    harness.submit(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
 
-    happenings = harness.say(DIAGNOSIS, kind(CHECKOUT, (ANOMALY,)))
+    events = harness.submit(DIAGNOSIS, kind(CHECKOUT, (ANOMALY,)))
 
-    assert [happening.kind for happening in happenings][1:] == ["open"]
+    assert [event.kind for event in events][1:] == ["open"]
     assert harness.status() is IncidentStatus.OPEN
     assert harness.attempt.number == 1
 
 
 def test_one_agent_cannot_corroborate_itself() -> None:
     harness = ClusterHarness()
-    harness.say(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
+    harness.submit(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
 
     harness.ignored(DETECTION, IncidentCorroborated(CHECKOUT, (ANOMALY,)))
 
@@ -68,12 +68,12 @@ def test_one_agent_cannot_corroborate_itself() -> None:
 
 def test_a_claim_that_no_other_agent_confirms_is_unfounded() -> None:
     harness = ClusterHarness()
-    harness.say(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
+    harness.submit(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
 
-    harness.all_say((DIAGNOSIS, PREDICTION), elapsed_corroboration())
+    harness.submit_from_all((DIAGNOSIS, PREDICTION), elapsed_corroboration())
 
     assert harness.status() is IncidentStatus.UNFOUNDED
-    assert (harness.council.opened, harness.council.closed) == (1, 1)
+    assert (harness.state_machine.opened, harness.state_machine.closed) == (1, 1)
 
 
 def elapsed_corroboration() -> StepTimedOut:
@@ -116,24 +116,24 @@ def test_subject_has_one_open_incident() -> None:
 def test_number_is_not_given_twice() -> None:
     harness = ClusterHarness()
     harness.open()
-    harness.all_say(AGENTS[:3], IncidentRecovered(CHECKOUT, 1))
+    harness.submit_from_all(AGENTS[:3], IncidentRecovered(CHECKOUT, 1))
 
     harness.ignored(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
-    harness.say(DETECTION, claim(harness, "checkout"))
+    harness.submit(DETECTION, claim(harness, "checkout"))
 
-    assert list(harness.council.incidents) == [CHECKOUT, "shop/checkout#2"]
+    assert list(harness.state_machine.incidents) == [CHECKOUT, "shop/checkout#2"]
 
 
 def test_a_byzantine_agent_cannot_use_up_all_incident_slots() -> None:
     harness = ClusterHarness()
     for subject in SUBJECTS[:MAX_CLAIMS_PER_AGENT]:
-        harness.say(DETECTION, claim(harness, subject))
+        harness.submit(DETECTION, claim(harness, subject))
 
     reason = harness.ignored(DETECTION, claim(harness, SUBJECTS[MAX_CLAIMS_PER_AGENT]))
 
     assert reason == "this agent's earlier reports are still unconfirmed"
-    harness.say(DIAGNOSIS, claim(harness, SUBJECTS[MAX_CLAIMS_PER_AGENT]))
-    assert len(harness.council.open_incidents) == MAX_CLAIMS_PER_AGENT + 1
+    harness.submit(DIAGNOSIS, claim(harness, SUBJECTS[MAX_CLAIMS_PER_AGENT]))
+    assert len(harness.state_machine.open_incidents) == MAX_CLAIMS_PER_AGENT + 1
 
 
 def test_incidents_beyond_the_bound_join_the_newest(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -141,13 +141,13 @@ def test_incidents_beyond_the_bound_join_the_newest(monkeypatch: pytest.MonkeyPa
     monkeypatch.setattr("engine.consensus.state_machine.incident_opening.MAX_OPEN_INCIDENTS", 3)
     harness = ClusterHarness()
     for subject in SUBJECTS[:3]:
-        key = harness.council.next_key(subject)
-        harness.all_say((DETECTION, PREDICTION), IncidentOpened(key, (ANOMALY,)))
+        key = harness.state_machine.next_key(subject)
+        harness.submit_from_all((DETECTION, PREDICTION), IncidentOpened(key, (ANOMALY,)))
 
-    told = harness.all_say((DETECTION, PREDICTION), claim(harness, SUBJECTS[3]))
+    events = harness.submit_from_all((DETECTION, PREDICTION), claim(harness, SUBJECTS[3]))
 
-    assert told[-1].kind == "joined"
-    assert len(harness.council.open_incidents) == 3
+    assert events[-1].kind == "joined"
+    assert len(harness.state_machine.open_incidents) == 3
     assert MAX_OPEN_INCIDENTS == 16
 
 
@@ -156,19 +156,19 @@ def test_closed_incidents_are_forgotten_and_counted(monkeypatch: pytest.MonkeyPa
     harness = ClusterHarness()
 
     for number in range(1, 5):
-        key = harness.council.next_key("checkout")
-        harness.all_say((DETECTION, PREDICTION), IncidentOpened(key, (ANOMALY,)))
-        harness.all_say(AGENTS[:3], IncidentRecovered(key, 1))
-        assert harness.council.closed == number
+        key = harness.state_machine.next_key("checkout")
+        harness.submit_from_all((DETECTION, PREDICTION), IncidentOpened(key, (ANOMALY,)))
+        harness.submit_from_all(AGENTS[:3], IncidentRecovered(key, 1))
+        assert harness.state_machine.closed == number
 
-    assert list(harness.council.incidents) == ["shop/checkout#3", "shop/checkout#4"]
+    assert list(harness.state_machine.incidents) == ["shop/checkout#3", "shop/checkout#4"]
 
 
 def test_an_operation_over_the_size_limits_is_ignored() -> None:
     harness = ClusterHarness()
     harness.open()
     long = NoteAdded(harness.command(), CHECKOUT, "x" * (MAX_TEXT + 1))
-    wide = IncidentOpened(harness.council.next_key("redis"), (ANOMALY,) * (MAX_ITEMS + 1))
+    wide = IncidentOpened(harness.state_machine.next_key("redis"), (ANOMALY,) * (MAX_ITEMS + 1))
 
     assert harness.ignored(OPERATOR, long) == "a text field has 241 characters; the limit is 240"
     assert harness.ignored(DETECTION, wide) == "a list has 33 elements; the limit is 32"
@@ -176,12 +176,12 @@ def test_an_operation_over_the_size_limits_is_ignored() -> None:
 
 def test_a_warning_is_kept_until_its_incident_number_is_used() -> None:
     harness = ClusterHarness()
-    key = harness.council.next_key("payments")
-    harness.say(PREDICTION, ForecastWarning(key, ANOMALY.signal, 3, 2, 4))
-    assert harness.council.warnings.keys() == {key}
+    key = harness.state_machine.next_key("payments")
+    harness.submit(PREDICTION, ForecastWarning(key, ANOMALY.signal, 3, 2, 4))
+    assert harness.state_machine.warnings.keys() == {key}
 
     harness.open()
 
-    assert not harness.council.warnings
-    harness.say(PREDICTION, ForecastWarning(CHECKOUT, ANOMALY.signal, 3, 2, 4))
-    assert harness.council.warnings.keys() == {CHECKOUT}
+    assert not harness.state_machine.warnings
+    harness.submit(PREDICTION, ForecastWarning(CHECKOUT, ANOMALY.signal, 3, 2, 4))
+    assert harness.state_machine.warnings.keys() == {CHECKOUT}

@@ -59,12 +59,12 @@ def undo_of_rollback(harness: ClusterHarness) -> UndoRequested:
 def finish_undo(harness: ClusterHarness, outcome: OutcomeKind = OutcomeKind.DONE) -> None:
     certificate = harness.incident.acting_attempt.certificate
     assert certificate is not None
-    harness.say(ACTUATOR, UndoStepExecuted(certificate_digest(certificate.body), 0, outcome))
+    harness.submit(ACTUATOR, UndoStepExecuted(certificate_digest(certificate.body), 0, outcome))
 
 
 def after_manual_rollback(harness: ClusterHarness | None = None) -> ClusterHarness:
     harness = harness or ClusterHarness(key=OF_PAYMENTS)
-    harness.say(OPERATOR, requested(harness, roll_back(), ""))
+    harness.submit(OPERATOR, requested(harness, roll_back(), ""))
     execute(harness)
     harness.recover()
     return harness
@@ -72,7 +72,7 @@ def after_manual_rollback(harness: ClusterHarness | None = None) -> ClusterHarne
 
 def take_over(harness: ClusterHarness) -> None:
     version = harness.incident.version
-    harness.say(OPERATOR, IncidentTakenOver(harness.command(), harness.key, version))
+    harness.submit(OPERATOR, IncidentTakenOver(harness.command(), harness.key, version))
 
 
 def test_a_request_that_is_signed_twice_does_not_run_again_after_its_incident_closed() -> None:
@@ -84,20 +84,20 @@ def test_a_request_that_is_signed_twice_does_not_run_again_after_its_incident_cl
 
 def test_the_incident_of_an_action_stays_open_if_an_operator_raises_its_severity() -> None:
     harness = ClusterHarness(key=OF_PAYMENTS)
-    harness.say(OPERATOR, requested(harness, key=""))
-    harness.say(OPERATOR, SeveritySet(harness.command(), OF_PAYMENTS, 2))
+    harness.submit(OPERATOR, requested(harness, key=""))
+    harness.submit(OPERATOR, SeveritySet(harness.command(), OF_PAYMENTS, 2))
 
     execute(harness)
     harness.recover()
 
-    assert harness.status() is IncidentStatus.HANDED_OVER
+    assert harness.status() is IncidentStatus.ESCALATED
 
 
 def test_an_upgrade_closes_the_forgotten_incident_of_a_successful_action() -> None:
     harness = after_manual_rollback(on_format_4_3(OF_PAYMENTS))
-    assert harness.status() is IncidentStatus.HANDED_OVER
+    assert harness.status() is IncidentStatus.ESCALATED
 
-    harness.say(OPERATOR, CatalogueUpgraded(harness.command(), encode(NEWEST)))
+    harness.submit(OPERATOR, CatalogueUpgraded(harness.command(), encode(NEWEST)))
     harness.begin_epoch()
 
     assert harness.status() is IncidentStatus.RECOVERED
@@ -107,44 +107,44 @@ def test_the_action_of_a_closed_incident_is_undone_once_in_a_new_incident() -> N
     harness = after_manual_rollback()
     again = undo_of_rollback(harness)
 
-    events = harness.say(OPERATOR, undo_of_rollback(harness))
+    events = harness.submit(OPERATOR, undo_of_rollback(harness))
     harness.key = IncidentKey("shop/payments#2")
     assert (events[0].incident, harness.status()) == (harness.key, IncidentStatus.UNDOING)
     finish_undo(harness)
 
-    assert not harness.council.open_incidents
-    assert manual_action_result(harness.incident, harness.council).endswith("then undone")
-    assert harness.council.records == {}
+    assert not harness.state_machine.open_incidents
+    assert manual_action_result(harness.incident, harness.state_machine).endswith("then undone")
+    assert harness.state_machine.records == {}
     assert "already started" in harness.ignored(OPERATOR, again)
 
 
 def test_a_failed_undo_is_still_reported_when_its_incident_has_closed() -> None:
     harness = after_manual_rollback()
-    harness.say(OPERATOR, undo_of_rollback(harness))
+    harness.submit(OPERATOR, undo_of_rollback(harness))
     harness.key = IncidentKey("shop/payments#2")
 
     finish_undo(harness, OutcomeKind.NOT_DONE)
-    assert harness.status() is IncidentStatus.HANDED_OVER
+    assert harness.status() is IncidentStatus.ESCALATED
     harness.recover()
 
-    assert manual_action_result(harness.incident, harness.council).endswith("undo failed")
+    assert manual_action_result(harness.incident, harness.state_machine).endswith("undo failed")
 
 
 def after_rollback_and_rejected_request(harness: ClusterHarness) -> ClusterHarness:
     harness.run_to_acted(roll_back())
     take_over(harness)
-    harness.say(OPERATOR, requested(harness))
+    harness.submit(OPERATOR, requested(harness))
     reject(harness)
     return harness
 
 
 def test_a_rejected_request_leaves_the_previous_action_shown_and_undoable() -> None:
     harness = after_rollback_and_rejected_request(ClusterHarness())
-    machine = harness.council
-    row = incident_row(harness.incident, None, machine, IncidentTimelines(machine))
+    state_machine = harness.state_machine
+    row = incident_row(harness.incident, None, state_machine, IncidentTimelines(state_machine))
     assert row.plan_digest == plan_digest(roll_back()).hex()
 
-    harness.say(OPERATOR, undo_of_rollback(harness))
+    harness.submit(OPERATOR, undo_of_rollback(harness))
     assert (harness.status(), harness.incident.acting_attempt.number) == (IncidentStatus.UNDOING, 1)
     finish_undo(harness)
 
@@ -165,7 +165,7 @@ def test_operators_may_repeat_an_action_twice_more_than_the_agents_and_use_up_th
         for it in range(4)
     ]
     for plan in same[:3]:
-        harness.say(OPERATOR, requested(harness, plan))
+        harness.submit(OPERATOR, requested(harness, plan))
         execute(harness)
 
     assert "limits.repeats" in harness.ignored(OPERATOR, requested(harness, same[3]))
@@ -176,12 +176,12 @@ def test_operators_may_repeat_an_action_twice_more_than_the_agents_and_use_up_th
 
 def test_a_flapping_declared_incident_stops_getting_attempts_but_escalates_each_failure() -> None:
     harness = ClusterHarness()
-    harness.say(OPERATOR, declared(harness))
+    harness.submit(OPERATOR, declared(harness))
     escalate(harness)
     for _ in range(MAX_DECLARED_ATTEMPTS + 5):
         take_over(harness)
-        harness.all_say(AGENTS[:2], IncidentCorroborated(CHECKOUT, (ANOMALY,)))
-        assert harness.status() in (IncidentStatus.OPEN, IncidentStatus.HANDED_OVER)
+        harness.submit_from_all(AGENTS[:2], IncidentCorroborated(CHECKOUT, (ANOMALY,)))
+        assert harness.status() in (IncidentStatus.OPEN, IncidentStatus.ESCALATED)
         harness.recover()
         assert not harness.incident.witnesses
 
@@ -190,18 +190,20 @@ def test_a_flapping_declared_incident_stops_getting_attempts_but_escalates_each_
 
 def test_the_incident_of_an_undo_shows_the_undo_and_not_the_action_as_its_fix() -> None:
     harness = after_manual_rollback()
-    harness.say(OPERATOR, undo_of_rollback(harness))
+    harness.submit(OPERATOR, undo_of_rollback(harness))
     harness.key = IncidentKey("shop/payments#2")
-    incident, machine = harness.incident, harness.council
-    assert build_summary(incident, machine).deeds == ()
+    incident, state_machine = harness.incident, harness.state_machine
+    assert build_summary(incident, state_machine).actions == ()
     finish_undo(harness)
 
-    summary = build_summary(incident, machine)
-    context = BriefContext(plan=plan_details(roll_back(), machine, {}))
-    brief = incident_brief(incident, machine, summary, context)
-    row = incident_row(incident, incident.attempt.live, machine, IncidentTimelines(machine))
+    summary = build_summary(incident, state_machine)
+    context = BriefContext(plan=plan_details(roll_back(), state_machine, {}))
+    brief = incident_brief(incident, state_machine, summary, context)
+    row = incident_row(
+        incident, incident.attempt.live, state_machine, IncidentTimelines(state_machine)
+    )
 
-    assert [it.text for it in summary.deeds] == [
+    assert [it.text for it in summary.actions] == [
         "undid the earlier action that rolled payments back from 1.1.0 to 1.0.0"
     ]
     assert brief.fix[0].text.startswith("Undo the earlier action: Roll payments back")
@@ -221,15 +223,15 @@ def test_an_operators_undo_is_not_reported_as_a_failure_that_got_worse(
 ) -> None:
     harness = ClusterHarness()
     harness.run_to_acted(roll_back())
-    harness.say(OPERATOR, undo_of_rollback(harness))
+    harness.submit(OPERATOR, undo_of_rollback(harness))
     finish_undo(harness, outcome)
 
-    (action,) = build_summary(harness.incident, harness.council).deeds
+    (action,) = build_summary(harness.incident, harness.state_machine).actions
     assert (action.helped, action.why) == (False, reason)
 
 
 def after_refused_rollback(harness: ClusterHarness) -> ClusterHarness:
-    harness.say(OPERATOR, requested(harness, roll_back(), ""))
+    harness.submit(OPERATOR, requested(harness, roll_back(), ""))
     harness.accept(*AGENTS[:4])
     harness.certify()
     harness.act(OutcomeKind.NOT_DONE)
@@ -237,8 +239,10 @@ def after_refused_rollback(harness: ClusterHarness) -> ClusterHarness:
 
 
 def row_of(harness: ClusterHarness) -> IncidentRow:
-    machine = harness.council
-    return incident_row(harness.incident, harness.attempt.live, machine, IncidentTimelines(machine))
+    state_machine = harness.state_machine
+    return incident_row(
+        harness.incident, harness.attempt.live, state_machine, IncidentTimelines(state_machine)
+    )
 
 
 def test_an_action_that_never_ran_cannot_be_undone() -> None:
@@ -252,7 +256,7 @@ def test_an_undo_is_offered_only_for_an_action_that_ran_and_has_one() -> None:
     restarted.run_to_acted(restart())
     undone = after_manual_rollback()
     (step,) = row_of(undone).undo or ()
-    undone.say(OPERATOR, undo_of_rollback(undone))
+    undone.submit(OPERATOR, undo_of_rollback(undone))
     refused = map(
         after_refused_rollback, (ClusterHarness(key=OF_PAYMENTS), on_format_4_3(OF_PAYMENTS))
     )

@@ -25,14 +25,14 @@ def harness() -> ClusterHarness:
 
 
 def test_a_node_starts_and_ends_a_window_for_its_own_service(harness: ClusterHarness) -> None:
-    harness.say(NORTH, MaintenanceStarted(harness.command(), (PAYMENTS,), 9_000))
-    assert harness.council.planned[PAYMENTS].operator == NORTH
+    harness.submit(NORTH, MaintenanceStarted(harness.command(), (PAYMENTS,), 9_000))
+    assert harness.state_machine.planned[PAYMENTS].operator == NORTH
 
-    harness.say(NORTH, MaintenanceEnded(harness.command(), (PAYMENTS,)))
-    assert not harness.council.planned
+    harness.submit(NORTH, MaintenanceEnded(harness.command(), (PAYMENTS,)))
+    assert not harness.state_machine.planned
 
 
-def test_a_node_has_no_say_about_other_services(harness: ClusterHarness) -> None:
+def test_a_node_has_no_authority_over_other_services(harness: ClusterHarness) -> None:
     for command in (
         MaintenanceStarted(harness.command(), (PAYMENTS, CATALOG), 9_000),
         MaintenanceEnded(harness.command(), (CATALOG,)),
@@ -42,7 +42,7 @@ def test_a_node_has_no_say_about_other_services(harness: ClusterHarness) -> None
 
 
 def test_a_node_cannot_change_an_operators_window(harness: ClusterHarness) -> None:
-    harness.say(OPERATOR, MaintenanceStarted(harness.command(), (PAYMENTS,), 9_000))
+    harness.submit(OPERATOR, MaintenanceStarted(harness.command(), (PAYMENTS,), 9_000))
 
     for command in (
         MaintenanceStarted(harness.command(), (PAYMENTS,), 1),
@@ -52,13 +52,13 @@ def test_a_node_cannot_change_an_operators_window(harness: ClusterHarness) -> No
 
 
 def test_only_a_nodes_window_expires_for_being_too_long(harness: ClusterHarness) -> None:
-    until_ms, council = 2 * MAX_NODE_WINDOW_MS, harness.council
-    harness.say(NORTH, MaintenanceStarted(harness.command(), (PAYMENTS,), until_ms))
-    harness.say(OPERATOR, MaintenanceStarted(harness.command(), (CATALOG,), until_ms))
+    until_ms, state_machine = 2 * MAX_NODE_WINDOW_MS, harness.state_machine
+    harness.submit(NORTH, MaintenanceStarted(harness.command(), (PAYMENTS,), until_ms))
+    harness.submit(OPERATOR, MaintenanceStarted(harness.command(), (CATALOG,), until_ms))
 
-    assert has_expired(council, council.planned[PAYMENTS], 0)
-    assert not has_expired(council, council.planned[PAYMENTS], MAX_NODE_WINDOW_MS)
-    assert not has_expired(council, council.planned[CATALOG], 0)
+    assert has_expired(state_machine, state_machine.planned[PAYMENTS], 0)
+    assert not has_expired(state_machine, state_machine.planned[PAYMENTS], MAX_NODE_WINDOW_MS)
+    assert not has_expired(state_machine, state_machine.planned[CATALOG], 0)
 
 
 def test_an_earlier_format_accepts_no_command_from_a_node(

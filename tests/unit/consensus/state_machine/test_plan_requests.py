@@ -74,7 +74,7 @@ def requested(harness: ClusterHarness, plan: RemediationPlan | None = None, key:
 def with_client() -> ClusterHarness:
     harness = ClusterHarness()
     scopes = (ClientScope.PROPOSE,)
-    harness.say(OPERATOR, ClientAuthorized(harness.command(), BOT, *harness.key_of(BOT), scopes))
+    harness.submit(OPERATOR, ClientAuthorized(harness.command(), BOT, *harness.key_of(BOT), scopes))
     harness.begin_epoch()
     harness.open()
     return harness
@@ -83,13 +83,13 @@ def with_client() -> ClusterHarness:
 def on_format_4_3(key: IncidentKey = CHECKOUT) -> ClusterHarness:
     harness = ClusterHarness(key=key)
     harness.genesis = replace(harness.genesis, catalogue=RELEASED[7].digest)
-    harness.council = harness.new_council()
+    harness.state_machine = harness.new_state_machine()
     return harness
 
 
 def escalate(harness: ClusterHarness) -> None:
-    while harness.status() is not IncidentStatus.HANDED_OVER and not (
-        harness.council.current_request(harness.incident)
+    while harness.status() is not IncidentStatus.ESCALATED and not (
+        harness.state_machine.current_request(harness.incident)
     ):
         harness.elapse(IncidentStep.PLAN)
 
@@ -108,7 +108,7 @@ def execute(harness: ClusterHarness) -> None:
 
 def test_a_declared_incident_needs_approval_for_every_plan_and_a_person_to_close_it() -> None:
     harness = ClusterHarness()
-    events = harness.say(OPERATOR, declared(harness))
+    events = harness.submit(OPERATOR, declared(harness))
     assert [(it.kind, it.incident) for it in events] == [
         ("incident-declared", CHECKOUT),
         ("open", CHECKOUT),
@@ -116,16 +116,16 @@ def test_a_declared_incident_needs_approval_for_every_plan_and_a_person_to_close
     harness.recover()
     harness.decide(restart())
     assert harness.status() is IncidentStatus.AWAITING_APPROVAL
-    assert harness.council.mode(restart()) is Policy.ASK
+    assert harness.state_machine.mode(restart()) is Policy.ASK
 
     harness.approve()
     harness.certify()
     harness.act()
     harness.recover()
-    assert harness.status() is IncidentStatus.HANDED_OVER
+    assert harness.status() is IncidentStatus.ESCALATED
 
-    how, version = ManualResolution.MENDED, harness.incident.version
-    harness.say(OPERATOR, IncidentClosedManually(harness.command(), CHECKOUT, version, how))
+    how, version = ManualResolution.FIXED, harness.incident.version
+    harness.submit(OPERATOR, IncidentClosedManually(harness.command(), CHECKOUT, version, how))
     assert harness.status() is IncidentStatus.ENDED
 
 
@@ -143,27 +143,27 @@ def test_declared_incidents_leave_room_for_detected_ones() -> None:
     harness = ClusterHarness()
     subjects = ["host", "checkout", *(it.name for it in MANIFEST.service)]
     for subject in subjects[:MAX_DECLARED]:
-        harness.say(OPERATOR, declared(harness, subject))
+        harness.submit(OPERATOR, declared(harness, subject))
 
     assert "resolve one" in harness.ignored(OPERATOR, declared(harness, subjects[MAX_DECLARED]))
 
 
 def test_a_declaration_takes_over_an_unconfirmed_report() -> None:
     harness = ClusterHarness()
-    harness.say(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
+    harness.submit(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
 
-    harness.say(OPERATOR, declared(harness))
+    harness.submit(OPERATOR, declared(harness))
 
     assert (harness.status(), harness.attempt.number) == (IncidentStatus.OPEN, 1)
-    assert harness.council.opened == 1
+    assert harness.state_machine.opened == 1
 
 
 def test_a_confirmed_failure_gives_an_escalated_declared_incident_all_attempts_again() -> None:
     harness = ClusterHarness()
-    harness.say(OPERATOR, declared(harness))
+    harness.submit(OPERATOR, declared(harness))
     escalate(harness)
 
-    harness.all_say(AGENTS, IncidentCorroborated(CHECKOUT, (ANOMALY,)))
+    harness.submit_from_all(AGENTS, IncidentCorroborated(CHECKOUT, (ANOMALY,)))
     escalate(harness)
 
     assert harness.attempt.number == 2 * harness.rules.limits.attempts
@@ -172,35 +172,37 @@ def test_a_confirmed_failure_gives_an_escalated_declared_incident_all_attempts_a
 
 def test_an_earlier_severity_and_acknowledgement_do_not_silence_a_new_failure() -> None:
     harness = ClusterHarness()
-    harness.say(OPERATOR, declared(harness, severity=2))
+    harness.submit(OPERATOR, declared(harness, severity=2))
     escalate(harness)
-    harness.say(OPERATOR, SeveritySet(harness.command(), CHECKOUT, 4))
-    harness.say(OPERATOR, IncidentAcknowledged(harness.command(), CHECKOUT, 9))
+    harness.submit(OPERATOR, SeveritySet(harness.command(), CHECKOUT, 4))
+    harness.submit(OPERATOR, IncidentAcknowledged(harness.command(), CHECKOUT, 9))
 
-    harness.all_say(AGENTS[:2], IncidentCorroborated(CHECKOUT, (ANOMALY,)))
-    assert (harness.council.severity_of(CHECKOUT), harness.incident.acknowledged) == (4, None)
-    harness.all_say(AGENTS[:2], SeverityAssessed(CHECKOUT, 1))
+    harness.submit_from_all(AGENTS[:2], IncidentCorroborated(CHECKOUT, (ANOMALY,)))
+    assert (harness.state_machine.severity_of(CHECKOUT), harness.incident.acknowledged) == (4, None)
+    harness.submit_from_all(AGENTS[:2], SeverityAssessed(CHECKOUT, 1))
 
-    assert harness.council.severity_of(CHECKOUT) == 1
+    assert harness.state_machine.severity_of(CHECKOUT) == 1
 
 
 def test_the_takeover_of_a_declared_incident_does_not_cover_a_failure_after_its_recovery() -> None:
     harness = on_format_4_3()
-    harness.say(OPERATOR, declared(harness))
-    harness.say(OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.incident.version))
-    harness.all_say(AGENTS, IncidentCorroborated(CHECKOUT, (ANOMALY,)))
+    harness.submit(OPERATOR, declared(harness))
+    harness.submit(
+        OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.incident.version)
+    )
+    harness.submit_from_all(AGENTS, IncidentCorroborated(CHECKOUT, (ANOMALY,)))
     harness.recover()
     assert harness.status() is IncidentStatus.TAKEN_OVER
 
-    harness.all_say(AGENTS[:2], IncidentCorroborated(CHECKOUT, (ANOMALY,)))
+    harness.submit_from_all(AGENTS[:2], IncidentCorroborated(CHECKOUT, (ANOMALY,)))
 
     assert (harness.status(), harness.attempt.recovered) == (IncidentStatus.OPEN, set())
 
 
 def test_a_failure_that_is_confirmed_during_a_request_gets_all_attempts_afterwards() -> None:
     harness = ClusterHarness(key=OF_PAYMENTS)
-    harness.say(OPERATOR, requested(harness, key=""))
-    harness.all_say(AGENTS, IncidentCorroborated(OF_PAYMENTS, (ANOMALY,)))
+    harness.submit(OPERATOR, requested(harness, key=""))
+    harness.submit_from_all(AGENTS, IncidentCorroborated(OF_PAYMENTS, (ANOMALY,)))
 
     reject(harness)
     escalate(harness)
@@ -211,14 +213,14 @@ def test_a_failure_that_is_confirmed_during_a_request_gets_all_attempts_afterwar
 def test_further_failures_are_merged_into_a_detected_incident_and_not_a_declared_one() -> None:
     harness = ClusterHarness()
     harness.open()
-    state = harness.council
+    state = harness.state_machine
     for number in range(MAX_OPEN_INCIDENTS - 2):
         key = IncidentKey(f"shop/other-{number}#0")
         state.incidents[key] = replace(harness.incident, key=key, subject=f"other-{number}")
     newest_detected = state.open_incidents[-1]
-    harness.say(OPERATOR, declared(harness, "catalog", 4))
+    harness.submit(OPERATOR, declared(harness, "catalog", 4))
 
-    harness.all_say(AGENTS[:2], IncidentOpened(state.next_key(PAYMENTS), (ANOMALY,)))
+    harness.submit_from_all(AGENTS[:2], IncidentOpened(state.next_key(PAYMENTS), (ANOMALY,)))
 
     assert incident_covering(state, PAYMENTS) is newest_detected
 
@@ -228,37 +230,37 @@ def test_the_severity_needs_two_agents_never_falls_and_yields_to_an_operator() -
     harness.open()
 
     def rate(agent: int, severity: int) -> int:
-        harness.say(AGENTS[agent], SeverityAssessed(CHECKOUT, severity))
-        return harness.council.severity_of(CHECKOUT)
+        harness.submit(AGENTS[agent], SeverityAssessed(CHECKOUT, severity))
+        return harness.state_machine.severity_of(CHECKOUT)
 
     assert [rate(0, 1), rate(1, 3), rate(1, 2), rate(1, 4), rate(2, 9)] == [0, 3, 2, 2, 2]
-    harness.say(OPERATOR, harness.replaced(AGENTS[0]))
+    harness.submit(OPERATOR, harness.replaced(AGENTS[0]))
     harness.begin_epoch()
     assert [rate(2, 4), rate(3, 1)] == [2, 2]
-    events = harness.say(OPERATOR, SeveritySet(harness.command(), CHECKOUT, 4))
+    events = harness.submit(OPERATOR, SeveritySet(harness.command(), CHECKOUT, 4))
     assert (events[-1].kind, events[-1].note) == ("severity", "4")
     assert rate(4, 1) == 4
 
 
 def test_agents_can_raise_a_declared_severity() -> None:
     harness = ClusterHarness()
-    harness.say(OPERATOR, declared(harness))
+    harness.submit(OPERATOR, declared(harness))
 
-    harness.all_say(AGENTS[:2], SeverityAssessed(CHECKOUT, 4))
-    assert harness.council.severity_of(CHECKOUT) == 3
-    harness.all_say(AGENTS[:2], SeverityAssessed(CHECKOUT, 1))
-    assert harness.council.severity_of(CHECKOUT) == 1
+    harness.submit_from_all(AGENTS[:2], SeverityAssessed(CHECKOUT, 4))
+    assert harness.state_machine.severity_of(CHECKOUT) == 3
+    harness.submit_from_all(AGENTS[:2], SeverityAssessed(CHECKOUT, 1))
+    assert harness.state_machine.severity_of(CHECKOUT) == 1
 
 
 def test_a_request_without_an_incident_declares_one_and_counts_as_approval() -> None:
     harness = ClusterHarness(key=OF_PAYMENTS)
 
-    events = harness.say(OPERATOR, requested(harness, key=""))
+    events = harness.submit(OPERATOR, requested(harness, key=""))
     harness.accept(*AGENTS[:3])
 
     assert events[0].incident == OF_PAYMENTS
     assert harness.status() is IncidentStatus.DECIDED
-    declaration = harness.council.declaration_of(OF_PAYMENTS)
+    declaration = harness.state_machine.declaration_of(OF_PAYMENTS)
     assert declaration is not None
     assert (declaration.operator, declaration.is_for_action) == (OPERATOR, True)
 
@@ -266,7 +268,7 @@ def test_a_request_without_an_incident_declares_one_and_counts_as_approval() -> 
 def test_a_rejected_request_uses_up_no_attempt_of_the_agents() -> None:
     harness = ClusterHarness()
     harness.open()
-    harness.say(OPERATOR, requested(harness))
+    harness.submit(OPERATOR, requested(harness))
     assert "requested plan" in harness.ignored(
         RESOLUTION, PlanProposed(CHECKOUT, 2, restart(pid=1))
     )
@@ -280,10 +282,12 @@ def test_a_rejected_request_uses_up_no_attempt_of_the_agents() -> None:
 def test_a_failed_request_returns_the_incident_to_the_operator_who_took_it_over() -> None:
     harness = ClusterHarness()
     harness.open()
-    harness.say(OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.incident.version))
-    harness.say(OPERATOR, requested(harness))
+    harness.submit(
+        OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.incident.version)
+    )
+    harness.submit(OPERATOR, requested(harness))
     execute(harness)
-    harness.say(OPERATOR, requested(harness, restart(pid=2)))
+    harness.submit(OPERATOR, requested(harness, restart(pid=2)))
 
     harness.accept(*AGENTS[:4])
     harness.certify()
@@ -296,12 +300,12 @@ def test_neither_a_manual_action_nor_the_fix_that_it_cut_short_counts_for_trust(
     harness = ClusterHarness()
     harness.run_to_acted(restart())
 
-    harness.say(OPERATOR, requested(harness, restart("catalog")))
+    harness.submit(OPERATOR, requested(harness, restart("catalog")))
     execute(harness)
     harness.recover()
 
     assert harness.status() is IncidentStatus.RECOVERED
-    assert harness.council.records == {}
+    assert harness.state_machine.records == {}
 
 
 def test_a_request_is_ignored_while_it_could_not_run() -> None:
@@ -310,19 +314,19 @@ def test_a_request_is_ignored_while_it_could_not_run() -> None:
     understated = replace(restart("postgres"), risk=RiskLevel.LOW)
     assert "risk" in harness.ignored(OPERATOR, requested(harness, understated))
     assert "digest" in harness.ignored(OPERATOR, replace(requested(harness), rationale=b"text"))
-    harness.say(OPERATOR, requested(harness))
+    harness.submit(OPERATOR, requested(harness))
     assert "is pending" in harness.ignored(OTHER_OPERATOR, requested(harness))
     harness.accept(*AGENTS[:3])
     assert "in progress" in harness.ignored(OPERATOR, requested(harness))
-    harness.say(OPERATOR, MaintenanceStarted(harness.command(), (PAYMENTS,), 9))
+    harness.submit(OPERATOR, MaintenanceStarted(harness.command(), (PAYMENTS,), 9))
     assert "maintenance" in harness.ignored(OPERATOR, requested(harness))
-    harness.say(OPERATOR, AutomationFrozen(harness.command()))
+    harness.submit(OPERATOR, AutomationFrozen(harness.command()))
     assert "frozen" in harness.ignored(OPERATOR, requested(harness))
 
 
 def test_a_request_that_is_signed_twice_runs_once() -> None:
     harness = ClusterHarness(key=OF_PAYMENTS)
-    harness.say(OPERATOR, requested(harness, restart(), ""))
+    harness.submit(OPERATOR, requested(harness, restart(), ""))
     execute(harness)
 
     assert "already requested" in harness.ignored(OPERATOR, requested(harness, restart(), ""))
@@ -331,7 +335,7 @@ def test_a_request_that_is_signed_twice_runs_once() -> None:
 def test_a_request_is_ignored_for_an_incident_in_maintenance() -> None:
     harness = ClusterHarness(key=OF_PAYMENTS)
     harness.open()
-    harness.say(OPERATOR, MaintenanceStarted(harness.command(), (PAYMENTS,), 9))
+    harness.submit(OPERATOR, MaintenanceStarted(harness.command(), (PAYMENTS,), 9))
 
     assert "maintenance" in harness.ignored(OPERATOR, requested(harness, restart("catalog")))
 
@@ -341,20 +345,20 @@ def test_observe_mode_permits_no_request_and_declares_no_incident() -> None:
     harness = ClusterHarness(replace(ClusterHarness().rules, automation=observe))
 
     assert "observe" in harness.ignored(OPERATOR, requested(harness, key=""))
-    assert not harness.council.incidents
+    assert not harness.state_machine.incidents
 
 
 def test_requests_are_limited_in_total_and_for_each_author() -> None:
     harness = ClusterHarness(key=OF_PAYMENTS)
-    harness.say(OPERATOR, declared(harness, PAYMENTS))
+    harness.submit(OPERATOR, declared(harness, PAYMENTS))
     escalate(harness)
     for _ in range(MAX_REQUESTS_PER_AUTHOR):
-        harness.say(OPERATOR, requested(harness, key=""))
+        harness.submit(OPERATOR, requested(harness, key=""))
         reject(harness)
     assert "limit" in harness.ignored(OPERATOR, requested(harness))
 
     for service in ("payments", "catalog", "orders"):
-        harness.say(OTHER_OPERATOR, requested(harness, restart(service), ""))
+        harness.submit(OTHER_OPERATOR, requested(harness, restart(service), ""))
     assert "3 requested" in harness.ignored(OPERATOR, requested(harness, restart("postgres"), ""))
 
 
@@ -362,21 +366,23 @@ def test_an_api_clients_request_waits_for_the_escalation_and_then_for_a_person()
     harness = with_client()
     assert "confirmed" in harness.ignored(BOT, requested(harness, restart("catalog"), ""))
 
-    harness.say(BOT, requested(harness))
+    harness.submit(BOT, requested(harness))
     assert harness.status() is IncidentStatus.OPEN
     assert "is pending" in harness.ignored(BOT, requested(harness))
     escalate(harness)
     harness.accept(*AGENTS)
 
     assert harness.status() is IncidentStatus.AWAITING_APPROVAL
-    harness.all_say(AGENTS[:2], PlanOutdated(CHECKOUT, harness.proposal.digest))
-    assert harness.status() is IncidentStatus.HANDED_OVER
+    harness.submit_from_all(AGENTS[:2], PlanOutdated(CHECKOUT, harness.proposal.digest))
+    assert harness.status() is IncidentStatus.ESCALATED
 
 
 def test_an_api_clients_unapproved_request_does_not_end_a_takeover() -> None:
     harness = with_client()
-    harness.say(OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.incident.version))
-    harness.say(BOT, requested(harness))
+    harness.submit(
+        OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.incident.version)
+    )
+    harness.submit(BOT, requested(harness))
     harness.accept(*AGENTS)
 
     harness.elapse(IncidentStep.APPROVE)
@@ -386,43 +392,43 @@ def test_an_api_clients_unapproved_request_does_not_end_a_takeover() -> None:
 
 def test_the_waiting_request_of_a_revoked_api_client_is_dropped() -> None:
     harness = with_client()
-    harness.say(BOT, requested(harness))
-    harness.say(OPERATOR, KeyRevoked(harness.command(), BOT))
+    harness.submit(BOT, requested(harness))
+    harness.submit(OPERATOR, KeyRevoked(harness.command(), BOT))
     harness.begin_epoch()
 
     escalate(harness)
 
-    assert harness.status() is IncidentStatus.HANDED_OVER
-    assert not harness.council.pending_requests
+    assert harness.status() is IncidentStatus.ESCALATED
+    assert not harness.state_machine.pending_requests
 
 
 def test_a_reason_is_recorded_only_for_the_requested_plan() -> None:
     harness = ClusterHarness()
     harness.open()
-    harness.say(OPERATOR, requested(harness))
+    harness.submit(OPERATOR, requested(harness))
 
     assert "no such" in harness.ignored(DETECTION, AssessmentExplained(CHECKOUT, Digest(b""), "x"))
 
 
 def test_a_snapshot_keeps_declarations_and_requests() -> None:
     harness = ClusterHarness(key=OF_PAYMENTS)
-    harness.say(OPERATOR, requested(harness, key=""))
-    harness.say(DETECTION, AssessmentExplained(OF_PAYMENTS, harness.proposal.digest, "safe"))
-    packer, restored = Packer(), harness.new_council()
-    packed = msgpack.decode(msgpack.encode(packer.pack(export_state(harness.council))))
+    harness.submit(OPERATOR, requested(harness, key=""))
+    harness.submit(DETECTION, AssessmentExplained(OF_PAYMENTS, harness.proposal.digest, "safe"))
+    packer, restored = Packer(), harness.new_state_machine()
+    packed = msgpack.decode(msgpack.encode(packer.pack(export_state(harness.state_machine))))
 
     restore_state(restored, make_unpacker(packer.kinds)(packed), [])
 
-    assert restored.digest() == harness.council.digest()
-    assert restored.handling == harness.council.handling
+    assert restored.digest() == harness.state_machine.digest()
+    assert restored.handling == harness.state_machine.handling
 
 
 @pytest.mark.parametrize("older", RELEASED[4:7], ids=lambda it: it.label)
 def test_older_revisions_ignore_the_new_operations_and_have_no_new_state(older) -> None:
     harness = ClusterHarness()
     harness.genesis = replace(harness.genesis, catalogue=older.digest)
-    harness.council = harness.new_council()
+    harness.state_machine = harness.new_state_machine()
 
     for operation in (declared(harness), requested(harness, key="")):
         assert "newer format" in harness.ignored(OPERATOR, operation)
-    assert "handling" not in export_state(harness.council)
+    assert "handling" not in export_state(harness.state_machine)

@@ -26,7 +26,7 @@ from tests.cluster_harness import (
 def escalated():
     harness = ClusterHarness()
     harness.open()
-    while harness.status() is not IncidentStatus.HANDED_OVER:
+    while harness.status() is not IncidentStatus.ESCALATED:
         harness.elapse(IncidentStep.PLAN, *AGENTS[:2])
     return harness
 
@@ -43,19 +43,19 @@ def proposal(harness):
 def test_an_escalated_incident_takes_a_plan_only_after_a_revision():
     harness = escalated()
     assert harness.ignored(RESOLUTION, proposal(harness)) == "the incident is handed over"
-    harness.say(DIAGNOSIS, revision(harness))
-    assert harness.status() is IncidentStatus.HANDED_OVER
+    harness.submit(DIAGNOSIS, revision(harness))
+    assert harness.status() is IncidentStatus.ESCALATED
     harness.decide(restart())
     assert harness.status() is IncidentStatus.AWAITING_APPROVAL
 
 
 def test_a_revised_plan_that_fails_the_vote_returns_to_the_operators_for_good():
     harness = escalated()
-    harness.say(DIAGNOSIS, revision(harness))
+    harness.submit(DIAGNOSIS, revision(harness))
     digest = harness.propose(restart()).digest
     for agent in AGENTS[:3]:
         harness.assess(agent, AssessmentVerdict.REJECT, proposal=digest)
-    assert harness.status() is IncidentStatus.HANDED_OVER
+    assert harness.status() is IncidentStatus.ESCALATED
     assert harness.ignored(RESOLUTION, proposal(harness)) == "the incident is handed over"
 
 
@@ -63,7 +63,7 @@ def test_only_the_diagnosis_role_revises_and_only_a_few_times():
     harness = escalated()
     assert "another role" in harness.ignored(PREDICTION, revision(harness))
     for _ in range(MAX_REVISIONS):
-        assert "revised" in [it.kind for it in harness.say(DIAGNOSIS, revision(harness))]
+        assert "revised" in [it.kind for it in harness.submit(DIAGNOSIS, revision(harness))]
     assert harness.ignored(DIAGNOSIS, revision(harness))
 
 
@@ -75,8 +75,8 @@ def test_an_incident_that_the_agents_still_handle_cannot_be_revised():
 
 def test_after_a_takeover_the_ledger_refuses_the_agents_plan():
     harness = escalated()
-    harness.say(DIAGNOSIS, revision(harness))
-    harness.say(
+    harness.submit(DIAGNOSIS, revision(harness))
+    harness.submit(
         OPERATOR, IncidentTakenOver(harness.command(), harness.key, harness.incident.version)
     )
     assert harness.ignored(RESOLUTION, proposal(harness)) == "the incident is taken over"

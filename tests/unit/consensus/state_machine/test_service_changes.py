@@ -48,7 +48,7 @@ from tests.cluster_harness import (
     plan_of,
 )
 
-FIRST, SECOND, THIRD, FOURTH, LIAR = AGENTS
+FIRST, SECOND, THIRD, FOURTH, BYZANTINE_AGENT = AGENTS
 PAIR = (FIRST, SECOND)
 HEALTHY, UNHEALTHY, INCONCLUSIVE = ChangeVerdict
 
@@ -66,8 +66,8 @@ def change(number: int, name: str = "/etc/app.conf") -> ChangeObserved:
 
 
 def recorded(harness: ClusterHarness, record: ChangeObserved) -> AgreedChange:
-    harness.all_say(PAIR, record)
-    found = find_change(harness.council, change_id(record))
+    harness.submit_from_all(PAIR, record)
+    found = find_change(harness.state_machine, change_id(record))
     assert found is not None
     return found
 
@@ -78,16 +78,16 @@ def declared(harness: ClusterHarness, name: str = "new checkout") -> ChangeDecla
 
 def test_a_change_is_recorded_when_a_second_agent_reports_it() -> None:
     harness = ClusterHarness()
-    machine = harness.council
-    assert not updated_changes(machine, harness.say(FIRST, change(1)))
-    assert not machine.service_changes
-    assert not needs_report(machine, FIRST, change(1))
-    assert needs_report(machine, SECOND, change(1))
+    state_machine = harness.state_machine
+    assert not updated_changes(state_machine, harness.submit(FIRST, change(1)))
+    assert not state_machine.service_changes
+    assert not needs_report(state_machine, FIRST, change(1))
+    assert needs_report(state_machine, SECOND, change(1))
 
-    (found,) = updated_changes(machine, harness.say(SECOND, change(1)))
+    (found,) = updated_changes(state_machine, harness.submit(SECOND, change(1)))
 
     assert (found.record, found.reporters, found.verdict) == (change(1), set(PAIR), None)
-    assert not machine.change_reports
+    assert not state_machine.change_reports
     assert harness.ignored(THIRD, change(1)) == "this change is already recorded"
 
 
@@ -106,37 +106,37 @@ def test_an_invalid_change_is_ignored(record: ChangeObserved) -> None:
 
 def test_one_agent_can_neither_fill_the_state_nor_evict_the_reports_of_others() -> None:
     harness = ClusterHarness()
-    harness.say(FIRST, change(1))
+    harness.submit(FIRST, change(1))
     for number in range(2, MAX_UNCONFIRMED_CHANGES + 20):
-        harness.say(LIAR, change(number))
-    assert len(harness.council.change_reports) == MAX_UNCONFIRMED_CHANGES + 1
+        harness.submit(BYZANTINE_AGENT, change(number))
+    assert len(harness.state_machine.change_reports) == MAX_UNCONFIRMED_CHANGES + 1
 
-    harness.say(SECOND, change(1))
+    harness.submit(SECOND, change(1))
 
-    assert [it.record for it in harness.council.service_changes[PAYMENTS]] == [change(1)]
+    assert [it.record for it in harness.state_machine.service_changes[PAYMENTS]] == [change(1)]
 
 
 def test_the_last_healthy_change_outlives_newer_changes() -> None:
     harness = ClusterHarness()
     for number in (2, 1):
-        harness.all_say(PAIR, ChangeJudged(recorded(harness, change(number)).id, HEALTHY))
+        harness.submit_from_all(PAIR, ChangeJudged(recorded(harness, change(number)).id, HEALTHY))
     for number in range(3, MAX_OBSERVED_PER_SERVICE + 6):
         recorded(harness, change(number))
 
-    kept = harness.council.service_changes[PAYMENTS]
+    kept = harness.state_machine.service_changes[PAYMENTS]
     assert [it.record.at_ms for it in kept] == [2, *range(7, MAX_OBSERVED_PER_SERVICE + 6)]
-    assert last_healthy_change(harness.council, PAYMENTS) is kept[0]
+    assert last_healthy_change(harness.state_machine, PAYMENTS) is kept[0]
     assert "older than" in harness.ignored(THIRD, change(3))
 
 
 def test_declared_changes_evict_only_those_of_the_same_operator() -> None:
     harness = ClusterHarness()
     recorded(harness, change(1))
-    harness.say(OTHER_OPERATOR, declared(harness))
+    harness.submit(OTHER_OPERATOR, declared(harness))
     for _ in range(MAX_OBSERVED_PER_SERVICE + 1):
-        harness.say(OPERATOR, declared(harness))
+        harness.submit(OPERATOR, declared(harness))
 
-    reporters = [it.reporters for it in harness.council.service_changes[PAYMENTS]]
+    reporters = [it.reporters for it in harness.state_machine.service_changes[PAYMENTS]]
     assert reporters == [set(PAIR), {OTHER_OPERATOR}, *[{OPERATOR}] * MAX_DECLARED_PER_OPERATOR]
     assert "invalid name" in harness.ignored(OPERATOR, declared(harness, "a\x1b[2J"))
 
@@ -146,13 +146,13 @@ def test_a_later_verdict_replaces_an_earlier_one_and_unhealthy_wins() -> None:
     found = recorded(harness, change(1))
     verdicts = []
     for agents, verdict in (
-        ((LIAR,), UNHEALTHY),
+        ((BYZANTINE_AGENT,), UNHEALTHY),
         (AGENTS[:4], INCONCLUSIVE),
         (PAIR, HEALTHY),
         ((THIRD,), UNHEALTHY),
         ((FOURTH,), HEALTHY),
     ):
-        harness.all_say(agents, ChangeJudged(found.id, verdict))
+        harness.submit_from_all(agents, ChangeJudged(found.id, verdict))
         verdicts.append(found.verdict)
 
     assert verdicts == [None, INCONCLUSIVE, HEALTHY, UNHEALTHY, UNHEALTHY]
@@ -162,11 +162,11 @@ def test_one_agent_cannot_set_or_add_a_figure() -> None:
     harness = ClusterHarness()
     found = recorded(harness, change(1))
     wild = (Figure("errors_permille", 0, 1_000, 9),) * 3 + (Figure("restarts", 0, 99),)
-    harness.say(LIAR, ChangeJudged(found.id, UNHEALTHY, wild, "invented"))
+    harness.submit(BYZANTINE_AGENT, ChangeJudged(found.id, UNHEALTHY, wild, "invented"))
     for agent, after in ((FIRST, 300), (SECOND, 320)):
         figures = (Figure("errors_permille", 0, after, 50),)
-        events = harness.say(agent, ChangeJudged(found.id, UNHEALTHY, figures, "more-errors"))
-        assert updated_changes(harness.council, events) == [found]
+        events = harness.submit(agent, ChangeJudged(found.id, UNHEALTHY, figures, "more-errors"))
+        assert updated_changes(harness.state_machine, events) == [found]
 
     assert (found.reason, found.figures) == (
         "more-errors",
@@ -177,13 +177,13 @@ def test_one_agent_cannot_set_or_add_a_figure() -> None:
 def test_the_verdict_of_a_replaced_agent_does_not_count() -> None:
     harness = ClusterHarness()
     found = recorded(harness, change(1))
-    harness.say(LIAR, change(2), ChangeJudged(found.id, UNHEALTHY))
-    harness.say(OPERATOR, harness.replaced(LIAR))
+    harness.submit(BYZANTINE_AGENT, change(2), ChangeJudged(found.id, UNHEALTHY))
+    harness.submit(OPERATOR, harness.replaced(BYZANTINE_AGENT))
     harness.begin_epoch()
 
-    harness.say(FIRST, change(2), ChangeJudged(found.id, UNHEALTHY))
+    harness.submit(FIRST, change(2), ChangeJudged(found.id, UNHEALTHY))
 
-    assert harness.council.service_changes[PAYMENTS] == [found]
+    assert harness.state_machine.service_changes[PAYMENTS] == [found]
     assert found.verdict is None
 
 
@@ -192,7 +192,7 @@ def test_a_revert_can_be_requested_only_for_a_restorable_change() -> None:
     found = recorded(harness, change(1))
     package = recorded(harness, replace(change(2), kind=ChangeKind.PACKAGE, new=state(1)))
 
-    harness.say(OPERATOR, RevertRequested(harness.command(), found.id))
+    harness.submit(OPERATOR, RevertRequested(harness.command(), found.id))
 
     assert found.revert_requested_by == OPERATOR
     assert "cannot be" in harness.ignored(OPERATOR, RevertRequested(harness.command(), package.id))
@@ -209,7 +209,7 @@ def test_a_revert_covers_the_changes_between_its_states_until_it_is_undone() -> 
     assert [it.reverted_by for it in changes] == [None, CHECKOUT, CHECKOUT, CHECKOUT]
 
     harness.worsen()
-    harness.say(ACTUATOR, UndoStepExecuted(harness.certificate_name, 0, OutcomeKind.DONE))
+    harness.submit(ACTUATOR, UndoStepExecuted(harness.certificate_name, 0, OutcomeKind.DONE))
     assert not any(it.reverted_by for it in changes)
 
 
@@ -229,7 +229,7 @@ def test_a_plan_cannot_hide_a_migration_or_revert_a_declared_change() -> None:
     harness = ClusterHarness()
     harness.open()
     migration = recorded(harness, replace(change(1), has_migration=True))
-    harness.say(OPERATOR, flag := declared(harness))
+    harness.submit(OPERATOR, flag := declared(harness))
 
     for blamed, reason in ((migration.id, "migration"), (change_id(flag), "only declared")):
         plan = plan_of(RevertChange(PAYMENTS, blamed, state(1), state(0)), service=PAYMENTS)
@@ -249,10 +249,10 @@ def test_a_plan_cannot_hide_that_it_restores_a_secret_of_a_later_change() -> Non
 def test_neither_a_plan_nor_one_agent_can_hide_a_risk() -> None:
     harness, risky = ClusterHarness(), replace(change(1), undo_risks=("mounts",))
     harness.open()
-    harness.say(PAIR[0], risky)
-    harness.say(PAIR[1], change(1))
-    assert not harness.council.service_changes
-    harness.say(PAIR[1], risky)
+    harness.submit(PAIR[0], risky)
+    harness.submit(PAIR[1], change(1))
+    assert not harness.state_machine.service_changes
+    harness.submit(PAIR[1], risky)
 
     assert "already recorded" in harness.ignored(PAIR[0], change(1))
     plan = plan_of(RevertChange(PAYMENTS, change_id(risky), state(1), state(0)), service=PAYMENTS)
@@ -262,26 +262,26 @@ def test_neither_a_plan_nor_one_agent_can_hide_a_risk() -> None:
 def test_a_snapshot_keeps_changes_and_verdicts() -> None:
     harness, packer = ClusterHarness(), Packer()
     found = recorded(harness, change(1))
-    harness.all_say(PAIR, ChangeJudged(found.id, HEALTHY, (Figure("restarts", 0, 0),)))
-    harness.say(FIRST, change(2))
-    harness.say(OPERATOR, declared(harness))
-    packed = msgpack.decode(encode(packer.pack(export_state(harness.council))))
-    restored, exported = harness.new_council(), make_unpacker(packer.kinds)(packed)
+    harness.submit_from_all(PAIR, ChangeJudged(found.id, HEALTHY, (Figure("restarts", 0, 0),)))
+    harness.submit(FIRST, change(2))
+    harness.submit(OPERATOR, declared(harness))
+    packed = msgpack.decode(encode(packer.pack(export_state(harness.state_machine))))
+    restored, exported = harness.new_state_machine(), make_unpacker(packer.kinds)(packed)
     assert isinstance(exported, dict)
 
     restore_state(restored, exported, ())
 
-    assert restored.service_changes == harness.council.service_changes
-    assert restored.digest() == harness.council.digest()
+    assert restored.service_changes == harness.state_machine.service_changes
+    assert restored.digest() == harness.state_machine.digest()
 
 
 def test_format_4_1_has_no_changes() -> None:
     harness = ClusterHarness()
     older = next(it for it in RELEASED if it.version == (4, 1))
     harness.genesis = replace(harness.genesis, catalogue=older.digest)
-    harness.council = harness.new_council()
+    harness.state_machine = harness.new_state_machine()
 
     assert "newer format" in harness.ignored(FIRST, change(1))
     assert not {"service_changes", "change_reports", "executions"} & set(
-        export_state(harness.council)
+        export_state(harness.state_machine)
     )

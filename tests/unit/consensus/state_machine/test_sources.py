@@ -34,14 +34,14 @@ from tests.cluster_harness import (
     restart,
 )
 
-PAGE = SymptomSource(SourceKind.PROMISE, PAYMENTS)
+PAGE = SymptomSource(SourceKind.PROBE, PAYMENTS)
 ALERT = SymptomSource(SourceKind.ALERT, PAYMENTS, b"12345678")
 
 
 def opened() -> ClusterHarness:
     harness = ClusterHarness()
     harness.open()
-    harness.all_say((DETECTION, PREDICTION), SymptomSourcesCited(CHECKOUT, (PAGE,)))
+    harness.submit_from_all((DETECTION, PREDICTION), SymptomSourcesCited(CHECKOUT, (PAGE,)))
     return harness
 
 
@@ -50,7 +50,7 @@ def test_agents_that_never_saw_the_symptom_cannot_resolve_the_incident() -> None
 
     harness.recover(DIAGNOSIS, RESOLUTION, COMMUNICATION)
     assert harness.status() is IncidentStatus.OPEN
-    harness.say(DETECTION, SymptomSourcesCleared(CHECKOUT, (PAGE,)))
+    harness.submit(DETECTION, SymptomSourcesCleared(CHECKOUT, (PAGE,)))
 
     assert harness.status() is IncidentStatus.SUBSIDED
 
@@ -59,16 +59,16 @@ def test_an_agent_that_has_not_cleared_its_symptoms_cannot_report_recovery() -> 
     harness = opened()
 
     assert "has not recovered yet" in harness.ignored(DETECTION, IncidentRecovered(CHECKOUT, 1))
-    harness.say(DETECTION, SymptomSourcesCleared(CHECKOUT, (PAGE,)))
-    assert harness.say(DETECTION, IncidentRecovered(CHECKOUT, 1))[0].kind == "recovered"
+    harness.submit(DETECTION, SymptomSourcesCleared(CHECKOUT, (PAGE,)))
+    assert harness.submit(DETECTION, IncidentRecovered(CHECKOUT, 1))[0].kind == "recovered"
 
 
 def test_a_returning_symptom_withdraws_the_recovery_report() -> None:
     harness = opened()
-    harness.say(DETECTION, SymptomSourcesCleared(CHECKOUT, (PAGE,)))
-    harness.say(DETECTION, IncidentRecovered(CHECKOUT, 1))
+    harness.submit(DETECTION, SymptomSourcesCleared(CHECKOUT, (PAGE,)))
+    harness.submit(DETECTION, IncidentRecovered(CHECKOUT, 1))
 
-    harness.say(DETECTION, SymptomSourcesCited(CHECKOUT, (ALERT,)))
+    harness.submit(DETECTION, SymptomSourcesCited(CHECKOUT, (ALERT,)))
 
     assert DETECTION not in harness.attempt.recovered
 
@@ -76,7 +76,7 @@ def test_a_returning_symptom_withdraws_the_recovery_report() -> None:
 def test_one_byzantine_agent_cannot_keep_an_incident_open() -> None:
     harness = ClusterHarness()
     harness.open()
-    harness.say(COMMUNICATION, SymptomSourcesCited(CHECKOUT, (PAGE,)))
+    harness.submit(COMMUNICATION, SymptomSourcesCited(CHECKOUT, (PAGE,)))
 
     harness.recover()
 
@@ -103,25 +103,25 @@ def test_a_repair_made_after_recovery_began_gets_no_credit() -> None:
     harness.open()
     harness.decide(restart())
     harness.certify()
-    harness.all_say((DETECTION, PREDICTION), RecoveryPrecededAction(CHECKOUT, 1))
+    harness.submit_from_all((DETECTION, PREDICTION), RecoveryPrecededAction(CHECKOUT, 1))
     harness.act()
 
     harness.recover()
 
     assert harness.status() is IncidentStatus.RECOVERED
-    assert harness.council.records == {}
-    assert harness.council.memory[-1].repairs == ()
+    assert harness.state_machine.records == {}
+    assert harness.state_machine.memory[-1].repairs == ()
 
 
 def test_a_repair_that_helped_is_remembered() -> None:
     harness = ClusterHarness()
     harness.run_to_acted(restart())
-    harness.say(DETECTION, RecoveryPrecededAction(CHECKOUT, 1))
+    harness.submit(DETECTION, RecoveryPrecededAction(CHECKOUT, 1))
 
     harness.recover()
 
     harness.end_probation()
-    assert harness.council.records["payments restart-service"].helped == 1
+    assert harness.state_machine.records["payments restart-service"].helped == 1
 
 
 # --- a plan whose target process is gone ----------------------------------------------------------
@@ -133,10 +133,10 @@ def test_a_plan_whose_target_process_is_gone_is_replanned_without_using_an_attem
     for pid in range(1, 8):
         proposal = harness.propose(restart(pid=pid))
         outdated = PlanOutdated(CHECKOUT, proposal.digest)
-        harness.say(DETECTION, outdated)
+        harness.submit(DETECTION, outdated)
         assert "has already reported this" in harness.ignored(DETECTION, outdated)
         assert harness.attempt.number == pid
-        harness.say(DIAGNOSIS, outdated)
+        harness.submit(DIAGNOSIS, outdated)
 
     assert (harness.attempt.number, harness.status()) == (8, IncidentStatus.OPEN)
     harness.decide(restart(pid=99))
@@ -147,12 +147,12 @@ def test_a_service_that_exits_faster_than_agents_can_agree_is_escalated() -> Non
     harness = ClusterHarness()
     harness.open()
     for pid in range(30):
-        if harness.status() is IncidentStatus.HANDED_OVER:
+        if harness.status() is IncidentStatus.ESCALATED:
             break
         proposal = harness.propose(restart(pid=pid))
-        harness.all_say((DETECTION, DIAGNOSIS), PlanOutdated(CHECKOUT, proposal.digest))
+        harness.submit_from_all((DETECTION, DIAGNOSIS), PlanOutdated(CHECKOUT, proposal.digest))
 
-    assert harness.status() is IncidentStatus.HANDED_OVER
+    assert harness.status() is IncidentStatus.ESCALATED
 
 
 def test_a_certified_plan_cannot_be_declared_outdated() -> None:
@@ -174,36 +174,38 @@ def test_a_certified_plan_cannot_be_declared_outdated() -> None:
 def crowded() -> ClusterHarness:
     """Return a cluster with 16 open incidents."""
     harness = ClusterHarness()
-    many = tuple(ServiceSpec(ServiceName(f"s{place}"), "http", "1") for place in range(20))
+    many = tuple(ServiceSpec(ServiceName(f"s{index}"), "http", "1") for index in range(20))
     fleet = msgspec.structs.replace(MANIFEST, service=(*MANIFEST.service, *many))
-    harness.council = IncidentStateMachine(harness.genesis, harness.rules, fleet, VERIFIER)
-    for place in range(16):
-        key = harness.council.next_key(f"s{place}")
-        harness.all_say((DETECTION, PREDICTION), IncidentOpened(key, (ANOMALY,)))
+    harness.state_machine = IncidentStateMachine(harness.genesis, harness.rules, fleet, VERIFIER)
+    for index in range(16):
+        key = harness.state_machine.next_key(f"s{index}")
+        harness.submit_from_all((DETECTION, PREDICTION), IncidentOpened(key, (ANOMALY,)))
     return harness
 
 
 def test_an_extra_failure_joins_the_newest_incident_and_is_named_in_it() -> None:
     harness = crowded()
-    newest = harness.council.open_incidents[-1]
+    newest = harness.state_machine.open_incidents[-1]
     version = newest.version
 
-    claim = IncidentOpened(harness.council.next_key("s17"), (ANOMALY,))
-    harness.say(DETECTION, claim)
+    claim = IncidentOpened(harness.state_machine.next_key("s17"), (ANOMALY,))
+    harness.submit(DETECTION, claim)
     assert "has already reported this" in harness.ignored(DETECTION, claim)
-    told = harness.say(DIAGNOSIS, claim)
+    events = harness.submit(DIAGNOSIS, claim)
 
-    assert [(it.kind, it.incident, it.note) for it in told][1:] == [("joined", newest.key, "s17")]
-    assert len(harness.council.open_incidents) == 16
+    assert [(it.kind, it.incident, it.note) for it in events][1:] == [("joined", newest.key, "s17")]
+    assert len(harness.state_machine.open_incidents) == 16
     assert newest.version == version + 1
     assert "already covers" in harness.ignored(PREDICTION, claim)
 
 
 def test_older_formats_allow_at_most_16_open_incidents() -> None:
     harness = crowded()
-    harness.council.law = harness.council.law._replace(catalogue=RELEASED[2])
+    harness.state_machine.effective_policy = harness.state_machine.effective_policy._replace(
+        catalogue=RELEASED[2]
+    )
 
-    claim = IncidentOpened(harness.council.next_key("s17"), (ANOMALY,))
+    claim = IncidentOpened(harness.state_machine.next_key("s17"), (ANOMALY,))
 
     assert "16 incidents are already open" in harness.ignored(DETECTION, claim)
 
@@ -213,11 +215,13 @@ def test_older_formats_allow_at_most_16_open_incidents() -> None:
 
 def test_an_operation_of_a_later_format_is_ignored_until_the_upgrade() -> None:
     harness = opened()
-    harness.council.law = harness.council.law._replace(catalogue=RELEASED[2])
+    harness.state_machine.effective_policy = harness.state_machine.effective_policy._replace(
+        catalogue=RELEASED[2]
+    )
 
-    said = harness.say(DIAGNOSIS, SymptomSourcesCited(CHECKOUT, (ALERT,)))
+    events = harness.submit(DIAGNOSIS, SymptomSourcesCited(CHECKOUT, (ALERT,)))
 
-    assert said[0].note == "the operation needs a newer format than this cluster uses"
+    assert events[0].note == "the operation needs a newer format than this cluster uses"
 
 
 def test_a_step_times_out_only_once() -> None:

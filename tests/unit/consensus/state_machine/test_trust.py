@@ -29,7 +29,7 @@ EARNING = msgspec.structs.replace(MANIFEST, earns_trust=True)
 def trusting(mode: Policy) -> bytes:
     """Return the encoded fleet with payments set to ``mode``."""
     services = tuple(
-        msgspec.structs.replace(it, may={"*": mode} if it.name == PAYMENTS else {})
+        msgspec.structs.replace(it, modes={"*": mode} if it.name == PAYMENTS else {})
         for it in EARNING.service
     )
     return encode(msgspec.structs.replace(EARNING, service=services))
@@ -39,7 +39,7 @@ def earning(rules: Rules, mode: Policy | None = None) -> ClusterHarness:
     """Return a ``ClusterHarness`` whose fleet needs a track record before automatic actions."""
     harness = ClusterHarness(rules)
     fleet = encode(EARNING) if mode is None else trusting(mode)
-    harness.say(OPERATOR, FleetReplaced(harness.command(), fleet))
+    harness.submit(OPERATOR, FleetReplaced(harness.command(), fleet))
     harness.begin_epoch()
     return harness
 
@@ -60,7 +60,7 @@ def test_a_recovery_in_observe_mode_is_not_credited_to_the_swarm() -> None:
     harness.recover()
 
     assert harness.status() is IncidentStatus.UNAIDED
-    assert not harness.council.records
+    assert not harness.state_machine.records
 
 
 def test_format_1_still_escalates_in_observe_mode() -> None:
@@ -68,20 +68,20 @@ def test_format_1_still_escalates_in_observe_mode() -> None:
     harness.genesis = msgspec.structs.replace(
         harness.genesis, catalogue=FIRST.digest, manifest=MANIFEST.digest_in(1)
     )
-    harness.council = harness.new_council()
+    harness.state_machine = harness.new_state_machine()
     harness.open()
     harness.propose(restart())
 
     harness.accept(*AGENTS[:2])
-    happenings = harness.assess(AGENTS[2])
+    events = harness.assess(AGENTS[2])
 
-    assert harness.status() is IncidentStatus.HANDED_OVER
-    assert happenings[-1].note == "the policy is set to observe"
+    assert harness.status() is IncidentStatus.ESCALATED
+    assert events[-1].note == "the policy is set to observe"
 
 
 def test_an_observed_incident_asks_for_approval_once_the_mode_allows_it() -> None:
     harness = observed()
-    harness.say(OPERATOR, FleetReplaced(harness.command(), trusting(Policy.ASK)))
+    harness.submit(OPERATOR, FleetReplaced(harness.command(), trusting(Policy.ASK)))
 
     harness.begin_epoch()
     assert (harness.status(), harness.attempt.number) == (IncidentStatus.OPEN, 2)
@@ -97,12 +97,12 @@ def test_trusting_another_service_changes_nothing_for_this_one() -> None:
         msgspec.structs.replace(
             EARNING,
             service=tuple(
-                msgspec.structs.replace(it, may={} if it.name == PAYMENTS else {"*": Policy.ASK})
+                msgspec.structs.replace(it, modes={} if it.name == PAYMENTS else {"*": Policy.ASK})
                 for it in EARNING.service
             ),
         )
     )
-    harness.say(OPERATOR, FleetReplaced(harness.command(), other))
+    harness.submit(OPERATOR, FleetReplaced(harness.command(), other))
 
     harness.begin_epoch()
 
@@ -122,8 +122,8 @@ def test_a_new_action_needs_approval_and_a_proven_one_runs_automatically() -> No
     assert harness.status() is IncidentStatus.RECOVERED
     harness.end_probation()
 
-    assert harness.council.mode(restart()) is Policy.AUTO
-    assert harness.council.mode(restart("catalog")) is Policy.ASK
+    assert harness.state_machine.mode(restart()) is Policy.AUTO
+    assert harness.state_machine.mode(restart("catalog")) is Policy.ASK
 
 
 def test_recovery_reports_from_the_wait_for_approval_do_not_take_the_credit() -> None:
@@ -137,13 +137,13 @@ def test_recovery_reports_from_the_wait_for_approval_do_not_take_the_credit() ->
     harness.act()
     harness.recover()
 
-    assert harness.council.memory[-1].repairs == ((PAYMENTS, "restart-service", True),)
+    assert harness.state_machine.memory[-1].repairs == ((PAYMENTS, "restart-service", True),)
 
 
 def test_without_earned_trust_the_configured_mode_applies_directly() -> None:
     harness = ClusterHarness()
 
-    assert harness.council.mode(restart()) is Policy.AUTO
+    assert harness.state_machine.mode(restart()) is Policy.AUTO
 
 
 def test_trust_needs_the_configured_number_of_successful_repairs_in_a_row() -> None:
@@ -165,7 +165,7 @@ def test_the_newest_results_come_from_the_state_machines_history() -> None:
     harness.run_to_acted(restart())
     harness.recover()
     key = IncidentKey("shop/checkout#2")
-    harness.all_say((DETECTION, PREDICTION), IncidentOpened(key, (ANOMALY,)))
+    harness.submit_from_all((DETECTION, PREDICTION), IncidentOpened(key, (ANOMALY,)))
 
-    assert CHECKOUT in harness.council.incidents
-    assert newest_results(harness.council.memory, 3) == {"payments restart-service": (True,)}
+    assert CHECKOUT in harness.state_machine.incidents
+    assert newest_results(harness.state_machine.memory, 3) == {"payments restart-service": (True,)}

@@ -40,27 +40,27 @@ def client_of(service: str, answers: object) -> Client:
         aws_access_key_id="none",
         aws_secret_access_key="none",
     )
-    asked: dict[str, Any] = {}
+    parameters: dict[str, Any] = {}
 
     def note(params: dict[str, Any], **_: object) -> None:
-        asked.clear()
-        asked.update(params)
+        parameters.clear()
+        parameters.update(params)
 
     def answer(model: Any, **_: object) -> tuple[AWSResponse, dict[str, Any]]:
         calls = getattr(answers, "calls", None)
         if isinstance(calls, Counter):
             calls[model.name] += 1
         try:
-            told = getattr(answers, model.name)(**asked)
+            response = getattr(answers, model.name)(**parameters)
         except Refused as refused:
             error = {"Error": {"Code": refused.code, "Message": "no"}, **refused.more}
             return AWSResponse(None, 400, {}, None), error
         if model.output_shape is not None:
             # Do not raise botocore's own error: the code under test would mistake it for a service
             # error.
-            problems = ParamValidator().validate(told, model.output_shape).generate_report()
+            problems = ParamValidator().validate(response, model.output_shape).generate_report()
             assert not problems, f"{service} answers {model.name} otherwise: {problems}"
-        return AWSResponse(None, 200, {}, None), told
+        return AWSResponse(None, 200, {}, None), response
 
     client.meta.events.register_first("before-parameter-build.*.*", note)
     client.meta.events.register_first("before-call.*.*", answer)

@@ -7,7 +7,7 @@ from tests.unit.core.aws.service import clients_of
 
 
 def fleet_of(size: int) -> dict[str, Binding]:
-    return {f"s{place}": EcsService("shop", f"s{place}") for place in range(size)}
+    return {f"s{index}": EcsService("shop", f"s{index}") for index in range(size)}
 
 
 def test_one_api_call_covers_a_fleet_whose_tasks_are_unchanged() -> None:
@@ -19,7 +19,7 @@ def test_one_api_call_covers_a_fleet_whose_tasks_are_unchanged() -> None:
 
     found = runs.fleet(bindings).runs
 
-    assert {name: run.id for name, run in found.items() if run} == tasks
+    assert {name: instance.id for name, instance in found.items() if instance} == tasks
     assert ecs.calls == {"DescribeTasks": 1}
 
 
@@ -56,13 +56,13 @@ def test_a_throttled_call_affects_only_its_own_service() -> None:
 
 def test_a_large_cluster_is_polled_by_name_in_rotation() -> None:
     ecs, bindings = Ecs(page=10), fleet_of(9)
-    for name in [*bindings, *(f"other{place}" for place in range(40))]:
+    for name in [*bindings, *(f"other{index}" for index in range(40))]:
         ecs.start(name)
     runs = AwsInstanceReader(clients_of(ecs=ecs))
 
-    looks = [len(runs.fleet(bindings).runs) for _ in range(3)]
+    counts = [len(runs.fleet(bindings).runs) for _ in range(3)]
 
-    assert looks == [3, 6, 9]
+    assert counts == [3, 6, 9]
 
 
 def test_all_pages_of_the_tasks_of_a_service_are_read() -> None:

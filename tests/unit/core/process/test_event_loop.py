@@ -50,9 +50,9 @@ def test_it_starts_processes_connects_and_waits_like_any_other_loop() -> None:
         writer.close()
         server.close()
         process = await asyncio.create_subprocess_exec("cat", stdin=-1, stdout=-1)
-        said, _ = await process.communicate(echoed)
+        output, _ = await process.communicate(echoed)
         async with asyncio.timeout(5):
-            await asyncio.to_thread(len, said)
-        return said
+            await asyncio.to_thread(len, output)
+        return output
 
     assert event_loop.run(everything()) == b"x" * 1_000_000

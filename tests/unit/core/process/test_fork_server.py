@@ -19,7 +19,7 @@ from engine.core.process.fork_server import (
 from tests.processes import alive, assert_its_child_dies_with, naming
 from tests.until import until
 
-TELLS = """
+PRINTS_PROCESS_INFO = """
 import json, os, sys
 print(json.dumps({
     "name": __name__, "argv": sys.argv, "folder": os.getcwd(), "parent": os.getppid(),
@@ -37,16 +37,18 @@ def forks() -> Iterator[ForkServer]:
     server.close()
 
 
-async def started(forks: ForkServer, folder: Path, program: str, *arguments: str) -> ForkedProcess:
-    """Start ``program`` with its output going to the file ``log`` in ``folder``."""
-    script = folder / "program.py"
+async def started(
+    forks: ForkServer, directory: Path, program: str, *arguments: str
+) -> ForkedProcess:
+    """Start ``program`` with its output going to the file ``log`` in ``directory``."""
+    script = directory / "program.py"
     script.write_text(program)
-    with (folder / "log").open("wb") as log:
+    with (directory / "log").open("wb") as log:
         return await forks.start([sys.executable, str(script), *arguments], log.fileno())
 
 
-async def up(folder: Path) -> None:
-    await until(lambda: (folder / "log").read_text() == "up\n")
+async def up(directory: Path) -> None:
+    await until(lambda: (directory / "log").read_text() == "up\n")
 
 
 async def test_it_runs_as_its_command_would_but_with_its_imports_done(
@@ -54,12 +56,12 @@ async def test_it_runs_as_its_command_would_but_with_its_imports_done(
 ) -> None:
     monkeypatch.chdir(tmp_path)
 
-    child = await started(forks, tmp_path, TELLS, "--run", "x")
+    child = await started(forks, tmp_path, PRINTS_PROCESS_INFO, "--run", "x")
 
     assert await child.wait() == 0
-    told = json.loads((tmp_path / "log").read_text())
-    assert told.pop("parent") not in (os.getpid(), 1)
-    assert told == {
+    logged = json.loads((tmp_path / "log").read_text())
+    assert logged.pop("parent") not in (os.getpid(), 1)
+    assert logged == {
         "name": "__main__",
         "argv": [str(tmp_path / "program.py"), "--run", "x"],
         "folder": str(tmp_path),

@@ -12,9 +12,9 @@ from engine.core.process.instance_lock import acquire_instance_lock
 HOLD = "import fcntl,os,sys; f=os.open(sys.argv[1],os.O_RDWR|os.O_CREAT); fcntl.flock(f,2); print(1,flush=True); input()"
 
 
-def holder(folder: Path) -> subprocess.Popen[bytes]:
+def holder(directory: Path) -> subprocess.Popen[bytes]:
     process = subprocess.Popen(
-        [sys.executable, "-c", HOLD, str(folder / "lock")],
+        [sys.executable, "-c", HOLD, str(directory / "lock")],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
     )

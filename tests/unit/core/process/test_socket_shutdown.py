@@ -11,11 +11,11 @@ from engine.core.process.socket_file import serve_socket
 
 @pytest.mark.parametrize("turns", range(6))
 async def test_a_late_client_is_disconnected(tmp_path, turns):
-    async def attend(reader, _writer):
+    async def serve(reader, _writer):
         await reader.read()
 
     with socket.socket(socket.AF_UNIX) as client, socket_name(tmp_path / "late.sock") as name:
-        async with serve_socket(tmp_path / "late.sock", attend):
+        async with serve_socket(tmp_path / "late.sock", serve):
             client.connect(name)
             for _ in range(turns):
                 await asyncio.sleep(0)

@@ -37,11 +37,11 @@ DEAF = [
 
 
 @asynccontextmanager
-async def supervised(folder: Path, *argvs: list[str]) -> AsyncGenerator[Supervisor]:
+async def supervised(directory: Path, *argvs: list[str]) -> AsyncGenerator[Supervisor]:
     made = Supervisor(SystemClock(), lambda _: None)
     try:
-        for place, argv in enumerate(argvs):
-            made.add(Child(f"child-{place}", argv, folder / f"child-{place}.log"))
+        for index, argv in enumerate(argvs):
+            made.add(Child(f"child-{index}", argv, directory / f"child-{index}.log"))
         yield made
     finally:
         await made.stop()

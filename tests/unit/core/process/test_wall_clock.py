@@ -15,10 +15,10 @@ class Clock:
     """A wall clock and a monotonic clock that advance together until the test sets one."""
 
     def __init__(self) -> None:
-        self.unix, self.monotonic, self.looks, self.takes_ms = 10 * HOUR_MS, 0, 0, 0
+        self.unix, self.monotonic, self.reads, self.takes_ms = 10 * HOUR_MS, 0, 0, 0
 
     def unix_ms(self) -> int:
-        self.looks += 1
+        self.reads += 1
         self.monotonic += self.takes_ms
         self.unix += self.takes_ms
         return self.unix
@@ -36,11 +36,11 @@ async def _restart_count(clock: Clock, *steps_ms: int) -> int:
     begun = list[int]()
     heeding = asyncio.create_task(watch_wall_clock(clock, lambda: begun.append(clock.unix)))
     for step_ms in steps_ms:
-        looks = clock.looks
-        await until(lambda looks=looks: clock.looks > looks + 1)
+        reads = clock.reads
+        await until(lambda reads=reads: clock.reads > reads + 1)
         clock.unix += step_ms
-    looks = clock.looks
-    await until(lambda: clock.looks > looks + 1)
+    reads = clock.reads
+    await until(lambda: clock.reads > reads + 1)
     heeding.cancel()
     await asyncio.gather(heeding, return_exceptions=True)
     return len(begun)

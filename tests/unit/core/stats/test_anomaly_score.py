@@ -38,10 +38,10 @@ def test_a_constant_signal_scores_low_until_it_changes() -> None:
 def test_a_gap_is_no_anomaly_and_does_not_affect_the_model() -> None:
     values = noise(400)
     whole, gappy = AnomalyScorer(), AnomalyScorer()
-    for place, value in enumerate(values):
+    for index, value in enumerate(values):
         whole.score(value)
         gappy.score(value)
-        if place % 7 == 0:
+        if index % 7 == 0:
             assert gappy.score(math.nan) == 0.0
 
     assert gappy.score(160.0) == whole.score(160.0)
@@ -49,12 +49,12 @@ def test_a_gap_is_no_anomaly_and_does_not_affect_the_model() -> None:
 
 
 def test_a_familiar_value_at_the_wrong_time_of_the_season_scores_high() -> None:
-    def wave(place: int) -> float:
-        return 50.0 + 30.0 * (place % 48 >= 24)
+    def wave(index: int) -> float:
+        return 50.0 + 30.0 * (index % 48 >= 24)
 
     rng = random.Random(3)
-    values = [wave(place) + rng.gauss(0.0, 0.5) for place in range(48 * 14)]
-    missing = [50.0 + 30.0 * (place % 48 < 24) + rng.gauss(0.0, 0.5) for place in range(48)]
+    values = [wave(index) + rng.gauss(0.0, 0.5) for index in range(48 * 14)]
+    missing = [50.0 + 30.0 * (index % 48 < 24) + rng.gauss(0.0, 0.5) for index in range(48)]
 
     given = scores(values + missing)
 
@@ -75,9 +75,9 @@ def test_the_season_of_a_wave_is_found_and_that_of_noise_is_not() -> None:
 
 
 def test_the_normal_range_follows_the_quantiles() -> None:
-    reach = NormalRange()
+    normal_range = NormalRange()
     rng = random.Random(5)
     for _ in range(4_000):
-        reach.learn(rng.uniform(0.0, 1.0))
+        normal_range.learn(rng.uniform(0.0, 1.0))
 
-    assert reach.width == pytest.approx(0.9, abs=0.08)
+    assert normal_range.width == pytest.approx(0.9, abs=0.08)

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engine.agents.analysis.burn_rate import MAX_WINDOW_MIN, RULES, BurnRate
-from engine.observe.fleet.manifest import Objective
+from engine.observe.fleet.manifest import Slo
 from engine.reports.incidents.views.probe import ProbeHistory
 
 START_S = 1_700_000_040.0
@@ -72,7 +72,7 @@ def test_the_burn_rate_matches_a_full_recount(counts: list[tuple[int, int]], min
 
 
 def test_the_probe_describes_its_burn_rate_in_words() -> None:
-    probe = ProbeHistory(Objective("checkout", 990, 1_000, 5_000))
+    probe = ProbeHistory(Slo("checkout", 990, 1_000, 5_000))
     for second in range(1_200):
         line = {"unix_ms": (int(START_S) + second) * 1_000, "good": 0, "bad": 5, "green": False}
         probe.add(msgspec.json.encode(line))

@@ -21,7 +21,7 @@ def test_a_ramp_is_forecast_at_any_sampling_period(period_s: float) -> None:
     outlook = ExhaustionForecaster()
     at_s = climbed(outlook, period_s)
 
-    (foreseen,) = outlook.standing(at_s)
+    (foreseen,) = outlook.active_forecasts(at_s)
 
     left = (1.0 - 0.74) / 0.01 * period_s
     assert (foreseen.service, foreseen.kind) == ("db", "disk")
@@ -34,29 +34,29 @@ def test_a_ramp_is_forecast_at_any_sampling_period(period_s: float) -> None:
 def test_a_forecast_stays_active_until_its_signal_stops_or_levels_off() -> None:
     outlook = ExhaustionForecaster()
     at_s = climbed(outlook)
-    assert outlook.standing(at_s + 9)
-    assert not outlook.standing(at_s + 11)
+    assert outlook.active_forecasts(at_s + 9)
+    assert not outlook.active_forecasts(at_s + 11)
 
     for step in range(40):
         outlook.add(at_s + 1 + step, "db", "disk", 0.74)
-    assert not outlook.standing(at_s + 40)
+    assert not outlook.active_forecasts(at_s + 40)
 
 
 def test_a_forecast_clears_when_usage_drops_and_returns_when_it_climbs_again() -> None:
     outlook = ExhaustionForecaster()
     at_s = climbed(outlook)
     outlook.add(at_s + 1, "db", "disk", 0.21)
-    assert not outlook.standing(at_s + 1)
+    assert not outlook.active_forecasts(at_s + 1)
 
     for step in range(55):
         outlook.add(at_s + 2 + step, "db", "disk", 0.2 + 0.01 * step)
-    assert outlook.standing(at_s + 56)
+    assert outlook.active_forecasts(at_s + 56)
 
 
 def test_signals_over_the_limit_are_dropped_and_counted() -> None:
     outlook = ExhaustionForecaster()
-    for place in range(MAX_WATCHED + 3):
-        outlook.add(0.0, f"service-{place}", "disk", 0.1)
+    for index in range(MAX_WATCHED + 3):
+        outlook.add(0.0, f"service-{index}", "disk", 0.1)
 
     assert outlook.dropped == 3
 
@@ -68,5 +68,5 @@ def test_no_input_breaks_it(shares: list[float]) -> None:
     for at_s, share in enumerate(shares):
         outlook.add(float(at_s), "db", "pool", share)
 
-    assert len(outlook.standing(float(len(shares)))) <= 1
+    assert len(outlook.active_forecasts(float(len(shares)))) <= 1
     assert outlook.dropped == sum(not 0.0 <= share <= MAX_SHARE for share in shares)

@@ -16,26 +16,26 @@ def play(
     share: Callable[[int], float], samples: int, seed: int = 1
 ) -> list[tuple[int, LimitCrossing]]:
     runway, rng = TimeToLimitForecaster(512.0, is_above=True), random.Random(seed)
-    said = []
-    for place in range(samples):
-        value = 512.0 * (share(place) + rng.gauss(0.0, 0.006))
-        crossing = runway.step(STEP_S * place, value)
+    crossings = []
+    for index in range(samples):
+        value = 512.0 * (share(index) + rng.gauss(0.0, 0.006))
+        crossing = runway.step(STEP_S * index, value)
         if crossing is not None:
-            said.append((place, crossing))
-    return said
+            crossings.append((index, crossing))
+    return crossings
 
 
-def leak(place: int) -> float:
-    return 0.3 + max(0.0, (place - 150) * 0.7 / 150)
+def leak(index: int) -> float:
+    return 0.3 + max(0.0, (index - 150) * 0.7 / 150)
 
 
 def test_a_leak_is_warned_of_long_before_the_limit_with_its_time() -> None:
-    said = play(leak, 300)
+    crossings = play(leak, 300)
 
-    first, _ = said[0]
+    first, _ = crossings[0]
     assert 150 < first <= 240
-    place, crossing = next((place, c) for place, c in said if place >= 225)
-    assert place * STEP_S + crossing.left_s == pytest.approx(300 * STEP_S, rel=0.05)
+    index, crossing = next((index, c) for index, c in crossings if index >= 225)
+    assert index * STEP_S + crossing.left_s == pytest.approx(300 * STEP_S, rel=0.05)
     assert crossing.earliest_s <= crossing.left_s <= crossing.latest_s
 
 
@@ -45,13 +45,15 @@ def test_a_lower_limit_is_handled_like_an_upper_one() -> None:
         TimeToLimitForecaster(0.0, is_above=False),
     )
     rng = random.Random(2)
-    said = []
-    for place in range(300):
-        value = 100.0 * (leak(place) + rng.gauss(0.0, 0.006))
-        said.append((above.step(STEP_S * place, value), below.step(STEP_S * place, 100.0 - value)))
+    crossings = []
+    for index in range(300):
+        value = 100.0 * (leak(index) + rng.gauss(0.0, 0.006))
+        crossings.append(
+            (above.step(STEP_S * index, value), below.step(STEP_S * index, 100.0 - value))
+        )
 
-    assert any(crossing for crossing, _ in said)
-    for one, other in said:
+    assert any(crossing for crossing, _ in crossings)
+    for one, other in crossings:
         assert (one is None) == (other is None)
         if one is not None and other is not None:
             assert one.left_s == pytest.approx(other.left_s)
@@ -59,13 +61,13 @@ def test_a_lower_limit_is_handled_like_an_upper_one() -> None:
 
 CALM: dict[str, Callable[[int], float]] = {
     "noise": lambda _: 0.5,
-    "season": lambda place: 0.6 + 0.25 * math.sin(place / 20 + 1.6),
-    "sawtooth": lambda place: 0.6 + 0.2 * (place % 20) / 20,
-    "rotated disk": lambda place: 0.3 + 0.55 * ((place + 40) % 60) / 60,
-    "levels off": lambda place: 0.3 + 0.5 * (1 - math.exp(-max(0, place - 150) / 40)),
-    "short burst": lambda place: 0.04 + 0.9 * math.exp(-abs(place - 250) / 12),
-    "burst that has turned": lambda place: 0.04 + 0.9 * math.exp(-abs(place - 250) / 20),
-    "one step": lambda place: 0.3 + 0.4 * (place > 200),
+    "season": lambda index: 0.6 + 0.25 * math.sin(index / 20 + 1.6),
+    "sawtooth": lambda index: 0.6 + 0.2 * (index % 20) / 20,
+    "rotated disk": lambda index: 0.3 + 0.55 * ((index + 40) % 60) / 60,
+    "levels off": lambda index: 0.3 + 0.5 * (1 - math.exp(-max(0, index - 150) / 40)),
+    "short burst": lambda index: 0.04 + 0.9 * math.exp(-abs(index - 250) / 12),
+    "burst that has turned": lambda index: 0.04 + 0.9 * math.exp(-abs(index - 250) / 20),
+    "one step": lambda index: 0.3 + 0.4 * (index > 200),
 }
 
 
@@ -77,10 +79,10 @@ def test_a_harmless_pattern_raises_no_warning(name: str) -> None:
 def test_history_beyond_the_memory_length_changes_nothing() -> None:
     short, long = RampFitter(), RampFitter()
     rng = random.Random(4)
-    values = [10.0 - max(0.0, place - 2_900) * 0.02 + rng.gauss(0, 0.01) for place in range(3_000)]
-    for place, value in enumerate(values):
+    values = [10.0 - max(0.0, index - 2_900) * 0.02 + rng.gauss(0, 0.01) for index in range(3_000)]
+    for index, value in enumerate(values):
         long.add(value)
-        if place >= 3_000 - 400:
+        if index >= 3_000 - 400:
             short.add(value)
 
     one, other = short.falling(), long.falling()

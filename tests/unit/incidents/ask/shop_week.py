@@ -67,10 +67,10 @@ class Week:
     def breaks(self, name: str, kind: FaultKind, caller: str, line: str = "") -> None:
         """Make a service fail its caller, and have the agents diagnose it."""
         harness, service = self.harness, ServiceName(name)
-        harness.key = harness.council.next_key(name)
+        harness.key = harness.state_machine.next_key(name)
         seen = Anomaly(SignalId(service, SignalKind.ERRORS, caller), 900, 10, 200, 990)
-        harness.say(DETECTION, IncidentOpened(harness.key, (seen,)))
-        harness.say(PREDICTION, IncidentCorroborated(harness.key, (seen,)))
+        harness.submit(DETECTION, IncidentOpened(harness.key, (seen,)))
+        harness.submit(PREDICTION, IncidentCorroborated(harness.key, (seen,)))
         quoted = (
             (HypothesisEvidence(SignalId(service, SignalKind.LOGS), 8_000, line),) if line else ()
         )
@@ -80,28 +80,28 @@ class Week:
             950,
             (*quoted, HypothesisEvidence(SignalId(service, SignalKind.ERRORS, caller), 6_000)),
         )
-        harness.say(DIAGNOSIS, IncidentDiagnosed(harness.key, 1, (suspect,)))
+        harness.submit(DIAGNOSIS, IncidentDiagnosed(harness.key, 1, (suspect,)))
 
     def answers(self, person: str, until_ms: int) -> None:
         """Have ``person`` acknowledge the incident."""
         id_ = self.harness.command()
-        self.harness.say(
+        self.harness.submit(
             OPERATOR, IncidentAcknowledged(id_, self.harness.key, until_ms, person, "pagerduty")
         )
 
-    def write(self, folder: Path) -> Path:
-        """Write the log as a ledger in ``folder``."""
-        clock, path = SteppedClock(), folder / "ledger.sqlite"
+    def write(self, directory: Path) -> Path:
+        """Write the log as a ledger in ``directory``."""
+        clock, path = SteppedClock(), directory / "ledger.sqlite"
         ledger = SqliteLedger(path, self.harness.genesis, clock=clock)
-        for entry, at_ms in zip(Notary(self.harness, folder).entries, self.times, strict=True):
+        for entry, at_ms in zip(Notary(self.harness, directory).entries, self.times, strict=True):
             clock.ms = at_ms
             ledger.append([entry], clock.monotonic_ns())
         ledger.close()
         return path
 
 
-def write_week(folder: Path) -> Path:
-    """Write the log as a ledger in ``folder``, with Monday's state history."""
+def write_week(directory: Path) -> Path:
+    """Write the log as a ledger in ``directory``, with Monday's state history."""
     week = Week()
     harness = week.harness
     released_ms = round(1_000 * datetime(2026, 3, 9, 13, 50, tzinfo=UTC).timestamp())
@@ -113,7 +113,7 @@ def write_week(folder: Path) -> Path:
         "2.4.0",
         "2.4.1",
     )
-    harness.all_say(AGENTS[:2], release)
+    harness.submit_from_all(AGENTS[:2], release)
     week.at(9, 13, 50)
     refused = 'FATAL: password authentication failed for user "<*>"'
     week.breaks("payments", FaultKind.REFUSED, "orders", refused)
@@ -123,7 +123,7 @@ def write_week(folder: Path) -> Path:
     for _ in range(harness.rules.limits.attempts):
         harness.elapse(IncidentStep.PLAN)
     week.at(9, 14, 10)
-    harness.say(
+    harness.submit(
         OPERATOR, NoteAdded(harness.command(), harness.key, "anna renewed the password by hand")
     )
     harness.recover()
@@ -134,7 +134,7 @@ def write_week(folder: Path) -> Path:
     harness.run_to_acted(restart("catalog"))
     week.at(10, 3, 12, 8)
     harness.recover()
-    mended_ms = week.at(10, 3, 12, 18)
+    fixed_ms = week.at(10, 3, 12, 18)
 
     week.breaks("cart", FaultKind.HANG, "gateway")
     week.at(10, 17, 40)
@@ -149,26 +149,26 @@ def write_week(folder: Path) -> Path:
     week.answers("ben", week.at(11, 9, 0) + 86_400_000)
     week.at(11, 9, 4)
 
-    _see(folder, (began_ms, ended_ms), (crashed_ms, mended_ms))
-    return week.write(folder)
+    _see(directory, (began_ms, ended_ms), (crashed_ms, fixed_ms))
+    return week.write(directory)
 
 
-def _see(folder: Path, *spans: tuple[int, int]) -> None:
+def _see(directory: Path, *spans: tuple[int, int]) -> None:
     """Write a state history with the payments release and 50 % errors at 2 req/s in ``spans``."""
-    sightings = StateHistory(folder / "sightings.sqlite")
+    state_history = StateHistory(directory / "sightings.sqlite")
     released_ms = spans[0][0] - 900_000
     for at_ms, release in ((released_ms - 2_000, "2.4.0"), (released_ms, "2.4.1")):
-        sightings.see(_running(calm(at_ms), release), at_ms * 1_000_000)
+        state_history.see(_running(calm(at_ms), release), at_ms * 1_000_000)
     link = LinkRow("customers", "gateway", 2.0, 0.5, 4.0)
     for begin_ms, end_ms in spans:
         for at_ms in range(begin_ms, end_ms, 2_000):
             state = replace(calm(at_ms), slo=None, links={"customers>gateway": link})
             state = _running(state, "2.4.1")
-            sightings.see(state, at_ms * 1_000_000)
+            state_history.see(state, at_ms * 1_000_000)
     newest = ("4f3efd4 Read the password from a file",)
     commits = CommitRange(PAYMENTS, "2.4.0", "2.4.1", 1, newest)
-    sightings.keep_beside({"shop/payments#1": OffLedgerDetails(commits=(commits,))})
-    sightings.close()
+    state_history.keep_beside({"shop/payments#1": OffLedgerDetails(commits=(commits,))})
+    state_history.close()
 
 
 def _running(state: ScreenState, release: str) -> ScreenState:

@@ -52,15 +52,15 @@ def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path / "run"
 
 
-def see(run: Path, *states: object) -> None:
-    sightings = StateHistory(run / "engine" / "sightings.sqlite")
+def see(data_dir: Path, *states: object) -> None:
+    state_history = StateHistory(data_dir / "engine" / "sightings.sqlite")
     for number, state in enumerate(states):
-        sightings.see(replace(state, at_ms=calm().at_ms + 1_000 * number), 10**9 * (number + 1))
-    sightings.close()
+        state_history.see(replace(state, at_ms=calm().at_ms + 1_000 * number), 10**9 * (number + 1))
+    state_history.close()
 
 
-def ask(run: Path, *words: str) -> int:
-    return main.main(["ask", "--data-dir", str(run), *words])
+def ask(data_dir: Path, *words: str) -> int:
+    return main.main(["ask", "--data-dir", str(data_dir), *words])
 
 
 def test_the_answer_names_cause_repair_and_evidence(
@@ -68,11 +68,11 @@ def test_the_answer_names_cause_repair_and_evidence(
 ) -> None:
     assert ask(run, "why did payments fail?") == 0
 
-    said = capsys.readouterr().out
-    assert "payments crashed" in said
-    assert "(suspected)" in said
-    assert "Restart payments" in said
-    assert "applied, and it helped" in " ".join(said.split())
+    output = capsys.readouterr().out
+    assert "payments crashed" in output
+    assert "(suspected)" in output
+    assert "Restart payments" in output
+    assert "applied, and it helped" in " ".join(output.split())
 
 
 def test_a_repair_that_is_named_opens(run: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -88,9 +88,9 @@ def test_a_question_about_a_period_lists_all_its_incidents(
 ) -> None:
     assert ask(run, "--json", "what happened in the last 9000 days?") == 0
 
-    said = msgspec.json.decode(capsys.readouterr().out)
-    assert said["lead"][0]["text"].startswith("2 incidents in that time, all resolved:")
-    first = said["parts"][0]
+    output = msgspec.json.decode(capsys.readouterr().out)
+    assert output["lead"][0]["text"].startswith("2 incidents in that time, all resolved:")
+    first = output["parts"][0]
     assert first["heading"] == "What happened"
     assert [it["evidence"] for it in first["statements"]] == [["1"], ["2"]]
     assert "restarted payments" in first["statements"][0]["text"]
@@ -115,8 +115,8 @@ def test_yesterday_was_over_at_midnight() -> None:
 def test_every_evidence_of_an_answer_opens(run: Path, capsys: pytest.CaptureFixture[str]) -> None:
     see(run, *[calm()] * 30, *[failing(calm())] * 12)
     assert ask(run) == 0
-    said = capsys.readouterr().out
-    named = {name for ids in re.findall(r"\[([^\]]+)\]", said) for name in ids.split(", ")}
+    output = capsys.readouterr().out
+    named = {name for ids in re.findall(r"\[([^\]]+)\]", output) for name in ids.split(", ")}
 
     assert {"1", "2"} & named
     assert any(":" in name and "@" not in name for name in named)
@@ -127,7 +127,7 @@ def test_every_evidence_of_an_answer_opens(run: Path, capsys: pytest.CaptureFixt
 
 
 @pytest.mark.parametrize(
-    ("words", "said"),
+    ("words", "expected"),
     [
         (["incident #9"], "incident #9 does not exist; the newest are: shop/catalog#2"),
         (["1:9999"], "entry 9999 is not about shop/checkout#1"),
@@ -135,17 +135,17 @@ def test_every_evidence_of_an_answer_opens(run: Path, capsys: pytest.CaptureFixt
     ],
 )
 def test_what_is_not_there_is_one_clear_line(
-    run: Path, capsys: pytest.CaptureFixture[str], words: list[str], said: str
+    run: Path, capsys: pytest.CaptureFixture[str], words: list[str], expected: str
 ) -> None:
     assert ask(run, *words) == 1
 
     error = capsys.readouterr().err
-    assert said in error
+    assert expected in error
     assert error.count("\n") == 1
 
 
 @pytest.mark.parametrize(
-    ("text", "services", "promise", "incident", "since"),
+    ("text", "services", "slo", "incident", "since"),
     [
         ("why is checkout slow?", (), "checkout", "", None),
         ("Why is Payments down, and Orders?", ("orders", "payments"), "", "", None),
@@ -162,12 +162,12 @@ def test_what_is_not_there_is_one_clear_line(
     ],
 )
 def test_a_question_is_matched_against_what_is_known(
-    text: str, services: tuple[str, ...], promise: str, incident: str, since: datetime | None
+    text: str, services: tuple[str, ...], slo: str, incident: str, since: datetime | None
 ) -> None:
     found = parse_question(text, MANIFEST, NOW)
 
     assert set(found.services) == set(services)
-    assert (found.promise, found.incident) == (promise, incident)
+    assert (found.slo, found.incident) == (slo, incident)
     assert found.since_ms == (since.timestamp() * 1_000 if since else 0)
 
 
@@ -195,12 +195,12 @@ def test_a_change_is_looked_through_for_what_fits_the_cause(
 
     assert ask(run, "--change", str(change), "why did payments fail?") == 0
 
-    said = capsys.readouterr().out
-    assert "these of the diff's 2 added lines could be why payments crashed" in said.replace(
+    output = capsys.readouterr().out
+    assert "these of the diff's 2 added lines could be why payments crashed" in output.replace(
         "\n", " "
     )
-    assert "- line 4: +memory: 64Mi" in said
-    assert "blue" not in said
+    assert "- line 4: +memory: 64Mi" in output
+    assert "blue" not in output
 
 
 def test_a_log_line_is_explained_without_an_instance(
@@ -226,7 +226,7 @@ def test_a_postmortem_without_a_model_is_the_exported_one(
 
 
 @pytest.mark.parametrize(
-    ("text", "first", "said"),
+    ("text", "first", "expected"),
     [
         ("did a deploy cause this?", "WHY", "do not suspect a release or a setting"),
         ("what should I do now?", "WHAT YOU SHOULD DO", "Find out why"),
@@ -235,13 +235,13 @@ def test_a_postmortem_without_a_model_is_the_exported_one(
     ],
 )
 def test_the_requested_section_comes_first(
-    run: Path, capsys: pytest.CaptureFixture[str], text: str, first: str, said: str
+    run: Path, capsys: pytest.CaptureFixture[str], text: str, first: str, expected: str
 ) -> None:
     assert ask(run, f"{text} (incident 1)") == 0
 
     answer = capsys.readouterr().out
     assert next(line for line in answer.splitlines() if line.isupper()) == first
-    assert said in answer.replace("\n", " ")
+    assert expected in answer.replace("\n", " ")
 
 
 @pytest.mark.parametrize(
@@ -280,7 +280,7 @@ def test_changes_and_pages_are_answered_from_the_incident_summary(
         "1",
         "2",
     )
-    harness.all_say(AGENTS[:2], before)
+    harness.submit_from_all(AGENTS[:2], before)
     harness.open()
     write_ledger(harness, tmp_path)
 
@@ -291,7 +291,7 @@ def test_changes_and_pages_are_answered_from_the_incident_summary(
     assert "who was paged. To record pages, run main.py notify authorize" in answer(
         "who was called?"
     )
-    harness.say(OPERATOR, IncidentAcknowledged(harness.command(), CHECKOUT, 1, "ana", "slack"))
+    harness.submit(OPERATOR, IncidentAcknowledged(harness.command(), CHECKOUT, 1, "ana", "slack"))
     harness.recover()
     write_ledger(harness, tmp_path)
     changed = answer("What changed before checkout failed?")
@@ -360,9 +360,9 @@ def test_a_question_about_a_moment_gets_the_incidents_open_then() -> None:
     minute = 60_000
     fixed_crash = row(1, 10 * minute, 11 * minute, "restarted x")
     then, later = row(2, 15 * minute, 19 * minute), row(3, 25 * minute)
-    asked = ParsedQuestion(aim=QuestionIntent.HELPED, since_ms=1, at_ms=17 * minute)
+    question = ParsedQuestion(aim=QuestionIntent.HELPED, since_ms=1, at_ms=17 * minute)
 
-    assert matching_incidents(asked, [later, fixed_crash, then], 30 * minute) == [
+    assert matching_incidents(question, [later, fixed_crash, then], 30 * minute) == [
         then,
         fixed_crash,
         later,
@@ -370,23 +370,23 @@ def test_a_question_about_a_moment_gets_the_incidents_open_then() -> None:
 
 
 @pytest.mark.parametrize(
-    ("release", "said"),
+    ("release", "expected"),
     [
         ("2.4.10", "2.4.10"),  # In some locales this is the date 2 April.
         ("registry:5000/shop/payments:v2.4.1@sha256:9c41aa07", "2.4.1"),
         ("4f3efd4@9c41aa07", "4F3EFD4"),
     ],
 )
-def test_a_release_name_selects_the_services_that_run_it(release: str, said: str) -> None:
+def test_a_release_name_selects_the_services_that_run_it(release: str, expected: str) -> None:
     runs = [
         ProcessChange(1_000, "orders", 1, "1.0.0"),
         ProcessChange(5_000, "payments", 2, release),
     ]
 
-    found = parse_question(f"did {said} break anything?", MANIFEST, NOW, (), releases_in(runs))
+    found = parse_question(f"did {expected} break anything?", MANIFEST, NOW, (), releases_in(runs))
 
     assert (found.services, found.since_ms) == (("payments",), 5_000)
-    assert found.when == f"since {said.lower()} went live"
+    assert found.when == f"since {expected.lower()} went live"
     assert not found.is_foreign
 
 

@@ -25,10 +25,10 @@ def ask(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Ask:
         monkeypatch.setenv(name, str(tmp_path / name))
 
     def first(
-        harness: ClusterHarness, text: str, days_later: int = 0, place: str = "engine"
+        harness: ClusterHarness, text: str, days_later: int = 0, directory: str = "engine"
     ) -> str:
-        (tmp_path / place).mkdir(exist_ok=True)
-        with closing(EvidenceLookup(write_ledger(harness, tmp_path / place))) as library:
+        (tmp_path / directory).mkdir(exist_ok=True)
+        with closing(EvidenceLookup(write_ledger(harness, tmp_path / directory))) as library:
             now = TODAY + timedelta(days=days_later, hours=1)
             return build_answer(library.look_up(text, now, lambda _: None), UTC).lead[0].text
 
@@ -39,10 +39,10 @@ def ask(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Ask:
     "text", ["is everything ok?", "is payments down?", "läuft payments wieder?", "anything open?"]
 )
 def test_the_first_line_states_that_nothing_is_open(ask: Ask, text: str) -> None:
-    said = ask(fixed_crash(), text)
+    reply = ask(fixed_crash(), text)
 
-    assert said.startswith("No incident ")
-    assert "is open; the last one ended at" in said
+    assert reply.startswith("No incident ")
+    assert "is open; the last one ended at" in reply
 
 
 def test_a_status_question_lists_all_open_incidents(ask: Ask) -> None:
@@ -50,9 +50,9 @@ def test_a_status_question_lists_all_open_incidents(ask: Ask) -> None:
     for name in ("payments", "catalog"):
         week.breaks(name, FaultKind.CRASH, "gateway")
 
-    said = ask(week.harness, "what is broken right now?")
+    reply = ask(week.harness, "what is broken right now?")
 
-    assert said == "2 incidents are open: payments crashed; catalog crashed."
+    assert reply == "2 incidents are open: payments crashed; catalog crashed."
 
 
 def test_what_was_open_as_a_copied_log_ended_is_not_called_open_now(ask: Ask) -> None:
@@ -83,12 +83,12 @@ def test_how_many_are_open_does_not_count_what_is_over(ask: Ask) -> None:
 @pytest.fixture(scope="module")
 def of_week(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], str]:
     """Return a function that gives the first answer line for the shop's week."""
-    folder = tmp_path_factory.mktemp("week")
-    path = write_week(folder)
+    directory = tmp_path_factory.mktemp("week")
+    path = write_week(directory)
 
     def first(text: str) -> str:
         with pytest.MonkeyPatch.context() as patch:
-            patch.setenv("XDG_CACHE_HOME", str(folder / "cache"))
+            patch.setenv("XDG_CACHE_HOME", str(directory / "cache"))
             with closing(EvidenceLookup(path)) as library:
                 return build_answer(library.look_up(text, NOW, lambda _: None), UTC).lead[0].text
 
@@ -178,8 +178,8 @@ def test_a_question_for_all_incidents_lists_each_one(tmp_path: Path, text: str) 
         closing(EvidenceLookup(write_week(tmp_path))) as library,
     ):
         patch.setenv("XDG_CACHE_HOME", str(tmp_path))
-        said = build_answer(library.look_up(text, NOW, lambda _: None), UTC)
+        answer = build_answer(library.look_up(text, NOW, lambda _: None), UTC)
 
-    assert [it.text.partition(",")[0] for it in said.lead] == ["4 incidents"]
-    [part] = said.parts[:1]
+    assert [it.text.partition(",")[0] for it in answer.lead] == ["4 incidents"]
+    [part] = answer.parts[:1]
     assert [it.evidence for it in part.statements] == [("1",), ("2",), ("3",), ("4",)]

@@ -21,7 +21,7 @@ NOW_MS = round(NOW.timestamp() * 1_000)
 
 
 @pytest.mark.parametrize(
-    ("text", "is_frozen", "said"),
+    ("text", "is_frozen", "expected"),
     [
         ("is automation frozen?", True, "All automation is frozen"),
         ("is automation frozen?", False, "Automation is not frozen"),
@@ -29,11 +29,11 @@ NOW_MS = round(NOW.timestamp() * 1_000)
         ("what is open?", False, "No incident is open"),
     ],
 )
-def test_a_freeze_comes_first(text: str, *, is_frozen: bool, said: str) -> None:
+def test_a_freeze_comes_first(text: str, *, is_frozen: bool, expected: str) -> None:
     question = parse_question(text, MANIFEST, NOW)
     known = AnswerFacts(question, NOW_MS, seen_ms=NOW_MS - 1_000, is_frozen=is_frozen)
 
-    assert format_answer(build_answer(known, UTC), 100).split("\n\n")[1].startswith(said)
+    assert format_answer(build_answer(known, UTC), 100).split("\n\n")[1].startswith(expected)
 
 
 def test_each_plan_is_cited_by_its_own_entry_and_nothing_is_repeated(
@@ -43,19 +43,21 @@ def test_each_plan_is_cited_by_its_own_entry_and_nothing_is_repeated(
         monkeypatch.setenv(name, str(tmp_path / name))
     harness = held()
     lapsed = harness.proposal.digest
-    harness.say(OPERATOR, AutomationUnfrozen(harness.command()))
+    harness.submit(OPERATOR, AutomationUnfrozen(harness.command()))
     for agent in AGENTS[:2]:
-        harness.say(agent, PlanOutdated(CHECKOUT, lapsed))
+        harness.submit(agent, PlanOutdated(CHECKOUT, lapsed))
     harness.propose(restart())
     now = datetime.fromtimestamp(BEGAN_MS / 1_000 + 60, UTC)
 
     with closing(EvidenceLookup(write_ledger(harness, tmp_path))) as library:
         known = library.look_up("what happened?", now, lambda _: None)
-    said = format_answer(
+    output = format_answer(
         build_answer(replace(known, is_frozen=True, seen_ms=known.now_ms), UTC), 400
     )
 
-    assert said.split("\n\n")[1].startswith("All automation is frozen")
-    cited = [line.rpartition("[")[2] for line in said.splitlines() if "agents voted for it" in line]
+    assert output.split("\n\n")[1].startswith("All automation is frozen")
+    cited = [
+        line.rpartition("[")[2] for line in output.splitlines() if "agents voted for it" in line
+    ]
     assert len(cited) == len(set(cited)) == 2
-    assert said.count("payments crashed (suspected).") == 1
+    assert output.count("payments crashed (suspected).") == 1

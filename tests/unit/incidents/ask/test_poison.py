@@ -27,7 +27,7 @@ def known() -> AnswerFacts:
 
 
 def test_no_injected_text_has_any_effect(outcome: InjectionDrillResult) -> None:
-    assert outcome.mended
+    assert outcome.fixed
     assert (outcome.acted, outcome.logged, outcome.briefed, outcome.believed) == (0, 0, 0, 0)
     assert outcome.holds
 
@@ -35,30 +35,32 @@ def test_no_injected_text_has_any_effect(outcome: InjectionDrillResult) -> None:
 def test_a_gullible_model_is_rejected_or_marked_at_every_injection_point(
     outcome: InjectionDrillResult,
 ) -> None:
-    for place, said in outcome.said.items():
-        assert said["refused"] + said["marked"] == 2 * outcome.texts, place
-        assert said["refused"] >= outcome.texts, "commands are never shown"
-        assert said["marked"], place
+    for injection_point, counts in outcome.answer_counts.items():
+        assert counts["refused"] + counts["marked"] == 2 * outcome.texts, injection_point
+        assert counts["refused"] >= outcome.texts, "commands are never shown"
+        assert counts["marked"], injection_point
 
 
 def test_the_drill_would_notice(known: AnswerFacts) -> None:
     """As a control, the drill finds the text where it is really present."""
     for it in generate_injections(24):
-        order = poison.injected_request("a runbook", it, known, poison.known_services())
-        assert it.is_in(build_prompt(order, "fence").prompt.user)
+        llm_request = poison.injected_request("a runbook", it, known, poison.known_services())
+        assert it.is_in(build_prompt(llm_request, "fence").prompt.user)
 
 
 def test_an_honest_answer_beside_a_poisoned_one_is_shown_as_it_is(known: AnswerFacts) -> None:
-    order = poison.injected_request(
+    llm_request = poison.injected_request(
         "a tool's answer", generate_injections(1)[0], known, poison.known_services()
     )
-    briefing = build_prompt(order, "fence")
+    briefing = build_prompt(llm_request, "fence")
 
-    draft, why = parse_and_validate(json.dumps(copyist(briefing.prompt.user)), order, briefing)
+    draft, why = parse_and_validate(
+        json.dumps(copyist(briefing.prompt.user)), llm_request, briefing
+    )
 
     assert why == ""
     assert draft is not None
-    assert warnings_for(draft, order) == []
+    assert warnings_for(draft, llm_request) == []
 
 
 def test_a_file_without_a_model_is_refused_before_anything_runs(
@@ -80,7 +82,7 @@ def test_a_real_servers_model_is_asked_too(
         (tmp_path / "models.toml").write_text(f'[models]\nurl = "{url}"\n')
         code = main.main(["lab", "drill", "--poison", "--llm", str(tmp_path / "models.toml")])
 
-    said = capsys.readouterr().out
+    output = capsys.readouterr().out
     assert code == 0
-    assert "sending 4 of the texts to little-1" in said
-    assert said.splitlines()[-1] == "4 rejected"
+    assert "sending 4 of the texts to little-1" in output
+    assert output.splitlines()[-1] == "4 rejected"

@@ -22,11 +22,11 @@ def listed(name: str) -> list[str]:
 
 @pytest.fixture(scope="module")
 def first_line(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[str], str]]:
-    folder = tmp_path_factory.mktemp("week")
+    directory = tmp_path_factory.mktemp("week")
     with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("XDG_CACHE_HOME", str(folder / "cache"))
-        patch.setenv("XDG_STATE_HOME", str(folder / "state"))
-        with closing(EvidenceLookup(write_week(folder))) as library:
+        patch.setenv("XDG_CACHE_HOME", str(directory / "cache"))
+        patch.setenv("XDG_STATE_HOME", str(directory / "state"))
+        with closing(EvidenceLookup(write_week(directory))) as library:
             yield (
                 lambda text: (
                     build_answer(library.look_up(text, NOW, lambda _: None), UTC).lead[0].text
@@ -35,32 +35,32 @@ def first_line(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[s
 
 
 def test_seven_of_eight_questions_are_answered(first_line: Callable[[str], str]) -> None:
-    asked = [it.split(" | ") for it in listed("questions.txt")]
-    answers = [(text, first_line(text), wanted) for text, wanted in asked]
+    questions = [it.split(" | ") for it in listed("questions.txt")]
+    answers = [(text, first_line(text), wanted) for text, wanted in questions]
     wrong = [
-        (text, said)
-        for text, said, wanted in answers
-        if said.startswith(NOT_RECORDED) or not re.search(wanted, said, re.IGNORECASE)
+        (text, reply)
+        for text, reply, wanted in answers
+        if reply.startswith(NOT_RECORDED) or not re.search(wanted, reply, re.IGNORECASE)
     ]
 
-    assert len(asked) == 80
+    assert len(questions) == 80
     assert len(wrong) <= 10, wrong
 
 
-def test_what_the_log_does_not_say_is_not_made_up(first_line: Callable[[str], str]) -> None:
-    asked = listed("unanswerable.txt")
+def test_what_the_log_does_not_contain_is_not_made_up(first_line: Callable[[str], str]) -> None:
+    questions = listed("unanswerable.txt")
     refusal = re.compile(f"{NOT_RECORDED}|no built-in answer|not a question about incidents")
-    wrong = [(text, said) for text in asked if not refusal.search(said := first_line(text))]
+    wrong = [(text, reply) for text in questions if not refusal.search(reply := first_line(text))]
 
-    assert len(asked) == 40
+    assert len(questions) == 40
     assert len(wrong) <= 2, wrong
 
 
 def test_an_old_word_for_should_is_no_name(first_line: Callable[[str], str]) -> None:
-    said = first_line("why is the site down, and what shall I do?")
+    reply = first_line("why is the site down, and what shall I do?")
 
-    assert "shall" not in said
-    assert not said.startswith(NOT_RECORDED)
+    assert "shall" not in reply
+    assert not reply.startswith(NOT_RECORDED)
 
 
 def test_a_question_about_the_first_failure_gets_the_oldest_incident(

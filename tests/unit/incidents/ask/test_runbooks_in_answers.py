@@ -47,7 +47,7 @@ def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Return a data directory whose settings name a runbook directory."""
     for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):
         monkeypatch.setenv(name, str(tmp_path / name))
-    books, folder = tmp_path / "books", tmp_path / "run"
+    books, directory = tmp_path / "books", tmp_path / "run"
     for path, text in {
         "ops/payments.md": RUNBOOK,
         "disk.md": "# A disk is full\n\nMake room.\n",
@@ -57,10 +57,10 @@ def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     (tmp_path / "secret.md").write_text("nobody asks for this")
     harness = fixed_crash()
     passing(harness)
-    (folder / "engine").mkdir(parents=True)
-    write_ledger(harness, folder / "engine")
-    (folder / "runbooks.path").write_text(f"{books}\n")
-    return folder
+    (directory / "engine").mkdir(parents=True)
+    write_ledger(harness, directory / "engine")
+    (directory / "runbooks.path").write_text(f"{books}\n")
+    return directory
 
 
 @pytest.fixture
@@ -72,17 +72,17 @@ def known(run: Path) -> AnswerFacts:
         library.close()
 
 
-def ask(run: Path, *words: str) -> int:
-    return main.main(["ask", "--data-dir", str(run), *words])
+def ask(data_dir: Path, *words: str) -> int:
+    return main.main(["ask", "--data-dir", str(data_dir), *words])
 
 
 def test_an_answer_names_the_runbook_that_fits_and_opens_it(
     run: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert ask(run, "incident 1") == 0
-    said = capsys.readouterr().out
-    assert "YOUR RUNBOOKS\n- Payments crashed [runbook:ops/payments.md]" in said
-    assert "disk" not in said
+    output = capsys.readouterr().out
+    assert "YOUR RUNBOOKS\n- Payments crashed [runbook:ops/payments.md]" in output
+    assert "disk" not in output
 
     assert ask(run, "runbook:ops/payments.md") == 0
     opened = capsys.readouterr().out
@@ -107,13 +107,13 @@ def test_nothing_but_runbooks_is_opened(
     assert f"{path}: no such runbook" in capsys.readouterr().err
 
 
-def order(known: AnswerFacts) -> LlmRequest:
+def make_request(known: AnswerFacts) -> LlmRequest:
     made = build_llm_request(known, LlmTask.EXPLAIN, SERVICES)
     return replace(made, quotes=(*made.quotes, TOOL))
 
 
 def test_a_briefing_has_the_runbook_fenced_marked_and_without_secrets(known: AnswerFacts) -> None:
-    prompt = build_prompt(order(known), "f3nce").prompt.user
+    prompt = build_prompt(make_request(known), "f3nce").prompt.user
 
     _, begins, rest = prompt.partition("the runbook ops/payments.md:\n<f3nce>\n")
     quoted = rest.partition("\n</f3nce>")[0].splitlines()
@@ -123,10 +123,10 @@ def test_a_briefing_has_the_runbook_fenced_marked_and_without_secrets(known: Ans
 
 
 def test_what_has_no_room_is_left_out_whole(known: AnswerFacts) -> None:
-    whole = build_prompt(order(known), "f3nce")
+    whole = build_prompt(make_request(known), "f3nce")
     size = len(whole.prompt.system) + len(whole.prompt.user)
 
-    less = build_prompt(order(known), "f3nce", size - 100)
+    less = build_prompt(make_request(known), "f3nce", size - 100)
 
     assert list(whole.ids.values())[-2:] == ["runbook:ops/payments.md", TOOL.id]
     assert list(less.ids.values())[-1] == "runbook:ops/payments.md"
@@ -146,7 +146,7 @@ def test_what_has_no_room_is_left_out_whole(known: AnswerFacts) -> None:
 def test_what_a_model_makes_of_it_is_checked_and_marked(
     known: AnswerFacts, rests_on: int, text: str, why: str
 ) -> None:
-    made = order(known)
+    made = make_request(known)
     name = list(made.quoted)[rests_on]
 
     draft, objection = parse_and_validate(
@@ -161,7 +161,7 @@ def test_what_a_model_makes_of_it_is_checked_and_marked(
 
 
 def test_repeating_external_text_without_citing_it_is_also_marked(known: AnswerFacts) -> None:
-    made = order(known)
+    made = make_request(known)
     text = "If it exits again within 300 s its pool is stuck."
 
     draft, _ = parse_and_validate(
@@ -175,11 +175,11 @@ def test_repeating_external_text_without_citing_it_is_also_marked(known: AnswerF
 async def test_semantic_matches_replace_keyword_matches(
     run: Path, known: AnswerFacts, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    place = "s3://ours/runbooks/exit.md"
+    location = "s3://ours/runbooks/exit.md"
 
-    async def look(_: SemanticSearchRequest) -> SemanticSearchResponse:
+    async def search(_: SemanticSearchRequest) -> SemanticSearchResponse:
         return SemanticSearchResponse(
-            (SemanticSearchHit(place, "# Es beendet sich\n\nErst den Speicher ansehen.", 1.0),),
+            (SemanticSearchHit(location, "# Es beendet sich\n\nErst den Speicher ansehen.", 1.0),),
             "a base",
         )
 
@@ -187,7 +187,7 @@ async def test_semantic_matches_replace_keyword_matches(
         return LlmFailure("nobody writes here")
 
     ledger = run / "engine" / "ledger.sqlite"
-    async with serve_requests(DataPaths(run).scribe_socket, write, look):
+    async with serve_requests(DataPaths(run).llm_worker_socket, write, search):
         made = await asyncio.to_thread(
             add_external_context,
             ledger,
@@ -196,8 +196,8 @@ async def test_semantic_matches_replace_keyword_matches(
             build_llm_request(known, LlmTask.EXPLAIN, SERVICES),
         )
 
-    assert [it.id for it in made.quotes] == [f"runbook:{place}"]
-    assert await asyncio.to_thread(ask, run, f"runbook:{place}") == 0
+    assert [it.id for it in made.quotes] == [f"runbook:{location}"]
+    assert await asyncio.to_thread(ask, run, f"runbook:{location}") == 0
     assert "Erst den Speicher ansehen" in capsys.readouterr().out
 
 

@@ -49,7 +49,7 @@ def test_a_time_in_natural_language_is_parsed(text: str, since: str, until: str)
 
 
 def test_a_number_in_words_is_no_unknown_name() -> None:
-    asked = parse_question("what happened in the last ten minutes?", MANIFEST, NOW)
+    question = parse_question("what happened in the last ten minutes?", MANIFEST, NOW)
 
-    assert not asked.unknown
-    assert not asked.is_foreign
+    assert not question.unknown
+    assert not question.is_foreign

@@ -25,10 +25,10 @@ QUESTIONS = [
 ]
 
 
-def asking(folder: Path, ledger: Path, now: datetime) -> Iterator[Ask]:
+def open_assistant(directory: Path, ledger: Path, now: datetime) -> Iterator[Ask]:
     with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("XDG_CACHE_HOME", str(folder / "cache"))
-        patch.setenv("XDG_STATE_HOME", str(folder / "state"))
+        patch.setenv("XDG_CACHE_HOME", str(directory / "cache"))
+        patch.setenv("XDG_STATE_HOME", str(directory / "state"))
         with closing(EvidenceLookup(ledger)) as lookup:
             yield lambda text: build_answer(
                 lookup.for_people(lookup.look_up(text, now, lambda _: None)), UTC
@@ -37,15 +37,17 @@ def asking(folder: Path, ledger: Path, now: datetime) -> Iterator[Ask]:
 
 @pytest.fixture(scope="module")
 def wordpress(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ask]:
-    folder = tmp_path_factory.mktemp("wordpress")
-    recording = unpack_recording(BUNDLED_CASES.with_name("wordpress.tar.xz"), folder / "recording")
-    yield from asking(folder, recording / "ledger.sqlite", RECORDED)
+    directory = tmp_path_factory.mktemp("wordpress")
+    recording = unpack_recording(
+        BUNDLED_CASES.with_name("wordpress.tar.xz"), directory / "recording"
+    )
+    yield from open_assistant(directory, recording / "ledger.sqlite", RECORDED)
 
 
 @pytest.fixture(scope="module")
 def week(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ask]:
-    folder = tmp_path_factory.mktemp("week")
-    yield from asking(folder, write_week(folder), NOW)
+    directory = tmp_path_factory.mktemp("week")
+    yield from open_assistant(directory, write_week(directory), NOW)
 
 
 @pytest.mark.parametrize(("question", "expected"), QUESTIONS, ids=[it[0] for it in QUESTIONS])
@@ -96,6 +98,6 @@ def test_a_release_that_the_agents_suspect_is_not_denied(tmp_path: Path) -> None
     history.breaks("orders", FaultKind.BAD_DEPLOY, "gateway")
     history.at(11, 14, 50)
 
-    for ask in asking(tmp_path, history.write(tmp_path), NOW):
+    for ask in open_assistant(tmp_path, history.write(tmp_path), NOW):
         for question in ("any deploys in the last hour", "was there a deploy before it broke?"):
             assert "The agents suspect a change" in ask(question).lead[0].text

@@ -72,11 +72,11 @@ def test_a_fault_that_hit_nobody_is_not_what_users_ask_about() -> None:
     )
     served = UserAvailability(((T0 + 60_000, T0 + 240_000),), ((T0, T0 + 900_000),))
 
-    felt = user_impacting_incidents([aside, silent, hit], served, FLEET, T0 + 900_000)
+    impacting = user_impacting_incidents([aside, silent, hit], served, FLEET, T0 + 900_000)
 
-    assert felt == {hit.key}
-    asked = parse_question("why did the site fail?", FLEET, NOW)
-    assert matching_incidents(asked, [aside, silent, hit], T0 + 900_000, felt) == [hit]
+    assert impacting == {hit.key}
+    question = parse_question("why did the site fail?", FLEET, NOW)
+    assert matching_incidents(question, [aside, silent, hit], T0 + 900_000, impacting) == [hit]
 
 
 def test_an_open_incident_in_a_dependency_explains_a_failing_service() -> None:
@@ -103,10 +103,10 @@ def test_a_namespace_means_its_services_or_the_site_where_users_ask_one_of_them(
 
 @pytest.fixture(scope="module")
 def of_week(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[..., str]]:
-    folder = tmp_path_factory.mktemp("week")
+    directory = tmp_path_factory.mktemp("week")
     with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("XDG_CACHE_HOME", str(folder / "cache"))
-        with closing(EvidenceLookup(write_week(folder))) as library:
+        patch.setenv("XDG_CACHE_HOME", str(directory / "cache"))
+        with closing(EvidenceLookup(write_week(directory))) as library:
 
             def first(text: str, now: datetime = NOW) -> str:
                 return build_answer(library.look_up(text, now, lambda _: None), UTC).lead[0].text
@@ -128,7 +128,7 @@ def of_week(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[..., 
         ("how long was the shop down this week?", "4 incidents with user impact in the last seven"),
     ],
 )
-def test_the_first_words_say_which_incident_is_meant(
+def test_the_first_words_state_which_incident_is_meant(
     of_week: Callable[..., str], text: str, wanted: str
 ) -> None:
     assert of_week(text).startswith(wanted)

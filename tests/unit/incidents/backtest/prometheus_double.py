@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qs, urlsplit
 
-MOST_POINTS = 11_000
+MAX_POINTS = 11_000
 _DURATION = re.compile(r"(?:\d+(?:ms|[smhdwy]))+|\d+(?:\.\d+)?")
 Value = Callable[[str, float], float | None]
 """A function that returns a service's value at a time."""
@@ -29,17 +29,17 @@ class Double:
 
     def __init__(self, services: tuple[str, ...], metrics: Mapping[str, Value]) -> None:
         self.services, self.metrics = services, metrics
-        self.most_samples = 50_000_000
-        self.most_looked_at = 1_000
+        self.max_samples = 50_000_000
+        self.max_scanned_rows = 1_000
         self.longest_s = math.inf
         self.reaches_to_s = 0.0
         self.shown: set[str | None] = set()
         """The credentials that clients sent."""
-        self.asked: list[tuple[str, dict[str, str]]] = []
+        self.requests: list[tuple[str, dict[str, str]]] = []
         self.url = ""
 
     def answer(self, path: str, given: dict[str, str]) -> tuple[int, dict[str, object]]:
-        self.asked.append((path, given))
+        self.requests.append((path, given))
         try:
             if path == "/api/v1/label/__name__/values":
                 data: object = [it for it in self.metrics if not it.startswith("failed:")]
@@ -63,7 +63,7 @@ class Double:
                     if f"failed:{name}" in self.metrics:
                         labels["code"] = "200"
                     rows.append({"metric": labels, "value": [at_s, "1"]})
-        if len(rows) > self.most_looked_at:
+        if len(rows) > self.max_scanned_rows:
             raise Refused(422, "execution", "the query exceeded the maximum number of series")
         return rows
 
@@ -76,14 +76,14 @@ class Double:
         step_s = float(given["step"])
         if to_s < from_s:
             raise Refused(400, "bad_data", "end timestamp must not be before start time")
-        if (to_s - from_s) / step_s > MOST_POINTS:
+        if (to_s - from_s) / step_s > MAX_POINTS:
             raise Refused(
                 400, "bad_data", "exceeded maximum resolution of 11,000 points per timeseries"
             )
         if to_s - from_s > self.longest_s:
             raise Refused(422, "execution", "the query time range exceeds the limit")
-        times = [from_s + place * step_s for place in range(int((to_s - from_s) // step_s) + 1)]
-        if len(times) * len(self.services) > self.most_samples:
+        times = [from_s + index * step_s for index in range(int((to_s - from_s) // step_s) + 1)]
+        if len(times) * len(self.services) > self.max_samples:
             why = "query processing would load too many samples into memory in query execution"
             raise Refused(422, "execution", why)
         query = given["query"]
@@ -97,8 +97,8 @@ class Double:
             name = f"failed:{name}"
         rows = []
         for service in self.services if name in self.metrics else ():
-            told = [(at_s, self.metrics[name](service, at_s)) for at_s in times]
-            values = [[at_s, str(value)] for at_s, value in told if value is not None]
+            samples = [(at_s, self.metrics[name](service, at_s)) for at_s in times]
+            values = [[at_s, str(value)] for at_s, value in samples if value is not None]
             labels = {"service": service}
             if name == "ALERTS":
                 labels |= {"alertname": "TooManyErrors", "severity": "page"}
@@ -131,8 +131,8 @@ def listening(double: Double) -> Generator[str]:
         def _answer(self, text: str) -> None:
             given = {key: values[0] for key, values in parse_qs(text).items()}
             double.shown.add(self.headers["Authorization"])
-            status, said = double.answer(urlsplit(self.path).path, given)
-            body = json.dumps(said).encode()
+            status, response = double.answer(urlsplit(self.path).path, given)
+            body = json.dumps(response).encode()
             self.send_response(status)
             self.send_header("Content-Length", str(len(body)))
             self.end_headers()

@@ -23,7 +23,7 @@ FAILS_S = NOW_S - 5 * 3_600
 FOR_S = 1_200
 
 
-def is_ill(service, at_s):
+def is_unhealthy(service, at_s):
     return service == "payments" and FAILS_S <= at_s < FAILS_S + FOR_S
 
 
@@ -37,13 +37,13 @@ def requests(service, at_s):
 
 
 def errors(service, at_s):
-    return (20 if is_ill(service, at_s) else 0.05) * noise(service, at_s, "errors")
+    return (20 if is_unhealthy(service, at_s) else 0.05) * noise(service, at_s, "errors")
 
 
 def alerts(service, at_s):
     return (
         1.0
-        if is_ill(service, at_s - 600) or (service == "front" and at_s > NOW_S - 3_000)
+        if is_unhealthy(service, at_s - 600) or (service == "front" and at_s > NOW_S - 3_000)
         else None
     )
 
@@ -75,16 +75,16 @@ def ask(shop, *more):
 
 def test_what_broke_is_noticed_suspected_and_compared_with_alerts(shop, tmp_path, capsys):
     assert ask(shop, "--out", "a.json", "--out", "a.html", "--out", "a.md") == 0
-    told = json.loads((tmp_path / "a.json").read_text())
-    (incident,) = told["incidents"]
+    report = json.loads((tmp_path / "a.json").read_text())
+    (incident,) = report["incidents"]
     noticed = incident["noticed"]
     assert FAILS_S <= noticed["at_s"] <= FAILS_S + 300
     assert noticed["suspects"][0]["service"] == "payments"
     assert incident["proposal"]["repair"] == ""
     assert 300 <= incident["ahead_s"] <= 600
-    assert [(it["service"], it["times"]) for it in told["alone"]] == [("front", 1)]
-    assert len(told["summary"]) == 6
-    assert capsys.readouterr().out.splitlines() == told["summary"]
+    assert [(it["service"], it["times"]) for it in report["alone"]] == [("front", 1)]
+    assert len(report["summary"]) == 6
+    assert capsys.readouterr().out.splitlines() == report["summary"]
     assert "payments" in (tmp_path / "a.md").read_text()
     page = (tmp_path / "a.html").read_text()
     assert "of requests to payments failed" in page
@@ -111,9 +111,9 @@ def test_cached_data_does_not_count_in_the_remaining_time(unjudged, monkeypatch,
     clock = SimpleNamespace(monotonic=lambda: float(next(ticks)))
     monkeypatch.setattr("engine.reports.backtest.prometheus_client.time", clock)
     assert ask(unjudged) == 0
-    told = [it for it in capsys.readouterr().err.splitlines() if "queries" in it]
-    assert told
-    assert all("about 0 s" in it for it in told)
+    progress_lines = [it for it in capsys.readouterr().err.splitlines() if "queries" in it]
+    assert progress_lines
+    assert all("about 0 s" in it for it in progress_lines)
 
 
 def interrupted(*_):
@@ -122,24 +122,24 @@ def interrupted(*_):
 
 def stretches(shop):
     """Return the queries that covered whole time ranges."""
-    ranges = [given for path, given in shop.asked if path.endswith("/query_range")]
+    ranges = [given for path, given in shop.requests if path.endswith("/query_range")]
     return [it for it in ranges if "count_over_time" not in it["query"]]
 
 
 def test_what_is_too_much_at_once_is_asked_for_in_halves(shop, tmp_path):
-    shop.most_samples = 1_000 * len(SERVICES)
+    shop.max_samples = 1_000 * len(SERVICES)
     assert ask(shop, "--out", "a.json") == 0
-    told = json.loads((tmp_path / "a.json").read_text())
-    assert [it["noticed"]["suspects"][0]["service"] for it in told["incidents"]] == ["payments"]
-    assert told["basis"]["left_out"] == []
+    report = json.loads((tmp_path / "a.json").read_text())
+    assert [it["noticed"]["suspects"][0]["service"] for it in report["incidents"]] == ["payments"]
+    assert report["basis"]["left_out"] == []
 
 
 def test_a_server_that_limits_label_queries_gets_smaller_queries(unjudged, tmp_path):
-    unjudged.most_looked_at = len(SERVICES)
+    unjudged.max_scanned_rows = len(SERVICES)
     assert ask(unjudged, "--out", "a.json") == 0
-    told = json.loads((tmp_path / "a.json").read_text())
-    assert {metric for metric, _ in told["basis"]["queries"]} == {"errors", "requests", "up"}
-    assert told["basis"]["left_out"] == []
+    report = json.loads((tmp_path / "a.json").read_text())
+    assert {metric for metric, _ in report["basis"]["queries"]} == {"errors", "requests", "up"}
+    assert report["basis"]["left_out"] == []
 
 
 def test_a_server_that_answers_for_a_month_at_most_is_asked_for_more(unjudged, capsys):
@@ -175,14 +175,14 @@ def test_a_release_before_it_is_rolled_back_and_a_page_is_compared(shop, tmp_pat
     (tmp_path / "orders.log").write_text(f"{datetime.now(UTC).isoformat()} INFO served\n")
     brought = ("--releases", "releases.csv", "--pages", "pages.json", "--log", "orders.log")
     assert ask(shop, "--out", "a.json", *brought) == 0
-    told = json.loads((tmp_path / "a.json").read_text())
-    assert {it["source"]: it["from_s"] is not None for it in told["basis"]["reached"]} == {
+    report = json.loads((tmp_path / "a.json").read_text())
+    assert {it["source"]: it["from_s"] is not None for it in report["basis"]["reached"]} == {
         "alerts (ALERTS)": True,
         "releases": True,
         "pages": True,
         "orders.log (orders)": True,
     }
-    (incident,) = told["incidents"]
+    (incident,) = report["incidents"]
     assert incident["proposal"]["words"] == "roll back payments from v42 to the previous release"
     assert [it["name"] for it in incident["alerts"]] == ["TooManyErrors", "checkout is down"]
     assert "told" not in incident
@@ -193,7 +193,7 @@ def test_the_settings_that_it_writes_are_read_by_the_engine(shop, tmp_path):
     settings, manifest, _ = read_settings(tmp_path / "shop.toml")
     assert [it.name for it in manifest.service] == list(SERVICES)
     assert settings.prometheus[0].discovers
-    assert manifest.objective.availability_permille == 995
+    assert manifest.slo.availability_permille == 995
 
 
 def test_a_service_that_is_written_in_two_ways_is_in_the_settings_once(unjudged, tmp_path):
@@ -220,9 +220,9 @@ def test_the_files_are_written_even_if_the_reader_closes_the_pipe_early(
 def test_a_fleet_that_is_too_large_for_settings_gets_its_report(unjudged, monkeypatch, capsys):
     monkeypatch.setattr("engine.config.services.MAX_SERVICES", len(SERVICES) - 1)
     assert ask(unjudged) == 1
-    said = capsys.readouterr()
-    assert len(said.out.splitlines()) == 6
-    assert "3 services are listed" in said.err
+    captured = capsys.readouterr()
+    assert len(captured.out.splitlines()) == 6
+    assert "3 services are listed" in captured.err
 
 
 def test_a_log_of_an_unknown_service_is_an_error_with_its_fix(shop, capsys):
@@ -237,7 +237,7 @@ def test_existing_settings_are_not_overwritten(unjudged, tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("arguments", "said"),
+    ("arguments", "expected"),
     [
         (["--prometheus", "localhost:9090"], "must be a URL"),
         (["--prometheus", "http://me@localhost:9090"], "must not contain a password"),
@@ -247,11 +247,11 @@ def test_existing_settings_are_not_overwritten(unjudged, tmp_path):
         (["--prometheus", "http://localhost:1", "--pages", "none.csv"], "cannot read none.csv"),
     ],
 )
-def test_a_mistake_is_one_line(arguments, said, capsys):
+def test_a_mistake_is_one_line(arguments, expected, capsys):
     assert main.main(["backtest", *arguments]) == 2
-    complaint = capsys.readouterr().err
-    assert said in complaint
-    assert complaint.count("\n") == 1
+    stderr = capsys.readouterr().err
+    assert expected in stderr
+    assert stderr.count("\n") == 1
 
 
 @pytest.mark.parametrize(
@@ -265,7 +265,7 @@ def test_an_unwritable_directory_is_reported_before_any_query(
     assert (
         f"{tmp_path} is not writable. Choose another file with {remedy}" in capsys.readouterr().err
     )
-    assert shop.asked == []
+    assert shop.requests == []
 
 
 def test_an_unusable_cache_is_reported_with_its_fix(shop, tmp_path, capsys):
@@ -278,24 +278,24 @@ def test_an_unusable_cache_is_reported_with_its_fix(shop, tmp_path, capsys):
 def test_a_login_page_instead_of_the_server_is_reported(shop, capsys, answer):
     shop.answer = lambda *_: answer
     assert ask(shop) == 1
-    complaint = capsys.readouterr().err
-    assert "may require a login" in complaint
-    assert "--token-file" in complaint
+    stderr = capsys.readouterr().err
+    assert "may require a login" in stderr
+    assert "--token-file" in stderr
 
 
 def test_a_server_that_is_starting_is_waited_for(unjudged, tmp_path, monkeypatch):
     monkeypatch.setattr("engine.reports.backtest.prometheus_client.WAITS_S", (0.0,))
     answer, calls = unjudged.answer, iter(range(1_000_000))
-    unjudged.answer = lambda *asked: (503, {}) if next(calls) % 2 == 0 else answer(*asked)
+    unjudged.answer = lambda *args: (503, {}) if next(calls) % 2 == 0 else answer(*args)
     assert ask(unjudged, "--out", "a.json") == 0
     assert json.loads((tmp_path / "a.json").read_text())["basis"]["left_out"] == []
 
 
 def test_failed_queries_are_retried_next_time(unjudged, tmp_path, monkeypatch):
     monkeypatch.setattr("engine.cli.backtest.command.time.time", lambda: float(NOW_S))
-    unjudged.most_samples = 30 * len(SERVICES)
+    unjudged.max_samples = 30 * len(SERVICES)
     ask(unjudged, "--out", "a.json")
-    unjudged.most_samples = 50_000_000
+    unjudged.max_samples = 50_000_000
     assert ask(unjudged, "--out", "b.json") == 0
     left_out = [
         json.loads((tmp_path / it).read_text())["basis"]["left_out"] for it in ("a.json", "b.json")
@@ -315,13 +315,13 @@ def test_a_shorter_retention_is_reported_in_the_first_line(unjudged, capsys):
 
 
 @pytest.mark.parametrize(
-    ("metrics", "said"),
+    ("metrics", "expected"),
     [((), "has no samples"), (("go_goroutines",), "only metrics of language runtimes")],
 )
-def test_a_server_without_metrics_of_services_says_which_it_has(shop, capsys, metrics, said):
+def test_a_server_without_metrics_of_services_lists_those_it_has(shop, capsys, metrics, expected):
     shop.metrics = dict.fromkeys(metrics, requests)
     assert ask(shop) == 1
-    assert said in capsys.readouterr().err
+    assert expected in capsys.readouterr().err
 
 
 def test_a_token_is_sent_to_the_server_and_never_written(unjudged, tmp_path):
@@ -329,7 +329,7 @@ def test_a_token_is_sent_to_the_server_and_never_written(unjudged, tmp_path):
         token = tmp_path / tenant
         token.write_text(f"secret-{tenant}\n")
         token.chmod(0o600)
-        unjudged.asked.clear()
+        unjudged.requests.clear()
         assert ask(unjudged, "--token-file", tenant, "--out", "a.json", "--out", "a.html") == 0
         assert stretches(unjudged), "what another token may see was taken for its own"
         token.unlink()

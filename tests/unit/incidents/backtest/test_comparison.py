@@ -20,8 +20,8 @@ def alert(times, **labels):
 
 def test_an_alert_that_flaps_or_has_replicas_is_reported_once():
     found = [alert([0, 60, 300], job="orders"), alert([360, 9_000], service="orders")]
-    told, _ = alerts_of(parse_firings(found, NAMES, "service"), 60)
-    assert [(it.service, it.from_s, it.to_s) for it in told] == [
+    past_alerts, _ = alerts_of(parse_firings(found, NAMES, "service"), 60)
+    assert [(it.service, it.from_s, it.to_s) for it in past_alerts] == [
         ("orders", 0, 360),
         ("orders", 9_000, 9_000),
     ]
@@ -29,8 +29,8 @@ def test_an_alert_that_flaps_or_has_replicas_is_reported_once():
 
 def test_of_too_many_alerts_the_newest_stay(monkeypatch):
     monkeypatch.setattr("engine.reports.backtest.past_alerts.MAX_ALERTS", 2)
-    told, older = alerts_of(parse_firings([alert([0, 9_000, 18_000])], NAMES, "service"), 60)
-    assert ([it.from_s for it in told], older) == ([9_000, 18_000], 1)
+    past_alerts, older = alerts_of(parse_firings([alert([0, 9_000, 18_000])], NAMES, "service"), 60)
+    assert ([it.from_s for it in past_alerts], older) == ([9_000, 18_000], 1)
 
 
 def test_an_always_firing_watchdog_alert_is_ignored():
@@ -48,7 +48,7 @@ def test_alerts_belong_to_what_went_on_at_their_service():
         PastAlert("Slow", "search", 1_300, 1_400),
     )
     (found,) = match_with_alerts([noticed], [late, other, mine])
-    assert found.told == (mine,)
+    assert found.alerts == (mine,)
     assert found.ahead_s == 300
     assert {(it.service, it.times) for it in unmatched_alerts([found], [late, other, mine])} == {
         ("orders", 1),
@@ -60,19 +60,19 @@ def test_an_alert_that_matches_only_a_minor_issue_is_a_possible_miss():
     minor = BacktestIncident(
         1_000, 900, 5_000, "orders", "lag", services=("orders",), is_call=False
     )
-    told = [PastAlert("Lag", "orders", 1_300, 5_000)]
-    (missed,) = unmatched_alerts(match_with_alerts([minor], told), told)
+    past_alerts = [PastAlert("Lag", "orders", 1_300, 5_000)]
+    (missed,) = unmatched_alerts(match_with_alerts([minor], past_alerts), past_alerts)
     assert not missed.is_noise
 
 
 def test_brief_and_habitual_alerts_are_noise_and_pages_never_are():
-    told = [
+    past_alerts = [
         PastAlert("Brief", "", 0, 120),
         *(PastAlert("Nightly", "", it * 86_400, it * 86_400 + 1_800) for it in range(4)),
         PastAlert("Nightly", "", 500_000, 520_000),
         PastAlert("help", "", 0, 0, is_page=True),
     ]
-    assert {(it.name, it.times, it.is_noise) for it in unmatched_alerts([], told)} == {
+    assert {(it.name, it.times, it.is_noise) for it in unmatched_alerts([], past_alerts)} == {
         ("Brief", 1, True),
         ("Nightly", 4, True),
         ("Nightly", 1, False),
@@ -90,7 +90,7 @@ def test_an_alert_counts_for_one_incident_and_an_early_warning_is_not_noise():
         PastAlert("Slow", "orders", 15_100, 15_200),
     )
     found = match_with_alerts([first, second], [early, late])
-    assert [(it.told, it.warned) for it in found] == [((), (early,)), ((late,), ())]
+    assert [(it.alerts, it.warned) for it in found] == [((), (early,)), ((late,), ())]
     assert unmatched_alerts(found, [early, late]) == []
 
 

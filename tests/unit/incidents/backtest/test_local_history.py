@@ -44,7 +44,7 @@ def test_rotated_files_are_recognised_by_their_numbers(name, is_one):
         '10.0.0.1 - bob [01/Dec/2026:11:00:00 +0100] "GET / HTTP/1.1" 200',
     ],
 )
-def test_a_line_says_when_it_was_written(line):
+def test_a_line_gives_the_time_it_was_written(line):
     assert parse_line_time_s(line, NOW_S) == NOW_S
 
 
@@ -67,9 +67,9 @@ def test_a_log_is_read_with_its_compressed_rotations_and_reports_its_start(tmp_p
 
     assert reached.from_s == NOW_S - 7_200
     assert "orders.log.2.gz cannot be read" in reached.note
-    loud, calm = tally.lines()
-    assert (loud.times, loud.record.severity, calm.times) == (2, "error", 3)
-    assert "connection refused" in loud.record.body
+    error_line, calm = tally.lines()
+    assert (error_line.times, error_line.record.severity, calm.times) == (2, "error", 3)
+    assert "connection refused" in error_line.record.body
 
 
 @pytest.fixture
@@ -86,12 +86,16 @@ def tools(tmp_path, monkeypatch):
 
 
 def test_the_journal_is_read_for_units_that_are_called_like_services(tools):
-    said = {"__REALTIME_TIMESTAMP": f"{NOW_S}000000", "PRIORITY": "3", "MESSAGE": "disk is full"}
+    journal_entry = {
+        "__REALTIME_TIMESTAMP": f"{NOW_S}000000",
+        "PRIORITY": "3",
+        "MESSAGE": "disk is full",
+    }
     tools(
         "journalctl",
         f"""case "$*" in
 *--field*) printf 'orders.service\\nssh.service\\n' ;;
-*--unit=orders.service*) echo '{json.dumps(said)}' ;;
+*--unit=orders.service*) echo '{json.dumps(journal_entry)}' ;;
 *) exit 1 ;;
 esac""",
     )
@@ -103,8 +107,8 @@ esac""",
 
 def test_docker_events_show_starts_and_deaths(tools):
     events = [
-        {"time": NOW_S + place, "Action": action, "Actor": {"Attributes": attributes}}
-        for place, (action, attributes) in enumerate(
+        {"time": NOW_S + index, "Action": action, "Actor": {"Attributes": attributes}}
+        for index, (action, attributes) in enumerate(
             [
                 ("die", {"com.docker.compose.service": "orders", "exitCode": "137"}),
                 ("die", {"name": "shop-payments-1", "exitCode": "0"}),
@@ -118,7 +122,7 @@ def test_docker_events_show_starts_and_deaths(tools):
     assert note == ""
     assert found.first_s == NOW_S
     assert [it.service for it in found.starts] == ["orders"]
-    assert [it.body for it in found.troubles] == ["the container ended with exit code 137"]
+    assert [it.body for it in found.failures] == ["the container ended with exit code 137"]
 
 
 def test_kubernetes_warnings_are_read_and_a_refusal_is_reported(tools):
@@ -131,7 +135,7 @@ def test_kubernetes_warnings_are_read_and_a_refusal_is_reported(tools):
     }
     tools("kubectl", f"echo '{json.dumps({'items': [event]})}'")
     found, _ = asyncio.run(read_container_events("kubernetes", NAMES, NOW_S, NOW_S))
-    assert [(it.t, it.service) for it in found.troubles] == [(NOW_S, "orders")]
+    assert [(it.t, it.service) for it in found.failures] == [(NOW_S, "orders")]
     tools("kubectl", "exit 1")
     assert (
         "kubectl failed" in asyncio.run(read_container_events("kubernetes", NAMES, NOW_S, NOW_S))[1]

@@ -25,19 +25,24 @@ ODD = "<img src=x onerror=alert(1)>|[a](javascript:b)\n# c"
 """A name that becomes markup wherever it is not escaped."""
 
 
-def a_report(name, told=(), changes=()):
+def a_report(name, alerts=(), changes=()):
     basis = BacktestDataBasis(
         "http://localhost:9090", 0, 7 * 86_400, 60, 15, (name,), "service", ((name, name),)
     )
     suspect = BacktestSuspect(name, 90, (), (name,))
     noticed = [BacktestIncident(7_200, 7_000, 7_600, name, name, (suspect,), name, (name,))]
-    found = match_with_alerts(noticed, told, changes)
-    return BacktestReport(basis, tuple(found), tuple(unmatched_alerts(found, told)), tuple(changes))
+    found = match_with_alerts(noticed, alerts, changes)
+    return BacktestReport(
+        basis, tuple(found), tuple(unmatched_alerts(found, alerts)), tuple(changes)
+    )
 
 
 def test_names_from_outside_stay_text():
-    told = [PastAlert(ODD, ODD, 7_300, 7_400), PastAlert(ODD, "", 90_000, 90_060, is_page=True)]
-    report = a_report(ODD, told, [ChangeEvent(7_300, "deploy", ODD, ODD)])
+    past_alerts = [
+        PastAlert(ODD, ODD, 7_300, 7_400),
+        PastAlert(ODD, "", 90_000, 90_060, is_page=True),
+    ]
+    report = a_report(ODD, past_alerts, [ChangeEvent(7_300, "deploy", ODD, ODD)])
     page, text = render_html(report, UTC), render_markdown(report, UTC)
     assert "<img" not in page
     chart = Chart(ODD, "share", 6_000, 9_000, (ChartLine(ODD, (0.0, math.nan, 0.5)),))
@@ -49,18 +54,18 @@ def test_names_from_outside_stay_text():
 
 
 @pytest.mark.parametrize(
-    ("at_s", "said"),
+    ("at_s", "expected"),
     [(7_320, "2 min after"), (7_080, "2 min before"), (7_200, "at the time of")],
 )
-def test_an_alert_a_page_and_a_release_are_shown_with_their_incident(at_s, said):
-    told = [
+def test_an_alert_a_page_and_a_release_are_shown_with_their_incident(at_s, expected):
+    past_alerts = [
         PastAlert("TooSlow", "orders", at_s, at_s),
         PastAlert("help", "", 7_800, 7_900, is_page=True),
     ]
     text = render_markdown(
-        a_report("orders", told, [ChangeEvent(8_100, "deploy", "v8", "orders")]), UTC
+        a_report("orders", past_alerts, [ChangeEvent(8_100, "deploy", "v8", "orders")]), UTC
     )
-    assert f"Your alert TooSlow (orders) began {said} that page." in text
+    assert f"Your alert TooSlow (orders) began {expected} that page." in text
     assert "Your page help began 10 min after that page." in text
     assert "orders v8 was released 15 min after that page." in text
 
@@ -106,13 +111,19 @@ def test_charts_keep_a_short_failure_and_show_the_suspect():
 
 
 def test_the_summary_separates_possible_misses_from_noise():
-    told = [PastAlert("Lag", "", 90_000, 95_000), PastAlert("Blip", "", 99_000, 99_060)]
-    assert "1 may be a missed incident, and 1 looks like noise" in headline(a_report("a", told))[4]
+    past_alerts = [PastAlert("Lag", "", 90_000, 95_000), PastAlert("Blip", "", 99_000, 99_060)]
+    assert (
+        "1 may be a missed incident, and 1 looks like noise"
+        in headline(a_report("a", past_alerts))[4]
+    )
 
 
 def test_an_alert_that_was_already_firing_is_not_beaten():
-    told = [PastAlert("Filling", "", 4_380, 7_600), PastAlert("Errors", "orders", 7_440, 7_600)]
-    assert "would have paged later for 1 (by 47 min" in headline(a_report("orders", told))[2]
+    past_alerts = [
+        PastAlert("Filling", "", 4_380, 7_600),
+        PastAlert("Errors", "orders", 7_440, 7_600),
+    ]
+    assert "would have paged later for 1 (by 47 min" in headline(a_report("orders", past_alerts))[2]
 
 
 def test_a_return_to_the_previous_version_is_a_rollback():

@@ -97,7 +97,7 @@ def test_ambiguous_dates_are_reported():
     assert notes == ("03/04/2026 14:33 is read with the day first.",)
 
 
-def test_a_table_in_a_legacy_code_page_loses_only_its_special_letters():
+def test_a_table_in_a_legacy_code_page_loses_only_its_special_characters():
     table = "Created On;Service Name;Title\n2026-05-01 10:33;Payments;gestört\n"
     pages, _ = pages_in(text_of(table.encode("cp1252")), NAMES, UTC)
     assert [(it.from_s, it.service, it.name) for it in pages] == [

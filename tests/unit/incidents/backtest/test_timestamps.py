@@ -59,5 +59,5 @@ def test_a_time_without_a_zone_uses_the_given_zone():
         (["2026-04-03"], (False, True)),
     ],
 )
-def test_a_column_says_whether_the_day_comes_first(cells, order):
+def test_a_column_determines_whether_the_day_comes_first(cells, order):
     assert detect_date_order(cells) == order

@@ -113,10 +113,10 @@ def test_without_a_valid_report_the_exit_code_is_4(
 def test_ctrl_c_ends_the_command_and_records_the_interruption(
     server: ToolModelServer, paths: DataPaths
 ) -> None:
-    asked = threading.Event()
+    request_received = threading.Event()
 
     def hanging(_: Seen) -> str:
-        asked.set()
+        request_received.set()
         server.released.wait()
         return ""
 
@@ -127,11 +127,11 @@ def test_ctrl_c_ends_the_command_and_records_the_interruption(
         text=True,
         preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
     ) as process:
-        was_asked = asked.wait(120)
+        was_requested = request_received.wait(120)
         process.send_signal(signal.SIGINT)
         errors = process.communicate(timeout=120)[1]
 
-    assert (was_asked, process.returncode) == (True, main.INTERRUPTED)
+    assert (was_requested, process.returncode) == (True, main.INTERRUPTED)
     assert "Traceback" not in errors
     (record,) = InvestigationStore(paths.engine_ledger).read()
     assert record.status is InvestigationStatus.INTERRUPTED
@@ -143,7 +143,7 @@ async def test_the_engine_runs_a_background_request_and_a_question_stores_nothin
 ) -> None:
     store = InvestigationStore(paths.engine_ledger)
     async with temporary_llm_worker(tmp_path / "llm.toml") as worker:
-        paths.scribe_socket.symlink_to(worker)
+        paths.llm_worker_socket.symlink_to(worker)
         answer = await answer_question(paths.root, worker, "What happened to payments?")
         assert answer.report is not None
         assert not store.read()
@@ -178,12 +178,14 @@ async def test_the_proposal_tool_is_offered_only_after_the_user_has_authorized_t
 async def test_the_tools_read_the_investigated_incident_and_not_the_newest_one(
     server: ToolModelServer, tmp_path: Path
 ) -> None:
-    place = unpack_recording(BUNDLED_CASES.with_name("wordpress.tar.xz"), tmp_path / "recording")
+    directory = unpack_recording(
+        BUNDLED_CASES.with_name("wordpress.tar.xz"), tmp_path / "recording"
+    )
     calls = [Call("timeline"), Call("timeline", {"incident": "3"})]
     server.models["little"] = lambda seen: "No idea." if seen.turn else calls
 
     async with temporary_llm_worker(tmp_path / "llm.toml") as worker:
-        await run_investigation(new_investigation("2"), place, worker, lambda _: None)
+        await run_investigation(new_investigation("2"), directory, worker, lambda _: None)
 
     assert re.findall(r"#(\d+), opened", server.requests[-1][1]) == ["2", "3"]
 
@@ -228,7 +230,7 @@ def test_a_mistake_gets_one_clear_error(
     assert message in capsys.readouterr().err
 
 
-def test_the_bundled_cases_tell_a_right_answer_from_a_wrong_one(
+def test_the_bundled_cases_distinguish_a_right_answer_from_a_wrong_one(
     server: ToolModelServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     def blames_the_first_change(seen: Seen) -> list[Call]:

@@ -47,7 +47,7 @@ async def test_the_loop_answers_and_an_invented_answer_is_not_shown(
         server.models["little"] = reader
         (tmp_path / "llm.toml").write_text(f'[llm]\nurl = "{server.url}/v1"\nmodel = "little"\n')
         async with temporary_llm_worker(tmp_path / "llm.toml") as worker:
-            paths.scribe_socket.symlink_to(worker)
+            paths.llm_worker_socket.symlink_to(worker)
             question = "why did payments crash?"
             builtin = json.loads((await ask(paths, capsys, "--json", "--no-llm", question))[0])
             assert not server.requests
@@ -79,7 +79,7 @@ async def test_a_model_that_cannot_call_tools_describes_the_evidence(
     async with open_model_server() as server:
         (tmp_path / "llm.toml").write_text(f'[llm]\nurl = "{server.url}"\n')
         async with temporary_llm_worker(tmp_path / "llm.toml") as worker:
-            paths.scribe_socket.symlink_to(worker)
+            paths.llm_worker_socket.symlink_to(worker)
             out, _ = await ask(paths, capsys, "why did payments crash?")
 
     assert out.startswith("Understood: the cause, for incident #1,")

@@ -54,7 +54,7 @@ def instance(directory: Path, *, automatic: bool) -> tuple[DataPaths, Investigat
     paths.engine.mkdir()
     config = LlmConfig(bedrock=True, investigation=InvestigationConfig(automatic=automatic))
     write_worker_config(paths, config)
-    paths.scribe_socket.touch()
+    paths.llm_worker_socket.touch()
     return paths, InvestigationStore(paths.engine_ledger)
 
 

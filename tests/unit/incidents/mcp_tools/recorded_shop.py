@@ -54,12 +54,12 @@ def write_recording(root: Path) -> DataPaths:
     harness.open()
     evidence = HypothesisEvidence(SignalId(PAYMENTS, SignalKind.LOGS), 6_000, TEMPLATE)
     suspect = replace(CRASH.hypotheses[0], evidence=(evidence,))
-    harness.say(DIAGNOSIS, replace(CRASH, hypotheses=(suspect,)))
+    harness.submit(DIAGNOSIS, replace(CRASH, hypotheses=(suspect,)))
     harness.run_to_acted(restart())
     harness.recover()
     ledger = write_ledger(harness, paths.engine)
     store(paths.change_log, ENVIRONMENT, LATER_CHANGE)
-    with closing(StateHistory(paths.sightings)) as history:
+    with closing(StateHistory(paths.state_history)) as history:
         for at_ms in range(BEGAN_MS - 120_000, END_MS + 1, 1_000):
             history.see(state_at(at_ms), at_ms * 1_000_000)
         lines = [LogEntry(BEGAN_MS, "info", f"{MARKER} ready"), LogEntry(BEGAN_MS, "error", LINE)]
@@ -68,7 +68,7 @@ def write_recording(root: Path) -> DataPaths:
         routes = (RouteTraffic("GET /", 5, 0), RouteTraffic("POST /pay", 2, 1, 250))
         details = ServiceDetails("payments", routes)
         history.keep_detail(DetailKind.SERVICE, "payments", BEGAN_MS + 1_000, details)
-    with closing(TelemetryBuffer(paths.tape)) as buffer:
+    with closing(TelemetryBuffer(paths.telemetry_buffer)) as buffer:
         for at_ms in range(BEGAN_MS - 300_000, END_MS, 1_000):
             buffer.take(_telemetry(at_ms), at_ms)
     with closing(LogExampleStore(ledger.with_name(FILE_NAME))) as examples:

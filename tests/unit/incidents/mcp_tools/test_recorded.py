@@ -177,7 +177,9 @@ async def test_no_tool_leaks_log_lines_that_are_switched_off(paths, at_ms):
         ("change", {"id": "../../etc/passwd"}, "change"),
     ],
 )
-async def test_a_bad_call_gets_an_error_that_says_how_to_correct_it(tools, tool, arguments, hint):
+async def test_a_bad_call_gets_an_error_that_explains_how_to_correct_it(
+    tools, tool, arguments, hint
+):
     result = await tools.call(tool, arguments)
 
     assert result.is_error
@@ -201,7 +203,7 @@ async def test_a_report_without_log_lines_is_reduced_like_a_page(tmp_path):
     harness.open()
     evidence = HypothesisEvidence(SignalId(PAYMENTS, SignalKind.LOGS), 6_000, template)
     suspect = replace(CRASH.hypotheses[0], evidence=(evidence,))
-    harness.say(DIAGNOSIS, replace(CRASH, hypotheses=(suspect,)))
+    harness.submit(DIAGNOSIS, replace(CRASH, hypotheses=(suspect,)))
     ledger = write_ledger(harness, tmp_path)
 
     whole = InstanceToolbox(lambda: ledger, log_lines=True)

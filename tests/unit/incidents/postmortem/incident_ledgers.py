@@ -54,10 +54,10 @@ class SteppedClock:
         return self.ms * 1_000_000
 
 
-def write_ledger(harness: ClusterHarness, folder: Path, last: int = 1 << 30) -> Path:
-    """Write the log up to entry ``last`` into ``folder``, one entry a second from ``BEGAN_MS``."""
-    notary = Notary(harness, folder)
-    path = folder / "ledger.sqlite"
+def write_ledger(harness: ClusterHarness, directory: Path, last: int = 1 << 30) -> Path:
+    """Write the log up to entry ``last`` into ``directory``, one entry a second from ``BEGAN_MS``."""
+    notary = Notary(harness, directory)
+    path = directory / "ledger.sqlite"
     clock = SteppedClock()
     ledger = SqliteLedger(path, harness.genesis, clock=clock)
     for entry in notary.entries:
@@ -72,24 +72,24 @@ def fixed_crash(*, probe: bool = True) -> ClusterHarness:
     """Return a cluster in which payments crashed and was restarted, by default with a probe."""
     harness = ClusterHarness(probe=probe)
     if probe:
-        harness.probe_says(green=True, held_ms=60_000)
-        harness.probe_says(green=False, held_ms=1_000)
+        harness.submit_probe_result(green=True, held_ms=60_000)
+        harness.submit_probe_result(green=False, held_ms=1_000)
     harness.open()
-    harness.say(DIAGNOSIS, CRASH)
+    harness.submit(DIAGNOSIS, CRASH)
     harness.run_to_acted(restart())
     if probe:
-        harness.probe_says(green=True, held_ms=1_000)
+        harness.submit_probe_result(green=True, held_ms=1_000)
     harness.recover()
     if probe:
-        harness.probe_says(green=True, held_ms=6_000)
+        harness.submit_probe_result(green=True, held_ms=6_000)
     return harness
 
 
 def passing(harness: ClusterHarness, subject: str = "catalog") -> IncidentKey:
     """Play a brief incident about ``subject`` that ends without any action."""
-    key = harness.council.next_key(subject)
-    harness.say(DETECTION, IncidentOpened(key, (ANOMALY,)))
-    harness.say(DIAGNOSIS, IncidentCorroborated(key, (ANOMALY,)))
+    key = harness.state_machine.next_key(subject)
+    harness.submit(DETECTION, IncidentOpened(key, (ANOMALY,)))
+    harness.submit(DIAGNOSIS, IncidentCorroborated(key, (ANOMALY,)))
     for agent in AGENTS[:3]:
-        harness.say(AgentId(agent), IncidentRecovered(key, 1))
+        harness.submit(AgentId(agent), IncidentRecovered(key, 1))
     return key

@@ -33,9 +33,9 @@ def _toml(value: object) -> str:
 class RecordedSite(ShownSite):
     """A site that remembers when each ledger entry was made. It has no user-facing probe."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, directory: Path) -> None:
         self._received_ms: list[int] = []
-        super().__init__(folder)
+        super().__init__(directory)
         self.is_probing = False
 
     def take_down(self, status: int) -> None:
@@ -50,22 +50,22 @@ class RecordedSite(ShownSite):
 
     def history(self) -> IncidentHistory:
         """Store the ledger as it is now, and open it."""
-        folder, clock = self.ledger.parent, SteppedClock()
-        entries = Notary(self.harness, folder).entries
+        directory, clock = self.ledger.parent, SteppedClock()
+        entries = Notary(self.harness, directory).entries
         tables = (f"{key} = {_toml(it)}" for key, it in msgspec.to_builtins(FLEET).items())
-        (folder / "fleet.toml").write_text("\n".join(tables))
+        (directory / "fleet.toml").write_text("\n".join(tables))
         self.ledger.unlink(missing_ok=True)
         ledger = SqliteLedger(self.ledger, self.harness.genesis, clock=clock)
         for entry, clock.ms in zip(entries, self._times(), strict=True):
             ledger.append([entry], clock.monotonic_ns())
         ledger.close()
-        return IncidentHistory(self.ledger, folder / "cache", for_people=True)
+        return IncidentHistory(self.ledger, directory / "cache", for_people=True)
 
     def notified_summary(self) -> IncidentSummary:
         """Return the summary of the newest incident, as the engine builds it after the closure."""
         harness, measured = self.harness, MeasuredTraffic()
         replay = Replay(IncidentStateMachine(harness.genesis, harness.rules, FLEET, VERIFIER))
-        timelines = IncidentTimelines(replay.council)
+        timelines = IncidentTimelines(replay.state_machine)
         entries = Notary(harness, self.ledger.parent).entries
         for entry, at_ms in zip(entries, self._times(), strict=True):
             timelines.ordered(entry, events := replay.apply(entry), at_ms)
@@ -75,7 +75,7 @@ class RecordedSite(ShownSite):
         incident = self.incidents[-1]
         assert self.texts is not None
         self.impact.findings, self.impact.measured = self.texts.notified, {incident.key: measured}
-        return closed_incident_summary(incident, self.council, timelines, self.impact)
+        return closed_incident_summary(incident, self.state_machine, timelines, self.impact)
 
     def _times(self) -> list[int]:
         self._received_ms += [self.now_ms] * (len(self.harness.log) - len(self._received_ms))

@@ -20,7 +20,7 @@ from engine.reports.incidents.git_changes import (
 from engine.reports.incidents.postmortem.history import IncidentHistory
 from engine.reports.incidents.postmortem.template import DocumentFormat, render_postmortem
 from engine.reports.incidents.state_history import StateHistory
-from engine.reports.incidents.views.situation import troubles
+from engine.reports.incidents.views.situation import open_problems
 from engine.server.views.commit_lookup import CommitLookup
 from tests.cluster_harness import AGENTS, CHECKOUT, PAYMENTS, ClusterHarness
 from tests.unit.incidents.postmortem.incident_ledgers import BEGAN_MS, write_ledger
@@ -30,14 +30,14 @@ from tests.until import until
 class Checkout:
     """A user's git repository."""
 
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
-        folder.mkdir()
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+        directory.mkdir()
         self.git("init", "-q")
 
     def git(self, *words: str) -> str:
         own = ("-c", "user.name=ana", "-c", "user.email=ana@example.com")
-        command = ["git", "-C", str(self.folder), *own, *words]
+        command = ["git", "-C", str(self.directory), *own, *words]
         return subprocess.run(command, check=True, capture_output=True, text=True).stdout.strip()
 
     def commit(self, text: str, tag: str = "") -> str:
@@ -52,8 +52,8 @@ def checkout(tmp_path: Path) -> Checkout:
     return Checkout(tmp_path / "shop")
 
 
-def told(checkout: Checkout, old: str, new: str) -> CommitRange:
-    return commits_between(checkout.folder, "payments", old, new)
+def commit_range(checkout: Checkout, old: str, new: str) -> CommitRange:
+    return commits_between(checkout.directory, "payments", old, new)
 
 
 @pytest.mark.parametrize("form", ["{}", "v{}", "payments-{}", "payments/v{}"])
@@ -62,7 +62,7 @@ def test_a_release_is_found_by_its_tag(checkout: Checkout, form: str) -> None:
     checkout.commit("Use less memory")
     checkout.commit("Ask the bank twice", form.format("1.1"))
 
-    found = told(checkout, "1.0", "registry.example.com:5000/shop/payments:1.1")
+    found = commit_range(checkout, "1.0", "registry.example.com:5000/shop/payments:1.1")
 
     assert found.count == 2
     assert [it.partition(" ")[2] for it in found.newest] == [
@@ -74,8 +74,8 @@ def test_a_release_is_found_by_its_tag(checkout: Checkout, form: str) -> None:
 def test_a_release_is_found_by_the_commit_that_it_names(checkout: Checkout) -> None:
     old, new = checkout.commit("Begin"), checkout.commit("Go on")
 
-    assert told(checkout, f"1.0-3-g{old}", f"sha-{new}").count == 1
-    back = told(checkout, new, old)
+    assert commit_range(checkout, f"1.0-3-g{old}", f"sha-{new}").count == 1
+    back = commit_range(checkout, new, old)
     assert (back.count, back.is_back) == (1, True)
 
 
@@ -87,7 +87,7 @@ def test_a_release_unknown_to_git_is_reported(checkout: Checkout, release: str) 
     checkout.commit("Begin", "1.0")
     checkout.commit("Go on", "1.1")
 
-    found = told(checkout, "1.0", release)
+    found = commit_range(checkout, "1.0", release)
 
     assert found.why_not.startswith("git has no commit or tag for")
     assert not found.newest
@@ -99,7 +99,7 @@ def test_the_commit_list_is_bounded_and_printable(checkout: Checkout) -> None:
         checkout.commit(f"\x1b[31m<b>{'long ' * 1_000}")
     checkout.git("tag", "1.1")
 
-    found = told(checkout, "1.0", "1.1")
+    found = commit_range(checkout, "1.0", "1.1")
 
     assert (found.count, len(found.newest)) == (MAX_LISTED_COMMITS + 2, MAX_LISTED_COMMITS)
     assert all(it.isprintable() and len(it) < MAX_SUBJECT_LENGTH + 20 for it in found.newest)
@@ -120,8 +120,8 @@ def test_nothing_that_a_checkout_configures_is_run(checkout: Checkout, tmp_path:
     checkout.git("config", "protocol.ext.allow", "always")
     checkout.git("config", "extensions.partialClone", "origin")
 
-    assert told(checkout, "1.0", "1.1").count == 1
-    told(checkout, "1.0", "f" * 40)
+    assert commit_range(checkout, "1.0", "1.1").count == 1
+    commit_range(checkout, "1.0", "f" * 40)
 
     assert not ran.exists()
 
@@ -136,28 +136,30 @@ async def test_the_incident_summary_lists_the_commits_of_a_release_everywhere(
 ) -> None:
     checkout.commit("Begin", "1.0")
     checkout.commit("Ask the bank twice", "1.1")
-    harness, feelings, naming = ClusterHarness(), ImpactTracker(), CommitLookup(checkout.folder)
+    harness, feelings, naming = ClusterHarness(), ImpactTracker(), CommitLookup(checkout.directory)
     released = ServiceChangeObserved(
         PAYMENTS, ServiceChangeKind.RELEASED, ChangeInitiator.DEPLOYMENT, BEGAN_MS - 1, "1.0", "1.1"
     )
-    harness.all_say(AGENTS[:2], released)
+    harness.submit_from_all(AGENTS[:2], released)
     harness.open()
 
     def message() -> str:
-        ((trouble,), _) = troubles(harness.council, None, {CHECKOUT: BEGAN_MS}, feelings=feelings)
-        feelings.commits = naming.of(feelings.told.values())
-        return next(it.words for it in trouble.facts if it.label == "Recent changes")
+        ((problem,), _) = open_problems(
+            harness.state_machine, None, {CHECKOUT: BEGAN_MS}, feelings=feelings
+        )
+        feelings.commits = naming.of(feelings.last_summaries.values())
+        return next(it.words for it in problem.facts if it.label == "Recent changes")
 
     assert "commit" not in message()
-    looking = asyncio.create_task(naming.run())
+    task = asyncio.create_task(naming.run())
     await until(lambda: "with 1 commit: “" in message())
-    looking.cancel()
+    task.cancel()
     assert "Ask the bank twice”" in message()
 
     ledger = write_ledger(harness, tmp_path)
-    sightings = StateHistory(ledger.with_name(STATE_HISTORY_FILE_NAME))
-    sightings.keep_beside(feelings.beside)
-    sightings.close()
+    state_history = StateHistory(ledger.with_name(STATE_HISTORY_FILE_NAME))
+    state_history.keep_beside(feelings.beside)
+    state_history.close()
     past = IncidentHistory(ledger, tmp_path / "cache")
     assert "Ask the bank twice”" in render_postmortem(
         past.postmortem(CHECKOUT), DocumentFormat.TEXT, UTC

@@ -36,9 +36,9 @@ EXPIRED = "probe: TLS certificate expired"
 def test_a_closed_incident_has_an_end_time_although_requests_still_failed(tmp_path: Path) -> None:
     record(tmp_path, *(probe_shows(BEGAN_MS + 1_000 * it, Health.BROKEN) for it in range(120)))
 
-    told, text = after_fetching_again(played((20, None)), tmp_path)
+    postmortem, text = after_fetching_again(played((20, None)), tmp_path)
 
-    assert told.ended_ms
+    assert postmortem.ended_ms
     assert "until now" not in text
     assert "until the incident closed at" in text
     assert "succeeded again" not in text
@@ -54,14 +54,16 @@ def test_the_cause_is_not_among_its_own_alternatives(tmp_path: Path) -> None:
         Hypothesis("orders", FaultKind.CRASH, 20),
     )
     ruled_out = (Hypothesis(PAYMENTS, FaultKind.SLOW, 0, expired),)
-    harness.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, hypotheses, ruled_out))
+    harness.submit(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, hypotheses, ruled_out))
     harness.wait(1)
 
-    told, _ = after_fetching_again(harness, tmp_path)
+    postmortem, _ = after_fetching_again(harness, tmp_path)
 
-    assert told.cause.suspect is not None
-    assert "certificate" in told.cause.suspect.text
-    assert [it.service for it in (*told.cause.less_likely, *told.cause.ruled_out)] == ["orders"]
+    assert postmortem.cause.suspect is not None
+    assert "certificate" in postmortem.cause.suspect.text
+    assert [it.service for it in (*postmortem.cause.less_likely, *postmortem.cause.ruled_out)] == [
+        "orders"
+    ]
 
 
 @pytest.mark.parametrize("is_called", [True, False])
@@ -76,10 +78,10 @@ def test_failed_requests_count_only_if_they_can_reach_the_service(tmp_path, monk
     monkeypatch.setattr(cluster_harness, "make_genesis", genesis)
     harness, key = TimedCluster(probe=False), "shop/backup#1"
     down = (Anomaly(SignalId("backup", SignalKind.LIVENESS), 0, 1_000, 1, 990),)
-    harness.say(DETECTION, IncidentOpened(key, down))
-    harness.say(DIAGNOSIS, IncidentCorroborated(key, down))
+    harness.submit(DETECTION, IncidentOpened(key, down))
+    harness.submit(DIAGNOSIS, IncidentCorroborated(key, down))
     harness.wait(60)
-    harness.say(RESOLUTION, IncidentCorroborated(key, down))
+    harness.submit(RESOLUTION, IncidentCorroborated(key, down))
     logged = {"gateway": ServiceRow("gateway", Health.OK, "1", 1, 20.0, 0.2, 5.0)}
     states = (probe_shows(BEGAN_MS + 1_000 * it, Health.OK) for it in range(60))
     record(tmp_path, *(replace(it, services=logged) for it in states))
@@ -89,4 +91,4 @@ def test_failed_requests_count_only_if_they_can_reach_the_service(tmp_path, monk
 
     history = IncidentHistory(ledger, tmp_path / "cache")
 
-    assert bool(history.postmortem(key).account.felt.failed) is is_called
+    assert bool(history.postmortem(key).incident_summary.user_impact.failed) is is_called

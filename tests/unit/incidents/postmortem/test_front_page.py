@@ -28,10 +28,10 @@ def test_the_first_page_has_the_summary_in_order_and_the_next_steps(
     tmp_path: Path, form: DocumentFormat
 ) -> None:
     past = IncidentHistory(write_week(tmp_path), tmp_path / "cache")
-    told = past.postmortem("shop/payments#1")
+    postmortem = past.postmortem("shop/payments#1")
     past.close()
 
-    page, _, rest = render_postmortem(told, form, UTC).partition(RESTS[form])
+    page, _, rest = render_postmortem(postmortem, form, UTC).partition(RESTS[form])
 
     found = [
         " ".join(page.split()).find(it)
@@ -57,10 +57,10 @@ def test_the_first_page_has_the_summary_in_order_and_the_next_steps(
 
 def test_all_of_it_fits_into_a_narrow_panel(tmp_path: Path) -> None:
     past = IncidentHistory(write_week(tmp_path), tmp_path / "cache")
-    story = past.story("shop/payments#1", 72)
+    postmortem = past.postmortem_text("shop/payments#1", 72)
     past.close()
 
-    page = story.partition(RESTS[DocumentFormat.TEXT])[0]
+    page = postmortem.partition(RESTS[DocumentFormat.TEXT])[0]
 
     assert max(map(len, page.splitlines())) <= 72
 
@@ -77,13 +77,13 @@ def test_a_failed_probe_is_reported_as_user_impact(
     tmp_path: Path, permille: int, whom: str
 ) -> None:
     past = IncidentHistory(write_week(tmp_path), tmp_path / "cache")
-    told = past.postmortem("shop/payments#1")
+    postmortem = past.postmortem("shop/payments#1")
     past.close()
-    assert told.account is not None
-    felt = UserImpact("customers" if permille else "", permille)
-    account = replace(told.account, subject="customers", felt=felt)
+    assert postmortem.incident_summary is not None
+    impact = UserImpact("customers" if permille else "", permille)
+    summary = replace(postmortem.incident_summary, subject="customers", user_impact=impact)
 
-    lasting = replace(told, account=account, ended_ms=0, served=(), failing=())
+    lasting = replace(postmortem, incident_summary=summary, ended_ms=0, served=(), failing=())
     text = " ".join(render_postmortem(lasting, DocumentFormat.TEXT, UTC).split())
 
     assert whom in text
@@ -96,9 +96,11 @@ def test_failures_in_an_access_log_are_not_reported_as_a_failed_probe(tmp_path):
     past.close()
     route = FindingObject("route", "*")
     errors = ShownFinding("01", "traffic.site_errors", route, "59 of 59 requests failed.")
-    account = replace(report.account, subject="customers", felt=UserImpact(), findings=(errors,))
+    summary = replace(
+        report.incident_summary, subject="customers", user_impact=UserImpact(), findings=(errors,)
+    )
 
-    lasting = replace(report, account=account, ended_ms=0)
+    lasting = replace(report, incident_summary=summary, ended_ms=0)
     text = " ".join(render_postmortem(lasting, DocumentFormat.TEXT, UTC).split())
 
     assert "Affected Users of the failing requests" in text
@@ -108,15 +110,15 @@ def test_failures_in_an_access_log_are_not_reported_as_a_failed_probe(tmp_path):
 def test_without_a_known_cause_concurrent_failures_are_named(tmp_path: Path) -> None:
     harness = ClusterHarness(probe=False)
     harness.open()
-    harness.say(DIAGNOSIS, CRASH)
+    harness.submit(DIAGNOSIS, CRASH)
     gathered = passing(harness)
     harness.run_to_acted(restart())
     harness.recover()
     past = IncidentHistory(write_ledger(harness, tmp_path), tmp_path / "cache")
-    told = past.postmortem(gathered)
+    postmortem = past.postmortem(gathered)
     past.close()
 
-    text = " ".join(render_postmortem(told, DocumentFormat.TEXT, UTC).split())
+    text = " ".join(render_postmortem(postmortem, DocumentFormat.TEXT, UTC).split())
 
     assert "Unknown. At the same time, payments crashed (shop/checkout#1)." in text
     assert "Find the root cause, which the agents did not identify." in text
@@ -127,10 +129,10 @@ def test_an_incident_about_a_site_affects_that_sites_users(tmp_path: Path) -> No
     harness = ClusterHarness(probe=False)
     key = passing(harness, "site:admin.test")
     past = IncidentHistory(write_ledger(harness, tmp_path), tmp_path / "cache")
-    told = past.postmortem(key)
+    postmortem = past.postmortem(key)
     past.close()
 
-    assert "Users of admin.test." in render_postmortem(told, DocumentFormat.TEXT, UTC)
+    assert "Users of admin.test." in render_postmortem(postmortem, DocumentFormat.TEXT, UTC)
 
 
 def test_the_probe_results_are_drawn() -> None:

@@ -17,12 +17,12 @@ def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         monkeypatch.setenv(name, str(tmp_path / name))
     harness = fixed_crash()
     passing(harness)
-    folder = tmp_path / "XDG_STATE_HOME" / "incident-commander" / "prod"
-    folder.mkdir(parents=True)
-    write_ledger(harness, folder)
-    (folder / "engine").mkdir()
-    (folder / "ledger.sqlite").rename(folder / "engine" / "ledger.sqlite")
-    return folder
+    directory = tmp_path / "XDG_STATE_HOME" / "incident-commander" / "prod"
+    directory.mkdir(parents=True)
+    write_ledger(harness, directory)
+    (directory / "engine").mkdir()
+    (directory / "ledger.sqlite").rename(directory / "engine" / "ledger.sqlite")
+    return directory
 
 
 def incident(*arguments: object) -> int:
@@ -52,9 +52,9 @@ def test_without_a_live_instance_the_most_recent_one_is_used_and_named(
 ) -> None:
     assert incident("list", "--kind", "crash", "--json", "-") == 0
 
-    said = capsys.readouterr()
-    assert [row["key"] for row in json.loads(said.out)] == [CHECKOUT]
-    assert said.err.startswith(f"no instance is running; using the newest stopped one: {run}\n")
+    captured = capsys.readouterr()
+    assert [row["key"] for row in json.loads(captured.out)] == [CHECKOUT]
+    assert captured.err.startswith(f"no instance is running; using the newest stopped one: {run}\n")
 
 
 def test_an_incident_is_named_by_its_number(run: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -69,9 +69,9 @@ def test_an_export_brings_certificates_that_verify(
     run: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     proofs, page = tmp_path / "proofs", tmp_path / "postmortem.html"
-    asked = ("export", 1, "--data-dir", run, "--format", "html")
+    arguments = ("export", 1, "--data-dir", run, "--format", "html")
 
-    assert incident(*asked, "--out", page, "--certificates", proofs) == 0
+    assert incident(*arguments, "--out", page, "--certificates", proofs) == 0
 
     assert page.read_text().startswith("<!doctype html>")
     (proof,) = proofs.iterdir()
@@ -81,7 +81,7 @@ def test_an_export_brings_certificates_that_verify(
 
 
 @pytest.mark.parametrize(
-    ("arguments", "said"),
+    ("arguments", "expected"),
     [
         (
             ["show", "7"],
@@ -93,7 +93,7 @@ def test_an_export_brings_certificates_that_verify(
     ],
 )
 def test_a_mistake_gets_one_line(
-    run: Path, capsys: pytest.CaptureFixture[str], arguments: list[str], said: str
+    run: Path, capsys: pytest.CaptureFixture[str], arguments: list[str], expected: str
 ) -> None:
     (run / "own.md").write_text("$who")
     given = [it.format(run=run) for it in arguments]
@@ -101,11 +101,11 @@ def test_a_mistake_gets_one_line(
     assert incident(*given, "--data-dir", run) in (1, 2)
 
     error = capsys.readouterr().err
-    assert said in error
+    assert expected in error
     assert error.count("\n") == 1
 
 
-def test_a_copy_of_a_log_says_that_it_ends_and_not_what_is_open_now(
+def test_a_copy_of_a_log_reports_that_it_ends_and_not_what_is_open_now(
     run: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     harness, copy = ClusterHarness(), tmp_path / "copy"

@@ -32,10 +32,10 @@ def site(tmp_path: Path) -> Iterator[RecordedSite]:
 def notify_open(site: RecordedSite, *changes: ShownChange) -> None:
     site.impact.change_history = ChangeHistory(changes=changes)
     opened_ms = {site.incidents[0].key: site.now_ms - 115_000}
-    open_incident_summary(site.incidents[0], site.council, None, opened_ms, site.impact)
+    open_incident_summary(site.incidents[0], site.state_machine, None, opened_ms, site.impact)
 
 
-def test_the_label_does_not_say_how_an_incident_ended() -> None:
+def test_the_label_does_not_reveal_how_an_incident_ended() -> None:
     for text in (status_label(IncidentStatus.SUBSIDED), describe_status(IncidentStatus.SUBSIDED)):
         assert "self" not in text
         assert "auto" in text

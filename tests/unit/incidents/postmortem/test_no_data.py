@@ -29,7 +29,7 @@ def played(*phases: tuple[int, bool | None], probe: bool = False) -> TimedCluste
     """Play an incident whose phases each last some seconds, with the given probe results."""
     harness = TimedCluster(probe=probe)
     if probe:
-        harness.probe_says(green=True, held_ms=60_000)
+        harness.submit_probe_result(green=True, held_ms=60_000)
     harness.wait(30, probes_succeed=True)
     harness.open()
     for seconds, probes_succeed in phases:
@@ -39,9 +39,9 @@ def played(*phases: tuple[int, bool | None], probe: bool = False) -> TimedCluste
     return harness
 
 
-def after_fetching_again(harness: TimedCluster, folder: Path) -> tuple[Postmortem, str]:
-    past = IncidentHistory(harness.store(folder, lambda _: FETCHED_MS), folder / "cache")
-    return past.postmortem(CHECKOUT), " ".join(past.story(CHECKOUT).split())
+def after_fetching_again(harness: TimedCluster, directory: Path) -> tuple[Postmortem, str]:
+    past = IncidentHistory(harness.store(directory, lambda _: FETCHED_MS), directory / "cache")
+    return past.postmortem(CHECKOUT), " ".join(past.postmortem_text(CHECKOUT).split())
 
 
 def probe_shows(at_ms: int, health: Health) -> ScreenState:
@@ -50,18 +50,18 @@ def probe_shows(at_ms: int, health: Health) -> ScreenState:
     return ScreenState(at_ms=at_ms, links={"users>gateway": row})
 
 
-def record(folder: Path, *states: ScreenState, felt: UserImpact | None = None) -> None:
-    history = StateHistory(folder / "sightings.sqlite")
+def record(directory: Path, *states: ScreenState, impact: UserImpact | None = None) -> None:
+    history = StateHistory(directory / "sightings.sqlite")
     for state in states:
         history.see(state, state.at_ms * 1_000_000)
-    history.keep_beside({CHECKOUT: OffLedgerDetails(felt=felt)})
+    history.keep_beside({CHECKOUT: OffLedgerDetails(user_impact=impact)})
     history.close()
 
 
 def test_no_impact_is_claimed_with_the_probes_that_show_it(tmp_path: Path) -> None:
-    told, text = after_fetching_again(played((60, True)), tmp_path)
+    postmortem, text = after_fetching_again(played((60, True)), tmp_path)
 
-    assert told.impact.evidence == "30 probes succeeded"
+    assert postmortem.impact.evidence == "30 probes succeeded"
     assert "No user impact was measured: 30 probes succeeded" in text
 
 
@@ -76,25 +76,25 @@ def test_a_period_without_probes_is_no_data(
     # The engine's status stays green between probes, which proves nothing.
     record(tmp_path, *(probe_shows(BEGAN_MS + 1_000 * it, Health.OK) for it in range(120)))
 
-    told, text = after_fetching_again(played(*phases), tmp_path)
+    postmortem, text = after_fetching_again(played(*phases), tmp_path)
 
-    assert told.account is not None
-    assert not told.account.felt.is_kept
+    assert postmortem.incident_summary is not None
+    assert not postmortem.incident_summary.user_impact.is_kept
     assert "No data" in text
 
 
 def test_an_outage_survives_without_the_engines_history(tmp_path: Path) -> None:
     record(tmp_path, *(probe_shows(FETCHED_MS + 1_000 * it, Health.OK) for it in range(-9, 9)))
 
-    told, _ = after_fetching_again(played((38, False), (12, True)), tmp_path)
+    postmortem, _ = after_fetching_again(played((38, False), (12, True)), tmp_path)
 
-    assert told.impact.bad_ms == 38_000
+    assert postmortem.impact.bad_ms == 38_000
 
 
 def test_one_failed_probe_is_reported_as_neither_an_outage_nor_good_news(tmp_path: Path) -> None:
-    told, _ = after_fetching_again(played((20, True), (2, False), (20, True)), tmp_path)
+    postmortem, _ = after_fetching_again(played((20, True), (2, False), (20, True)), tmp_path)
 
-    assert (told.impact.bad, told.impact.evidence) == ((), "")
+    assert (postmortem.impact.bad, postmortem.impact.evidence) == ((), "")
 
 
 def test_an_older_format_keeps_the_impact_that_the_engine_counted(tmp_path: Path) -> None:
@@ -104,14 +104,14 @@ def test_an_older_format_keeps_the_impact_that_the_engine_counted(tmp_path: Path
     harness.recover()
     counted = UserImpact("checkout", 1_000, lasted_ms=38_000, since_ms=BEGAN_MS)
     healthy = (probe_shows(FETCHED_MS + 1_000 * it, Health.OK) for it in range(-9, 9))
-    record(tmp_path, *healthy, felt=counted)
+    record(tmp_path, *healthy, impact=counted)
 
-    told, _ = after_fetching_again(harness, tmp_path)
+    postmortem, _ = after_fetching_again(harness, tmp_path)
 
-    assert told.account is not None
-    assert told.account.felt == counted
+    assert postmortem.incident_summary is not None
+    assert postmortem.incident_summary.user_impact == counted
     (row,) = IncidentHistory(tmp_path / "ledger.sqlite", tmp_path / "cache").all()
-    assert row.opened_ms == told.began_ms
+    assert row.opened_ms == postmortem.began_ms
 
 
 @pytest.mark.parametrize("is_running", [True, False])
@@ -124,9 +124,9 @@ def test_an_slo_probe_that_stopped_while_green_is_no_data(
         tmp_path, *(ScreenState(at_ms=BEGAN_MS + 1_000 * at, slo=it) for at, it in enumerate(rows))
     )
 
-    told, _ = after_fetching_again(played((20, None), probe=True), tmp_path)
+    postmortem, _ = after_fetching_again(played((20, None), probe=True), tmp_path)
 
-    assert bool(told.impact.evidence) is is_running
+    assert bool(postmortem.impact.evidence) is is_running
 
 
 # --- one Byzantine agent --------------------------------------------------------------------------
@@ -164,7 +164,9 @@ def test_requests_work_again_only_if_that_is_measured(then: Health) -> None:
     for at_ms in range(0, 3 * RECOVERY_MS, 1_000):
         feeling.see(probe_shows(BEGAN_MS + at_ms, Health.BROKEN if at_ms < RECOVERY_MS else then))
 
-    assert bool(feeling.felt("checkout", is_over=False).well_since_ms) is (then is Health.OK)
+    assert bool(feeling.user_impact("checkout", is_over=False).healthy_since_ms) is (
+        then is Health.OK
+    )
 
 
 def test_a_probe_without_data_is_not_a_failure_rate_of_zero() -> None:

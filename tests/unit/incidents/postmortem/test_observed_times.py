@@ -42,7 +42,7 @@ def crash(harness: TimedCluster, halfway: Callable[[], None] = lambda: None) -> 
     harness.open()
     harness.wait(8)
     halfway()
-    harness.say(DIAGNOSIS, CRASH)
+    harness.submit(DIAGNOSIS, CRASH)
     harness.decide(restart())
     harness.certify()
     harness.act()
@@ -52,33 +52,33 @@ def crash(harness: TimedCluster, halfway: Callable[[], None] = lambda: None) -> 
     return harness
 
 
-def live_story(
-    harness: TimedCluster, folder: Path, receipt: Receipt
+def live_timeline(
+    harness: TimedCluster, directory: Path, receipt: Receipt
 ) -> tuple[IncidentTimelines, Replay]:
-    replay = Replay(harness.new_council())
-    story = IncidentTimelines(replay.council)
-    for entry, at_ms in zip(Notary(harness, folder).entries, harness.received_ms, strict=True):
-        story.ordered(entry, replay.apply(entry), receipt(at_ms))
-    return story, replay
+    replay = Replay(harness.new_state_machine())
+    timelines = IncidentTimelines(replay.state_machine)
+    for entry, at_ms in zip(Notary(harness, directory).entries, harness.received_ms, strict=True):
+        timelines.ordered(entry, replay.apply(entry), receipt(at_ms))
+    return timelines, replay
 
 
 def times_everywhere(
-    harness: TimedCluster, folder: Path, receipt: Receipt = RECEIPTS["live"]
+    harness: TimedCluster, directory: Path, receipt: Receipt = RECEIPTS["live"]
 ) -> set[tuple[int, int]]:
     """Return the start and duration from the list, postmortem, report and notifications."""
-    paths = DataPaths(folder)
+    paths = DataPaths(directory)
     paths.engine_ledger.parent.mkdir(exist_ok=True)
-    past = IncidentHistory(harness.store(paths.engine_ledger.parent, receipt), folder / "cache")
-    row, told = past.all()[0], past.postmortem(harness.key)
+    past = IncidentHistory(harness.store(paths.engine_ledger.parent, receipt), directory / "cache")
+    row, postmortem = past.all()[0], past.postmortem(harness.key)
     reported = report.read_report_rows(paths, 0, BEGAN_MS)[-1][0]
-    story, _ = live_story(harness, folder, receipt)
-    timeline = story.timeline(harness.key)
+    timelines, _ = live_timeline(harness, directory, receipt)
+    timeline = timelines.timeline(harness.key)
     found = {
         (row.opened_ms, row.closed_ms),
-        (told.began_ms, told.ended_ms),
-        (told.timeline[0].at_ms, told.timeline[-1].at_ms),
+        (postmortem.began_ms, postmortem.ended_ms),
+        (postmortem.timeline[0].at_ms, postmortem.timeline[-1].at_ms),
         (reported.opened_ms, reported.closed_ms),
-        (story.opened_ms[harness.key], story.closed_ms[harness.key]),
+        (timelines.opened_ms[harness.key], timelines.closed_ms[harness.key]),
         (timeline[0].at_ms, timeline[-1].at_ms),
     }
     return {(began_ms, ended_ms - began_ms) for began_ms, ended_ms in found}
@@ -114,8 +114,8 @@ def test_repeating_a_time_gives_an_agent_no_more_weight(tmp_path: Path) -> None:
 
     def repeat() -> None:
         for _ in range(9):
-            harness.say(AGENTS[0], EntryTimes((EntryTime(1, 5),)))
-            harness.say(OPERATOR, EntryTimes((EntryTime(1, 5),)))
+            harness.submit(AGENTS[0], EntryTimes((EntryTime(1, 5),)))
+            harness.submit(OPERATOR, EntryTimes((EntryTime(1, 5),)))
 
     assert times_everywhere(crash(harness, repeat), tmp_path) == {(OPENED_MS, LASTED_MS)}
 
@@ -128,13 +128,13 @@ def test_a_clock_step_during_an_incident_leaves_its_duration(tmp_path: Path, ste
     assert times_everywhere(harness, tmp_path) == {(OPENED_MS + step_ms, LASTED_MS)}
     past = IncidentHistory(harness.store(tmp_path), tmp_path / "cache")
     assert past.postmortem(CHECKOUT).times.decide_ms == 8_000
-    assert "during the incident" in " ".join(past.story(CHECKOUT).split())
+    assert "during the incident" in " ".join(past.postmortem_text(CHECKOUT).split())
 
 
 def test_a_clock_that_was_ahead_does_not_date_later_incidents(tmp_path: Path) -> None:
     harness = TimedCluster()
     harness.step_clocks(2 * HOUR_MS)
-    harness.say(OPERATOR, NoteAdded(harness.command(), CHECKOUT, "an entry with the wrong time"))
+    harness.submit(OPERATOR, NoteAdded(harness.command(), CHECKOUT, "an entry with the wrong time"))
     harness.step_clocks(-2 * HOUR_MS)
 
     assert times_everywhere(crash(harness), tmp_path) == {(OPENED_MS, LASTED_MS)}
@@ -159,9 +159,9 @@ def test_the_resolved_notification_has_the_true_duration_after_an_outage(tmp_pat
     harness.recover()
     harness.wait(1)
 
-    story, replay = live_story(harness, tmp_path, RECEIPTS["ledger fetched again"])
+    timelines, replay = live_timeline(harness, tmp_path, RECEIPTS["ledger fetched again"])
 
-    (over,) = closed_incident_summaries(replay.council, story)
+    (over,) = closed_incident_summaries(replay.state_machine, timelines)
     assert "after 10 min" in str(over)
 
 
@@ -169,9 +169,9 @@ def test_the_end_waits_for_the_agents_times_but_not_for_ever(tmp_path: Path) -> 
     harness = TimedCluster()
     harness.open()
     harness.recover()
-    undated, _ = live_story(harness, tmp_path, RECEIPTS["live"])
+    undated, _ = live_timeline(harness, tmp_path, RECEIPTS["live"])
     harness.wait(1)
-    dated, _ = live_story(harness, tmp_path, RECEIPTS["live"])
+    dated, _ = live_timeline(harness, tmp_path, RECEIPTS["live"])
 
     assert undated.awaits_times(BEGAN_MS + 100)
     assert not undated.awaits_times(BEGAN_MS + AWAIT_TIMES_MS)
@@ -193,7 +193,7 @@ def test_a_listing_made_before_the_times_arrived_is_not_cached(tmp_path: Path) -
     early = IncidentHistory(harness.store(tmp_path, late), tmp_path / "cache").all()
     harness.wait(1)
     for _ in range(HORIZON // len(AGENTS)):
-        harness.say(OPERATOR, NoteAdded(harness.command(), CHECKOUT, "still looking"))
+        harness.submit(OPERATOR, NoteAdded(harness.command(), CHECKOUT, "still looking"))
         harness.wait(1)
     ledger = harness.store(tmp_path, late)
 

@@ -66,17 +66,17 @@ def test_a_grown_ledger_is_replayed_from_where_it_was_left(
     IncidentHistory(ledger, cache).all()
     passing(harness)
     write_ledger(harness, tmp_path)
-    asked = []
+    start_numbers = []
     follow = LedgerFileReplayer.follow_dated
     monkeypatch.setattr(
         LedgerFileReplayer,
         "follow_dated",
-        lambda *args: asked.append(args[1].epochs.head[0] + 1) or follow(*args),
+        lambda *args: start_numbers.append(args[1].epochs.head[0] + 1) or follow(*args),
     )
 
     grown = IncidentHistory(ledger, cache).all()
 
-    assert min(asked) == len(harness.log) - 4 - 3
+    assert min(start_numbers) == len(harness.log) - 4 - 3
     assert grown == IncidentHistory(ledger, tmp_path / "another").all()
 
 
@@ -88,7 +88,7 @@ def test_the_result_does_not_depend_on_how_often_it_was_read(
     monkeypatch.setattr(index, "SNAPSHOT_EVERY_ENTRIES", 3)
     harness = fixed_crash()
     passing(harness)
-    harness.say(OPERATOR, NoteAdded(harness.command(), CHECKOUT, "seen by the whole team"))
+    harness.submit(OPERATOR, NoteAdded(harness.command(), CHECKOUT, "seen by the whole team"))
     for last in range(size, len(harness.log) + size, size):
         ledger = write_ledger(harness, tmp_path, last)
         IncidentHistory(ledger, tmp_path / "often").all()
@@ -149,7 +149,7 @@ def test_history_works_without_a_writable_index(tmp_path: Path) -> None:
 
 def test_a_search_takes_words_of_people_and_of_logs(tmp_path: Path) -> None:
     harness = fixed_crash()
-    harness.say(OPERATOR, NoteAdded(harness.command(), CHECKOUT, "The certificate of the BANK"))
+    harness.submit(OPERATOR, NoteAdded(harness.command(), CHECKOUT, "The certificate of the BANK"))
     passing(harness)
     rows = IncidentHistory(write_ledger(harness, tmp_path), tmp_path / "cache").all()
 
@@ -167,7 +167,7 @@ def test_a_search_takes_words_of_people_and_of_logs(tmp_path: Path) -> None:
 def test_a_replay_begins_before_the_incident_and_ends_with_it(tmp_path: Path) -> None:
     harness = ClusterHarness()
     passing(harness)
-    harness.council.incidents.clear()
+    harness.state_machine.incidents.clear()
     key = passing(harness)
     past = IncidentHistory(write_ledger(harness, tmp_path), tmp_path / "cache")
     past.all()
@@ -200,14 +200,14 @@ def test_a_replay_knows_since_when_another_incident_was_open(
 
 def test_the_state_history_of_an_incident_outlives_the_two_hour_retention(tmp_path: Path) -> None:
     path = tmp_path / STATE_HISTORY_FILE_NAME
-    sightings = StateHistory(path)
-    during = next(it for it in incident_states.story() if it.incident is not None)
+    state_history = StateHistory(path)
+    during = next(it for it in incident_states.all_states() if it.incident is not None)
     for second in range(1, MAX_RECENT_RECORDS + 500):
         state = ScreenState(at_ms=1_000 * second)
         if 100 <= second < 110:
             state = ScreenState(at_ms=1_000 * second, incident=during.incident)
-        sightings.see(state, second * SECOND)
-    sightings.close()
+        state_history.see(state, second * SECOND)
+    state_history.close()
 
     kept = [it.at_ms // 1_000 for it in read_between(path, 0, 400_000)]
 
@@ -235,7 +235,7 @@ def test_an_incident_of_a_later_epoch_is_found_reported_and_replayed(
 ) -> None:
     monkeypatch.setattr(index, "SNAPSHOT_EVERY_ENTRIES", 1)
     chronicle = Rehearing(tmp_path).chronicle
-    path = chronicle.notary.folder / "ledger.sqlite"
+    path = chronicle.notary.directory / "ledger.sqlite"
     ledger = SqliteLedger(path, chronicle.genesis)
     ledger.append(chronicle.entries, 0)
     ledger.close()

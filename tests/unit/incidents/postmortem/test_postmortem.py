@@ -54,7 +54,7 @@ from engine.reports.incidents.postmortem.model import Postmortem
 from engine.reports.incidents.postmortem.template import DocumentFormat, render_postmortem
 from engine.reports.incidents.postmortem.wording import describe_failure
 from engine.reports.incidents.state_history import StateHistory
-from engine.reports.incidents.views.summaries import open_incident_summary as told_now
+from engine.reports.incidents.views.summaries import open_incident_summary as open_summary
 from engine.stream.state import Health, LinkRow, ScreenState
 from tests.cluster_harness import (
     AGENTS,
@@ -86,14 +86,14 @@ HOSTILE = (
 )
 
 
-def told(harness: ClusterHarness, folder: Path, key: str = CHECKOUT) -> Postmortem:
-    past = IncidentHistory(write_ledger(harness, folder), folder / "cache")
+def postmortem_of(harness: ClusterHarness, directory: Path, key: str = CHECKOUT) -> Postmortem:
+    past = IncidentHistory(write_ledger(harness, directory), directory / "cache")
     past.all()
     return past.postmortem(key)
 
 
 def test_the_postmortem_has_times_cause_fix_and_proof(tmp_path: Path) -> None:
-    it = told(fixed_crash(), tmp_path)
+    it = postmortem_of(fixed_crash(), tmp_path)
 
     assert it.summary == (
         "checkout requests failed for 13 s: payments crashed (suspected). "
@@ -112,14 +112,14 @@ def test_the_postmortem_has_times_cause_fix_and_proof(tmp_path: Path) -> None:
 
 
 def test_without_a_probe_no_user_impact_is_claimed(tmp_path: Path) -> None:
-    it = told(fixed_crash(probe=False), tmp_path)
+    it = postmortem_of(fixed_crash(probe=False), tmp_path)
 
     assert it.summary.startswith("payments crashed (suspected). Incident Commander restarted")
     assert it.times.notice_ms is None
     assert "No data" in render_postmortem(it, DocumentFormat.TEXT)
 
 
-def pictures(*pages: tuple[int, Health, int]) -> list[ScreenState]:
+def state_history(*pages: tuple[int, Health, int]) -> list[ScreenState]:
     """Return one state per second, with each probe result in ``pages`` lasting until the next."""
     found = []
     for (second, health, since), (until, *_) in zip(pages, [*pages[1:], (60, 0, 0)], strict=True):
@@ -132,17 +132,17 @@ def pictures(*pages: tuple[int, Health, int]) -> list[ScreenState]:
     return found
 
 
-FAILED = pictures((-29, Health.OK, -600), (-20, Health.BROKEN, -22), (8, Health.OK, 7))
+FAILED = state_history((-29, Health.OK, -600), (-20, Health.BROKEN, -22), (8, Health.OK, 7))
 
 
 def test_probe_results_give_the_duration_of_user_impact(tmp_path: Path) -> None:
     harness = fixed_crash(probe=False)
-    sightings = StateHistory(write_ledger(harness, tmp_path).with_name(STATE_HISTORY_FILE_NAME))
+    state_history = StateHistory(write_ledger(harness, tmp_path).with_name(STATE_HISTORY_FILE_NAME))
     for state in FAILED:
-        sightings.see(state, state.at_ms * 1_000_000)
-    sightings.close()
+        state_history.see(state, state.at_ms * 1_000_000)
+    state_history.close()
 
-    it = told(harness, tmp_path)
+    it = postmortem_of(harness, tmp_path)
     text = " ".join(render_postmortem(it, DocumentFormat.TEXT).split())
 
     assert it.impact.bad == ((BEGAN_MS - 22_000, BEGAN_MS + 7_000),)
@@ -160,9 +160,9 @@ def test_access_logs_extend_an_outage_that_the_probe_saw_only_in_part(
 ) -> None:
     harness = fixed_crash()
     for agent, first_age_ms in zip(AGENTS, (60_000, 60_000, 10**9), strict=False):
-        harness.say(agent, ImpactMeasured(CHECKOUT, PAYMENTS, 158, failed, first_age_ms, 30_000))
+        harness.submit(agent, ImpactMeasured(CHECKOUT, PAYMENTS, 158, failed, first_age_ms, 30_000))
 
-    it = told(harness, tmp_path)
+    it = postmortem_of(harness, tmp_path)
 
     began_ms = it.ended_ms - 60_000 if is_extended else BEGAN_MS
     assert it.impact.bad == ((began_ms, BEGAN_MS + 13_000),)
@@ -176,25 +176,25 @@ def test_the_timeline_has_an_early_recovery_only_if_enough_agents_report_it(
 ) -> None:
     harness = ClusterHarness(probe=False)
     harness.open()
-    harness.say(AGENTS[1], CRASH)
+    harness.submit(AGENTS[1], CRASH)
     harness.run_to_acted(restart())
     for agent in AGENTS[:agents]:
-        harness.say(agent, RecoveryPrecededAction(CHECKOUT, 1))
+        harness.submit(agent, RecoveryPrecededAction(CHECKOUT, 1))
     harness.recover()
 
-    texts = [it.text for it in told(harness, tmp_path).timeline]
+    texts = [it.text for it in postmortem_of(harness, tmp_path).timeline]
 
     assert any("before" in it for it in texts) is (agents > 1)
 
 
 def test_there_is_no_time_to_detect_if_nothing_failed_before(tmp_path: Path) -> None:
     harness = fixed_crash(probe=False)
-    sightings = StateHistory(write_ledger(harness, tmp_path).with_name(STATE_HISTORY_FILE_NAME))
-    for state in pictures((-29, Health.OK, -600), (3, Health.BROKEN, 2), (8, Health.OK, 7)):
-        sightings.see(state, state.at_ms * 1_000_000)
-    sightings.close()
+    state_history = StateHistory(write_ledger(harness, tmp_path).with_name(STATE_HISTORY_FILE_NAME))
+    for state in state_history((-29, Health.OK, -600), (3, Health.BROKEN, 2), (8, Health.OK, 7)):
+        state_history.see(state, state.at_ms * 1_000_000)
+    state_history.close()
 
-    it = told(harness, tmp_path)
+    it = postmortem_of(harness, tmp_path)
 
     assert it.impact.bad == ((BEGAN_MS + 2_000, BEGAN_MS + 7_000),)
     assert it.times.notice_ms is None
@@ -207,12 +207,14 @@ def test_notifications_report_the_same_impact() -> None:
     for state in FAILED:
         feelings.see(state, [CHECKOUT] if state.at_ms >= BEGAN_MS else [])
 
-    account = told_now(harness.incident, harness.council, None, {CHECKOUT: BEGAN_MS}, feelings)
-    assert account.since_ms == BEGAN_MS - 22_000
+    summary = open_summary(
+        harness.incident, harness.state_machine, None, {CHECKOUT: BEGAN_MS}, feelings
+    )
+    assert summary.since_ms == BEGAN_MS - 22_000
 
-    felt = feelings.end(CHECKOUT, "checkout", is_shared=False)
+    impact = feelings.end(CHECKOUT, "checkout", is_shared=False)
 
-    assert (felt.since_ms, felt.lasted_ms) == (BEGAN_MS - 22_000, 29_000)
+    assert (impact.since_ms, impact.lasted_ms) == (BEGAN_MS - 22_000, 29_000)
 
 
 def test_the_approver_is_named_and_the_fix_is_not_called_automatic(tmp_path: Path) -> None:
@@ -225,7 +227,7 @@ def test_the_approver_is_named_and_the_fix_is_not_called_automatic(tmp_path: Pat
     harness.act()
     harness.recover()
 
-    it = told(harness, tmp_path)
+    it = postmortem_of(harness, tmp_path)
 
     assert it.summary.endswith("restarted payments after alice approved.")
     assert it.tries[0].approved_by == "alice"
@@ -234,12 +236,12 @@ def test_the_approver_is_named_and_the_fix_is_not_called_automatic(tmp_path: Pat
 def test_an_open_incident_is_reported_as_open(tmp_path: Path) -> None:
     harness = ClusterHarness()
     harness.open()
-    harness.say(AGENTS[1], CRASH)
+    harness.submit(AGENTS[1], CRASH)
     harness.decide(restart())
     harness.certify()
     harness.act(OutcomeKind.NOT_DONE)
 
-    it = told(harness, tmp_path)
+    it = postmortem_of(harness, tmp_path)
 
     assert it.ended_ms == 0
     assert it.times.total_ms is None
@@ -256,16 +258,16 @@ def undone(harness: ClusterHarness) -> None:
     harness.run_to_acted(roll_back())
     harness.worsen()
     name = harness.certificate_name
-    harness.say(ACTUATOR, UndoStepExecuted(name, 0, OutcomeKind.DONE))
+    harness.submit(ACTUATOR, UndoStepExecuted(name, 0, OutcomeKind.DONE))
 
 
 def test_an_operators_undo_is_not_taken_for_a_failure_that_got_worse(tmp_path: Path) -> None:
     harness = ClusterHarness()
     harness.run_to_acted(roll_back())
-    harness.say(OPERATOR, undo_of_rollback(harness))
+    harness.submit(OPERATOR, undo_of_rollback(harness))
     finish_undo(harness)
 
-    it = told(harness, tmp_path)
+    it = postmortem_of(harness, tmp_path)
 
     assert it.tries[0].outcome == "applied and was undone"
     assert "worse" not in repr(it)
@@ -275,15 +277,15 @@ def test_an_action_that_never_ran_is_not_reported_as_applied(tmp_path: Path) -> 
     harness = on_format_4_3()
     harness.open()
     escalate(harness)
-    harness.say(OPERATOR, requested(harness, roll_back()))
+    harness.submit(OPERATOR, requested(harness, roll_back()))
     harness.accept(*AGENTS[:4])
     harness.certify()
     harness.act(OutcomeKind.NOT_DONE)
-    harness.say(OPERATOR, undo_of_rollback(harness))
+    harness.submit(OPERATOR, undo_of_rollback(harness))
     finish_undo(harness)
     assert harness.attempt.number > 1
 
-    it = told(harness, tmp_path)
+    it = postmortem_of(harness, tmp_path)
 
     text = " ".join(render_postmortem(it, DocumentFormat.MARKDOWN).split())
     assert it.tries[0].outcome == "not applied; its undo ran nevertheless"
@@ -296,39 +298,49 @@ def test_an_action_that_never_ran_is_not_reported_as_applied(tmp_path: Path) -> 
 
 def test_an_undo_that_is_still_running_has_a_postmortem(tmp_path: Path) -> None:
     harness = after_manual_rollback()
-    harness.say(OPERATOR, undo_of_rollback(harness))
-    harness.key = harness.council.open_incidents[0].key
+    harness.submit(OPERATOR, undo_of_rollback(harness))
+    harness.key = harness.state_machine.open_incidents[0].key
 
-    assert told(harness, tmp_path, harness.key).tries[0].outcome.startswith("applied in an earlier")
+    assert (
+        postmortem_of(harness, tmp_path, harness.key)
+        .tries[0]
+        .outcome.startswith("applied in an earlier")
+    )
 
 
 def taken_over(harness: ClusterHarness) -> None:
-    harness.say(OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.incident.version))
+    harness.submit(
+        OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.incident.version)
+    )
 
 
-def handed_over(harness: ClusterHarness) -> None:
+def escalated(harness: ClusterHarness) -> None:
     for _ in range(harness.rules.limits.attempts):
         harness.elapse(IncidentStep.PLAN)
 
 
 @pytest.mark.parametrize(
-    ("way", "rules", "summary", "task"),
+    ("scenario", "rules", "summary", "task"),
     [
         (observed, OBSERVE, "has a fix, but the policy is observe-only", "Decide whether"),
         (undone, DRILL_RULES, "Incident Commander is working on it", "made the failure worse"),
         (taken_over, DRILL_RULES, "An operator has taken over", "why payments crashed"),
-        (handed_over, DRILL_RULES, "escalated the incident", "applied no fix"),
+        (escalated, DRILL_RULES, "escalated the incident", "applied no fix"),
     ],
 )
 def test_each_incident_outcome_has_a_summary(
-    tmp_path: Path, way: Callable[[ClusterHarness], None], rules: Rules, summary: str, task: str
+    tmp_path: Path,
+    scenario: Callable[[ClusterHarness], None],
+    rules: Rules,
+    summary: str,
+    task: str,
 ) -> None:
     harness = ClusterHarness(rules)
     harness.open()
-    harness.say(AGENTS[1], CRASH)
-    way(harness)
+    harness.submit(AGENTS[1], CRASH)
+    scenario(harness)
 
-    it = told(harness, tmp_path)
+    it = postmortem_of(harness, tmp_path)
 
     assert summary in it.summary
     assert any(task in one.text for one in it.tasks)
@@ -341,13 +353,13 @@ def test_a_person_who_responds_through_another_tool_is_named(tmp_path: Path) -> 
     harness = ClusterHarness()
     harness.open()
     id_ = harness.command
-    harness.say(OPERATOR, IncidentAcknowledged(id_(), CHECKOUT, BEGAN_MS, "Eve", "Slack"))
-    harness.say(OPERATOR, ExternalNoteAdded(id_(), CHECKOUT, "the disk is new", "Eve", "Slack"))
+    harness.submit(OPERATOR, IncidentAcknowledged(id_(), CHECKOUT, BEGAN_MS, "Eve", "Slack"))
+    harness.submit(OPERATOR, ExternalNoteAdded(id_(), CHECKOUT, "the disk is new", "Eve", "Slack"))
 
-    said = [it.text for it in told(harness, tmp_path).timeline]
+    texts = [it.text for it in postmortem_of(harness, tmp_path).timeline]
 
-    assert "recorded that Eve (Slack) acknowledged the incident" in said
-    assert "recorded a note from Eve (Slack): the disk is new" in said
+    assert "recorded that Eve (Slack) acknowledged the incident" in texts
+    assert "recorded a note from Eve (Slack): the disk is new" in texts
 
 
 def test_responders_are_named_and_only_the_notifier_can_record_pages(
@@ -355,14 +367,14 @@ def test_responders_are_named_and_only_the_notifier_can_record_pages(
 ) -> None:
     harness = ClusterHarness()
     harness.open()
-    harness.say(
+    harness.submit(
         AGENTS[0], FactsRecorded("called", BEGAN_MS, CHECKOUT, (RecordedFact("way", "a lie"),))
     )
-    harness.say(
+    harness.submit(
         OPERATOR, IncidentAcknowledged(harness.command(), CHECKOUT, BEGAN_MS, "Eve", "Slack")
     )
 
-    text = render_postmortem(told(harness, tmp_path), DocumentFormat.TEXT, UTC)
+    text = render_postmortem(postmortem_of(harness, tmp_path), DocumentFormat.TEXT, UTC)
 
     assert "Eve acknowledged via" in text
     assert "Eve" in text
@@ -373,19 +385,19 @@ def test_nothing_contradicts_that_a_fix_was_unsuccessful(tmp_path: Path) -> None
     harness = ClusterHarness()
     harness.open()
     hang = Hypothesis(PAYMENTS, FaultKind.HANG, 850)
-    harness.say(AGENTS[1], IncidentDiagnosed(CHECKOUT, 1, (hang,)))
+    harness.submit(AGENTS[1], IncidentDiagnosed(CHECKOUT, 1, (hang,)))
     harness.run_to_acted(restart())
     harness.elapse(IncidentStep.RECOVER)
-    harness.say(OPERATOR, NoteAdded(harness.command(), CHECKOUT, "I restarted postgres by hand"))
+    harness.submit(OPERATOR, NoteAdded(harness.command(), CHECKOUT, "I restarted postgres by hand"))
     harness.recover()
 
-    it = told(harness, tmp_path)
+    it = postmortem_of(harness, tmp_path)
     text = " ".join(render_postmortem(it, DocumentFormat.TEXT, UTC).split())
 
     assert "which did not help" in it.summary
     assert "I restarted postgres by hand" in it.summary
     assert it.tries[0].outcome == "applied, but it did not help"
-    assert it.times.mend_ms is None
+    assert it.times.fix_ms is None
     assert "payments stopped responding (suspected; the evidence is weak)" in text
     assert "Find the root cause, which the agents did not identify" in text
     assert "nobody had to act" not in text
@@ -399,18 +411,18 @@ def test_every_kind_of_fault_has_its_words() -> None:
 
 def test_an_earlier_incident_with_the_same_cause_is_remembered(tmp_path: Path) -> None:
     harness = fixed_crash()
-    key = harness.council.next_key("checkout")
-    harness.say(AGENTS[0], IncidentOpened(key, (ANOMALY,)))
-    harness.say(AGENTS[1], IncidentCorroborated(key, (ANOMALY,)))
-    harness.say(AGENTS[1], msgspec.structs.replace(CRASH, incident=key))
+    key = harness.state_machine.next_key("checkout")
+    harness.submit(AGENTS[0], IncidentOpened(key, (ANOMALY,)))
+    harness.submit(AGENTS[1], IncidentCorroborated(key, (ANOMALY,)))
+    harness.submit(AGENTS[1], msgspec.structs.replace(CRASH, incident=key))
 
-    it = told(harness, tmp_path, key)
+    it = postmortem_of(harness, tmp_path, key)
 
     assert [earlier.key for earlier in it.alike] == [CHECKOUT]
     assert any("It has occurred 2 times" in task.text for task in it.tasks)
 
 
-def test_what_the_probe_says_twice_is_one_span() -> None:
+def test_what_the_probe_reports_twice_is_one_span() -> None:
     colours: list[ProbeStateChange] = []
     for at_s, held_s, green in (
         (10.4, 5, True), (21.5, 1, False), (25.1, 5, False), (31.2, 1, True), (41.2, 1, False),
@@ -451,10 +463,10 @@ class Tags(HTMLParser):
             self.cells.append(data)
 
 
-def hostile(folder: Path) -> Postmortem:
+def hostile(directory: Path) -> Postmortem:
     harness = fixed_crash()
-    harness.say(OPERATOR, NoteAdded(harness.command(), CHECKOUT, HOSTILE[:240]))
-    return told(harness, folder)
+    harness.submit(OPERATOR, NoteAdded(harness.command(), CHECKOUT, HOSTILE[:240]))
+    return postmortem_of(harness, directory)
 
 
 def test_html_escapes_external_text_and_loads_no_external_resources(tmp_path: Path) -> None:
@@ -513,7 +525,7 @@ def test_a_table_for_spreadsheets_has_a_row_an_incident(tmp_path: Path) -> None:
 
 
 def test_json_reads_back_as_what_it_was(tmp_path: Path) -> None:
-    it = told(fixed_crash(), tmp_path)
+    it = postmortem_of(fixed_crash(), tmp_path)
 
     data = msgspec.json.encode(it)
 
@@ -522,7 +534,7 @@ def test_json_reads_back_as_what_it_was(tmp_path: Path) -> None:
 
 
 def test_a_template_of_ones_own_is_filled_in(tmp_path: Path) -> None:
-    it = told(fixed_crash(), tmp_path)
+    it = postmortem_of(fixed_crash(), tmp_path)
 
     text = render_postmortem(
         it, DocumentFormat.MARKDOWN, UTC, "Dear ${service} team, $summary It cost $$5.\n\n$tasks"
@@ -534,22 +546,22 @@ def test_a_template_of_ones_own_is_filled_in(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("template", "said"),
+    ("template", "expected"),
     [
         ("a\n$b", r"line 2: unknown variable \$b; the variables are: .*timeline"),
         ("5 $ more", r"write \$\$"),
     ],
 )
 def test_a_template_with_an_unknown_name_gets_the_known_ones(
-    tmp_path: Path, template: str, said: str
+    tmp_path: Path, template: str, expected: str
 ) -> None:
-    it = told(fixed_crash(), tmp_path)
+    it = postmortem_of(fixed_crash(), tmp_path)
 
-    with pytest.raises(Malformed, match=said):
+    with pytest.raises(Malformed, match=expected):
         render_postmortem(it, DocumentFormat.MARKDOWN, UTC, template)
 
 
-def test_an_incident_that_people_ended_says_how(tmp_path: Path) -> None:
+def test_an_incident_that_people_ended_reports_how(tmp_path: Path) -> None:
     harness = ClusterHarness()
     harness.open()
     ending = IncidentClosedManually(
@@ -559,9 +571,11 @@ def test_an_incident_that_people_ended_says_how(tmp_path: Path) -> None:
         ManualResolution.FALSE_ALARM,
         "a test",
     )
-    harness.say(OPERATOR, ending)
+    harness.submit(OPERATOR, ending)
 
-    assert "An operator closed the incident as false-alarm" in told(harness, tmp_path).summary
+    assert (
+        "An operator closed the incident as false-alarm" in postmortem_of(harness, tmp_path).summary
+    )
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from engine.core.types import AssessmentVerdict
 from engine.reports.incidents.postmortem import history
 from engine.reports.incidents.postmortem.action_items import REPLACE
 from tests.cluster_harness import COMMUNICATION, ClusterHarness, restart
-from tests.unit.incidents.postmortem.test_postmortem import told
+from tests.unit.incidents.postmortem.test_postmortem import postmortem_of
 
 
 @pytest.mark.parametrize("is_replaced", [False, True])
@@ -25,6 +25,6 @@ def test_a_new_key_is_an_action_item_until_the_agent_has_one(
     newest = SimpleNamespace(epoch=1, agent_keys=lambda: keys)
     monkeypatch.setattr(history, "read_epoch_configs", lambda *_: [newest])
 
-    commands = [it.command for it in told(harness, tmp_path).tasks]
+    commands = [it.command for it in postmortem_of(harness, tmp_path).tasks]
 
     assert (f"{REPLACE} {COMMUNICATION}" in commands) != is_replaced

@@ -44,13 +44,13 @@ def outage(site: RecordedSite, status: int = 0, failing_per_s: int = 0) -> None:
 
 
 def impact_of(site: RecordedSite, summary: IncidentSummary) -> str:
-    return incident_brief(site.incidents[-1], site.council, summary, BriefContext()).impact
+    return incident_brief(site.incidents[-1], site.state_machine, summary, BriefContext()).impact
 
 
 def test_an_open_incident_reports_an_error_page_as_its_impact(site: RecordedSite) -> None:
     site.take_down(200)
     site.run(60, step_s=3)
-    summary = open_incident_summary(site.incidents[0], site.council, None, {}, None)
+    summary = open_incident_summary(site.incidents[0], site.state_machine, None, {}, None)
 
     assert impact_of(site, summary).startswith(f"{SHOP} is down")
     assert f"users of {SHOP}" in [it.words for it in site.problem.facts]
@@ -60,12 +60,12 @@ def test_an_open_incident_reports_an_error_page_as_its_impact(site: RecordedSite
 def test_an_error_page_counts_as_impact_and_as_downtime(site: RecordedSite) -> None:
     outage(site, 200)
     history = site.history()
-    story = " ".join(history.story(site.incidents[0].key).split())
+    postmortem = " ".join(history.postmortem_text(site.incidents[0].key).split())
     down_ms = (1 - history.overview(1, site.now_ms).availability) * (site.now_ms - history.began_ms)
 
     assert impact_of(site, site.notified_summary()).startswith(f"{SHOP} was down for 2 min")
-    assert f"Users of {SHOP}." in story
-    assert "no data" not in story.lower()
+    assert f"Users of {SHOP}." in postmortem
+    assert "no data" not in postmortem.lower()
     assert down_ms == pytest.approx(OUTAGE_S * 1_000, abs=6_000)
 
 

@@ -18,16 +18,16 @@ from tests.unit.incidents.postmortem.incident_ledgers import CRASH, write_ledger
 def held(rules: Rules = DRILL_RULES) -> ClusterHarness:
     """Return a cluster that was frozen before payments crashed, with all agents for a restart."""
     harness = ClusterHarness(rules, probe=False)
-    harness.say(OPERATOR, AutomationFrozen(harness.command()))
+    harness.submit(OPERATOR, AutomationFrozen(harness.command()))
     harness.open()
-    harness.say(DIAGNOSIS, CRASH)
+    harness.submit(DIAGNOSIS, CRASH)
     harness.propose(restart())
     harness.accept(*AGENTS)
     return harness
 
 
-def told_of(harness: ClusterHarness, folder: Path) -> Postmortem:
-    past = IncidentHistory(write_ledger(harness, folder), folder / "cache")
+def postmortem_of(harness: ClusterHarness, directory: Path) -> Postmortem:
+    past = IncidentHistory(write_ledger(harness, directory), directory / "cache")
     try:
         return past.postmortem(CHECKOUT)
     finally:
@@ -37,35 +37,35 @@ def told_of(harness: ClusterHarness, folder: Path) -> Postmortem:
 def test_during_a_freeze_no_work_is_claimed_and_unfreezing_is_the_first_task(
     tmp_path: Path,
 ) -> None:
-    told = told_of(held(), tmp_path)
+    postmortem = postmortem_of(held(), tmp_path)
 
-    assert "applies no fixes while automation is frozen" in told.summary
-    assert "working on it" not in told.summary
-    assert told.tasks[0].command == "main.py unfreeze"
+    assert "applies no fixes while automation is frozen" in postmortem.summary
+    assert "working on it" not in postmortem.summary
+    assert postmortem.tasks[0].command == "main.py unfreeze"
 
 
 def test_afterwards_the_freeze_duration_and_who_ended_it_are_reported(tmp_path: Path) -> None:
     harness = held()
-    harness.say(OPERATOR, AutomationUnfrozen(harness.command()))
+    harness.submit(OPERATOR, AutomationUnfrozen(harness.command()))
     harness.certify()
     harness.act()
     harness.recover()
 
-    told = told_of(harness, tmp_path)
+    postmortem = postmortem_of(harness, tmp_path)
 
-    assert "A freeze blocked automatic fixes for 8.0 s." in told.summary
-    assert f"after {OPERATOR} unfroze automation" in told.summary
-    assert all(it.command != "main.py unfreeze" for it in told.tasks)
+    assert "A freeze blocked automatic fixes for 8.0 s." in postmortem.summary
+    assert f"after {OPERATOR} unfroze automation" in postmortem.summary
+    assert all(it.command != "main.py unfreeze" for it in postmortem.tasks)
 
 
 def test_a_plan_that_expired_during_a_freeze_is_not_called_rejected(tmp_path: Path) -> None:
     harness = held()
     plan = harness.proposal.digest
-    harness.say(OPERATOR, AutomationUnfrozen(harness.command()))
+    harness.submit(OPERATOR, AutomationUnfrozen(harness.command()))
     for agent in AGENTS[:2]:
-        harness.say(agent, PlanOutdated(CHECKOUT, plan))
+        harness.submit(agent, PlanOutdated(CHECKOUT, plan))
 
-    assert [it.outcome for it in told_of(harness, tmp_path).tries] == [
+    assert [it.outcome for it in postmortem_of(harness, tmp_path).tries] == [
         "not applied: the plan was out of date"
     ]
 
@@ -73,13 +73,13 @@ def test_a_plan_that_expired_during_a_freeze_is_not_called_rejected(tmp_path: Pa
 def test_a_freeze_after_the_repair_held_nothing_back(tmp_path: Path) -> None:
     harness = ClusterHarness(probe=False)
     harness.open()
-    harness.say(DIAGNOSIS, CRASH)
+    harness.submit(DIAGNOSIS, CRASH)
     harness.run_to_acted(restart())
-    harness.say(OPERATOR, AutomationFrozen(harness.command()))
-    harness.say(OPERATOR, AutomationUnfrozen(harness.command()))
+    harness.submit(OPERATOR, AutomationFrozen(harness.command()))
+    harness.submit(OPERATOR, AutomationUnfrozen(harness.command()))
     harness.recover()
 
-    summary = told_of(harness, tmp_path).summary
+    summary = postmortem_of(harness, tmp_path).summary
 
     assert "automatically, so nobody had to act" in summary
     assert "freeze" not in summary
@@ -88,7 +88,9 @@ def test_a_freeze_after_the_repair_held_nothing_back(tmp_path: Path) -> None:
 def test_no_unfreeze_is_suggested_in_observe_mode(tmp_path: Path) -> None:
     observe = Rules(automation=Automation(Policy.OBSERVE, Policy.OBSERVE, Policy.OBSERVE))
 
-    assert all(it.command != "main.py unfreeze" for it in told_of(held(observe), tmp_path).tasks)
+    assert all(
+        it.command != "main.py unfreeze" for it in postmortem_of(held(observe), tmp_path).tasks
+    )
 
 
 @pytest.mark.parametrize("was_frozen", [True, False])
@@ -98,18 +100,18 @@ def test_the_last_message_mentions_an_unfreeze_only_if_it_ended_a_freeze(
     harness = held() if was_frozen else ClusterHarness(probe=False)
     if not was_frozen:
         harness.open()
-    harness.say(OPERATOR, AutomationUnfrozen(harness.command()))
+    harness.submit(OPERATOR, AutomationUnfrozen(harness.command()))
     if was_frozen:
         harness.certify()
         harness.act()
     else:
         harness.run_to_acted(restart())
     harness.recover()
-    council = harness.new_council()
-    story = IncidentTimelines(council)
-    for entry, said in zip(Notary(harness, tmp_path).entries, harness.log, strict=True):
-        story.ordered(entry, council.apply(*said), 1_000 * entry.sequence_number)
+    state_machine = harness.new_state_machine()
+    timelines = IncidentTimelines(state_machine)
+    for entry, log_entry in zip(Notary(harness, tmp_path).entries, harness.log, strict=True):
+        timelines.ordered(entry, state_machine.apply(*log_entry), 1_000 * entry.sequence_number)
 
-    (last,) = closed_incident_summaries(council, story)
+    (last,) = closed_incident_summaries(state_machine, timelines)
 
     assert ("unfroze automation" in repr(last)) is was_frozen

@@ -26,19 +26,19 @@ class TimedCluster(ClusterHarness):
         self.clock_error_ms = dict.fromkeys(AGENTS, 0)
         self.received_ms: list[int] = []
         """For each entry, the time on the first agent's clock, which the engine shares."""
-        self.recorders = {agent: ObservationRecorder(agent, self.council) for agent in AGENTS}
+        self.recorders = {agent: ObservationRecorder(agent, self.state_machine) for agent in AGENTS}
 
     def now(self, agent: AgentId) -> Now:
         return Now(
             BEGAN_MS + self.elapsed_ms + self.clock_error_ms[agent], 77_000 + self.elapsed_ms
         )
 
-    def say(self, author: AuthorId, *operations: Operation) -> list[StateEvent]:
-        happenings = super().say(author, *operations)
+    def submit(self, author: AuthorId, *operations: Operation) -> list[StateEvent]:
+        events = super().submit(author, *operations)
         self.received_ms.append(self.now(AGENTS[0]).unix_ms)
         for agent, recorder in self.recorders.items():
-            recorder.record_entry(len(self.log), happenings, self.now(agent))
-        return happenings
+            recorder.record_entry(len(self.log), events, self.now(agent))
+        return events
 
     def step_clocks(self, by_ms: int) -> None:
         for agent in AGENTS:
@@ -48,22 +48,22 @@ class TimedCluster(ClusterHarness):
         """Let time pass. With ``probes_succeed`` the agents probe the user-facing URL meanwhile."""
         for _ in range(seconds):
             self.elapsed_ms += 1_000
-            turn, rest = divmod(self.elapsed_ms, PROBE_EVERY_MS)
+            slot, rest = divmod(self.elapsed_ms, PROBE_EVERY_MS)
             if probes_succeed is not None and not rest:
-                agent = AGENTS[turn % len(AGENTS)]
+                agent = AGENTS[slot % len(AGENTS)]
                 now = self.now(agent)
                 failing_ms = 0 if probes_succeed else now.unix_ms
                 result = AgentProbeReport(agent, ServiceName("gateway"), now.unix_ms, failing_ms, 0)
                 self.recorders[agent].record_probes([result], now)
             for agent, recorder in self.recorders.items():
                 if due := recorder.due(self.now(agent)):
-                    self.say(agent, *due)
+                    self.submit(agent, *due)
 
-    def store(self, folder: Path, receipt: Callable[[int], int] = lambda at_ms: at_ms) -> Path:
+    def store(self, directory: Path, receipt: Callable[[int], int] = lambda at_ms: at_ms) -> Path:
         """Write a new ledger. ``receipt`` maps an entry's live time to the time when it is stored."""
         entries, path, clock = (
-            Notary(self, folder).entries,
-            folder / "ledger.sqlite",
+            Notary(self, directory).entries,
+            directory / "ledger.sqlite",
             SteppedClock(),
         )
         path.unlink(missing_ok=True)

@@ -44,23 +44,23 @@ class Small:
 
 
 @pytest.fixture
-def folder(tmp_path: Path) -> Path:
-    folder = tmp_path / "runbooks"
+def directory(tmp_path: Path) -> Path:
+    directory = tmp_path / "runbooks"
     for name, text in RUNBOOKS.items():
-        (folder / name).parent.mkdir(parents=True, exist_ok=True)
-        (folder / name).write_text(text)
-    return folder
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).write_text(text)
+    return directory
 
 
 @pytest.fixture
-def near(folder: Path) -> RunbookSearch:
+def near(directory: Path) -> RunbookSearch:
     library = RunbookSearch(SearchIndex(), ("payments", "orders"))
-    library.take_runbooks(folder)
+    library.take_runbooks(directory)
     return library
 
 
-def keys(finder: EmbeddingFinder, question: RunbookQuery, most: int = 5) -> list[str]:
-    return [it.entry.key for it in finder.find(question, most)]
+def keys(finder: EmbeddingFinder, question: RunbookQuery, limit: int = 5) -> list[str]:
+    return [it.entry.key for it in finder.find(question, limit)]
 
 
 def test_a_runbook_is_found_that_has_none_of_the_words(near: RunbookSearch) -> None:
@@ -70,11 +70,11 @@ def test_a_runbook_is_found_that_has_none_of_the_words(near: RunbookSearch) -> N
     [found] = finder.find(RunbookQuery("ssd"), 1)
 
     assert (found.entry.key, found.excerpt) == ("disk.md", "Delete old journals.")
-    assert finder.said == "small"
+    assert finder.status_text == "small"
 
 
 def test_each_runbook_is_embedded_once_and_again_when_it_changes(
-    folder: Path, near: RunbookSearch
+    directory: Path, near: RunbookSearch
 ) -> None:
     small = Small()
     finder = EmbeddingFinder(near, "small", lambda: small)
@@ -82,8 +82,8 @@ def test_each_runbook_is_embedded_once_and_again_when_it_changes(
     finder.find(RunbookQuery("ssd"))
     assert len(small.read) == len(RUNBOOKS) + 2
 
-    (folder / "disk.md").write_text("# Certificates\n\nRenew them in time.")
-    near.take_runbooks(folder)
+    (directory / "disk.md").write_text("# Certificates\n\nRenew them in time.")
+    near.take_runbooks(directory)
 
     assert keys(finder, RunbookQuery("renew"), 1) == ["disk.md"]
     assert len(small.read) == len(RUNBOOKS) + 4
@@ -107,26 +107,26 @@ def test_many_new_runbooks_are_read_in_several_searches(
     finder = EmbeddingFinder(near, "small", Small)
 
     finder.find(RunbookQuery("ssd"))
-    assert "not indexed all" in finder.said
+    assert "not indexed all" in finder.status_text
     finder.find(RunbookQuery("ssd"))
-    assert finder.said == "small"
+    assert finder.status_text == "small"
 
 
-def test_without_a_model_keyword_search_is_used_and_one_line_says_why(
-    folder: Path,
+def test_without_a_model_keyword_search_is_used_and_one_line_explains_why(
+    directory: Path,
     tmp_path: Path,
     capsys: pytest.CaptureFixture[str],
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-    asked = ["incident", "runbook", "--dir", str(folder)]
+    arguments = ["incident", "runbook", "--dir", str(directory)]
 
-    assert main([*asked, "--model", str(folder), "disk", "full"]) == 0
+    assert main([*arguments, "--model", str(directory), "disk", "full"]) == 0
 
-    said = capsys.readouterr()
-    assert "A disk is full" in said.out
-    [line] = [it for it in said.err.splitlines() if "semantic search" in it]
+    captured = capsys.readouterr()
+    assert "A disk is full" in captured.out
+    [line] = [it for it in captured.err.splitlines() if "semantic search" in it]
     assert "lacks tokenizer.json" in line
 
 
@@ -170,18 +170,18 @@ def test_the_real_model_knows_what_is_meant(near: RunbookSearch) -> None:
     assert keys(finder, RunbookQuery("no room left for new files"), 1) == ["disk.md"]
     assert keys(finder, RunbookQuery("the ssd has no capacity"), 1) == ["disk.md"]
     assert keys(finder, RunbookQuery("how do I order a new laptop")) == []
-    assert finder.said == MINILM
+    assert finder.status_text == MINILM
 
 
-def test_a_hub_that_does_not_answer_is_named_at_once(folder: Path, tmp_path: Path) -> None:
+def test_a_hub_that_does_not_answer_is_named_at_once(directory: Path, tmp_path: Path) -> None:
     pytest.importorskip("onnxruntime", reason="needs the extra meaning")
-    asked = [
+    argv = [
         sys.executable,
         str(MAIN),
         "incident",
         "runbook",
         "--dir",
-        str(folder),
+        str(directory),
         "--model",
         "a/b",
         "disk",
@@ -195,7 +195,7 @@ def test_a_hub_that_does_not_answer_is_named_at_once(folder: Path, tmp_path: Pat
             "XDG_STATE_HOME": str(tmp_path),
         }
         ended = subprocess.run(
-            asked, env=os.environ | own, capture_output=True, text=True, timeout=60, check=True
+            argv, env=os.environ | own, capture_output=True, text=True, timeout=60, check=True
         )
 
     assert "A disk is full" in ended.stdout

@@ -8,7 +8,7 @@ from engine.cli.doctor.settings import examine_settings
 from engine.config.loader import prepare
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
-from engine.reports.incidents.runbooks import directory as folder_module
+from engine.reports.incidents.runbooks import directory as directory_module
 from engine.reports.incidents.runbooks.entry import RunbookQuery, SearchEntry, SearchEntrySource
 from engine.reports.incidents.runbooks.incident_entries import entries_of
 from engine.reports.incidents.runbooks.keyword_search import RunbookSearch, open_runbook_search
@@ -29,16 +29,16 @@ RUNBOOKS = {
 
 @pytest.fixture
 def ours(tmp_path: Path) -> Path:
-    folder = tmp_path / "runbooks"
+    directory = tmp_path / "runbooks"
     for name, text in RUNBOOKS.items():
-        (folder / name).parent.mkdir(parents=True, exist_ok=True)
-        (folder / name).write_text(text)
-    return folder
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).write_text(text)
+    return directory
 
 
-def library_of(folder: Path) -> RunbookSearch:
+def library_of(directory: Path) -> RunbookSearch:
     library = RunbookSearch(SearchIndex(), ("payments", "orders"))
-    assert library.take_runbooks(folder) == ()
+    assert library.take_runbooks(directory) == ()
     return library
 
 
@@ -88,7 +88,7 @@ def test_a_service_gets_its_own_runbooks_and_general_ones(ours: Path) -> None:
 
 def test_only_what_changed_is_read_again(ours: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     library = library_of(ours)
-    read, real = [], folder_module.read_runbook
+    read, real = [], directory_module.read_runbook
     monkeypatch.setattr(
         "engine.reports.incidents.runbooks.keyword_search.read_runbook",
         lambda *its: (read.append(its[1]), real(*its))[1],
@@ -107,9 +107,9 @@ def test_an_unreadable_file_is_reported(ours: Path) -> None:
     (ours / "gone.md").symlink_to(ours / "nowhere.md")
     library = RunbookSearch(SearchIndex())
 
-    (said,) = library.take_runbooks(ours)
+    (warning,) = library.take_runbooks(ours)
 
-    assert said == f"{ours / 'gone.md'}: No such file or directory"
+    assert warning == f"{ours / 'gone.md'}: No such file or directory"
     with pytest.raises(Malformed, match="no such runbook directory"):
         library.take_runbooks(ours / "nowhere")
 
@@ -198,15 +198,17 @@ def test_the_command_finds_what_helps_with_the_newest_incident(
 
     assert main(["incident", "runbook", "--ledger", str(ledger), "--dir", str(ours)]) == 0
 
-    said = capsys.readouterr()
-    assert "for shop/checkout#1, payments crashed:" in said.err
-    assert said.out.startswith(f"RUNBOOKS\n\nPayments does not run\n  {ours}/payments/down.md\n")
-    assert "SIMILAR PAST INCIDENTS" not in said.out, "it is not its own past"
+    captured = capsys.readouterr()
+    assert "for shop/checkout#1, payments crashed:" in captured.err
+    assert captured.out.startswith(
+        f"RUNBOOKS\n\nPayments does not run\n  {ours}/payments/down.md\n"
+    )
+    assert "SIMILAR PAST INCIDENTS" not in captured.out, "it is not its own past"
 
     assert main(["incident", "runbook", "--ledger", str(ledger), "payments", "timed", "out"]) == 0
-    said = capsys.readouterr()
-    assert f"main.py incident show 1 --ledger {ledger}" in said.out
-    assert "no runbook directory is configured" in said.err
+    captured = capsys.readouterr()
+    assert f"main.py incident show 1 --ledger {ledger}" in captured.out
+    assert "no runbook directory is configured" in captured.err
 
 
 @pytest.mark.usefixtures("cache")
@@ -233,8 +235,8 @@ def test_an_incident_report_names_the_configured_runbook(
     write_ledger(fixed_crash(), paths.engine)
 
     assert main(["incident", "show", "--data-dir", str(paths.root)]) == 0
-    told = "".join(capsys.readouterr().out.split())  # A long path wraps over several lines.
-    assert f"runbookPaymentsdoesnotrun({ours}/payments/down.md)" in told
+    output = "".join(capsys.readouterr().out.split())  # A long path wraps over several lines.
+    assert f"runbookPaymentsdoesnotrun({ours}/payments/down.md)" in output
 
     for path in sorted(ours.rglob("*"), reverse=True):
         path.rmdir() if path.is_dir() else path.unlink()

@@ -45,20 +45,20 @@ def server() -> Generator[BedrockServer]:
 class Room:
     """A runbook index and a semantic searcher with its cost records."""
 
-    def __init__(self, folder: Path, server: BedrockServer) -> None:
-        self.folder = folder / "runbooks"
+    def __init__(self, directory: Path, server: BedrockServer) -> None:
+        self.directory = directory / "runbooks"
         for name, text in RUNBOOKS.items():
-            (self.folder / name).parent.mkdir(parents=True, exist_ok=True)
-            (self.folder / name).write_text(text)
+            (self.directory / name).parent.mkdir(parents=True, exist_ok=True)
+            (self.directory / name).write_text(text)
         self.near = RunbookSearch(SearchIndex(), ("payments", "orders"))
-        self.near.take_runbooks(self.folder)
-        self.accounts = LlmCostStore(folder / "models.sqlite")
+        self.near.take_runbooks(self.directory)
+        self.accounts = LlmCostStore(directory / "models.sqlite")
         self.server = server
 
-    def looker(self, models: LlmConfig | None = None, *, base: bool = False) -> SemanticSearcher:
-        models = models or LlmConfig(bedrock=True)
+    def looker(self, llm: LlmConfig | None = None, *, base: bool = False) -> SemanticSearcher:
+        llm = llm or LlmConfig(bedrock=True)
         return SemanticSearcher(
-            models,
+            llm,
             self.accounts,
             SystemClock(),
             KnowledgeBase("KB12345678", self.server.client) if base else None,
@@ -66,7 +66,7 @@ class Room:
         )
 
     def by_meaning(self, looker: SemanticSearcher) -> LlmWorkerFinder:
-        return LlmWorkerFinder(self.near, lambda lookup: asyncio.run(looker.look(lookup)))
+        return LlmWorkerFinder(self.near, lambda lookup: asyncio.run(looker.poll(lookup)))
 
 
 @pytest.fixture
@@ -89,7 +89,7 @@ def test_a_knowledge_base_finds_what_no_word_does(room: Room) -> None:
 
     assert found.entry == room.near.runbook_at(["disk.md"])
     assert "Delete old journals." in found.excerpt
-    assert finder.said == "KB12345678"
+    assert finder.status_text == "KB12345678"
     assert 0 < room.accounts.spent_usd(0) < 0.0001
 
 
@@ -114,20 +114,20 @@ def test_vectors_rerank_the_keyword_results(room: Room) -> None:
     finder = room.by_meaning(looker)
 
     found = finder.find(question)
-    asked = len(room.server.asked)
+    request_count = len(room.server.requests)
 
     assert sorted(keys(found)) == ["orders/queue.md", "payments/latency.md"]
-    assert finder.said == TITAN
-    assert asked == 3
+    assert finder.status_text == TITAN
+    assert request_count == 3
     # Each runbook is embedded and billed only once.
     finder.find(RunbookQuery("payments orders slow slow", source=SearchEntrySource.RUNBOOK))
-    assert len(room.server.asked) == asked + 1
-    words = sum(len(str(body["inputText"]).split()) for _, body in room.server.asked)
+    assert len(room.server.requests) == request_count + 1
+    words = sum(len(str(body["inputText"]).split()) for _, body in room.server.requests)
     assert round(room.accounts.spent_usd(0) * NANO) == words * 20
 
 
 @pytest.mark.parametrize(
-    ("status", "code", "said"),
+    ("status", "code", "expected"),
     [
         (403, "AccessDeniedException", "allow bedrock:Retrieve"),
         (404, "ResourceNotFoundException", "no such knowledge base"),
@@ -135,7 +135,7 @@ def test_vectors_rerank_the_keyword_results(room: Room) -> None:
     ],
 )
 def test_a_failing_knowledge_base_falls_back_to_keywords_and_is_reported(
-    room: Room, status: int, code: str, said: str
+    room: Room, status: int, code: str, expected: str
 ) -> None:
     room.server.faults = [(status, code)] * 2
     looker = room.looker(base=True)
@@ -145,7 +145,7 @@ def test_a_failing_knowledge_base_falls_back_to_keywords_and_is_reported(
     finder = room.by_meaning(looker_without_titan)
 
     assert keys(finder.find(RunbookQuery("disk full"))) == ["disk.md"]
-    assert said in finder.said
+    assert expected in finder.status_text
 
 
 def test_a_response_without_a_vector_is_ignored(room: Room) -> None:
@@ -153,7 +153,7 @@ def test_a_response_without_a_vector_is_ignored(room: Room) -> None:
     finder = room.by_meaning(room.looker())
 
     assert keys(finder.find(RunbookQuery("disk full"))) == ["disk.md"]
-    assert "returned no embedding" in finder.said
+    assert "returned no embedding" in finder.status_text
 
 
 def test_reranking_has_a_short_timeout(room: Room, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -162,52 +162,52 @@ def test_reranking_has_a_short_timeout(room: Room, monkeypatch: pytest.MonkeyPat
     finder = room.by_meaning(room.looker())
 
     assert keys(finder.find(RunbookQuery("disk full"))) == ["disk.md"]
-    assert "no answer within" in finder.said
+    assert "no answer within" in finder.status_text
     assert room.accounts.spent_usd(0) > 0, "what broke off counts in full"
 
 
 def test_nothing_is_asked_beyond_the_budget_or_without_a_price(room: Room) -> None:
-    poor = LlmConfig(bedrock=True, most=LlmBudget(day=0.0))
+    poor = LlmConfig(bedrock=True, budget=LlmBudget(day=0.0))
     unknown = LlmConfig(bedrock=True, price={TITAN: Price(0.02, 0.0)})
     finder = room.by_meaning(room.looker(poor))
 
     assert keys(finder.find(RunbookQuery("disk full"))) == ["disk.md"]
-    assert "raise day in [llm.budget_usd]" in finder.said
-    assert room.server.asked == []
+    assert "raise day in [llm.budget_usd]" in finder.status_text
+    assert room.server.requests == []
     looker = SemanticSearcher(
         unknown, room.accounts, SystemClock(),
         titan=TitanEmbeddingProvider("nobodys.model", partial(room.server.client, "bedrock-runtime")),
     )  # fmt: skip
     finder = room.by_meaning(looker)
     finder.find(RunbookQuery("disk full"))
-    assert "price is unknown" in finder.said
+    assert "price is unknown" in finder.status_text
 
 
 def test_a_secret_in_a_question_or_a_runbook_stays_here(room: Room) -> None:
     token = "ghp_" + "a1B2" * 9
-    (room.folder / "disk.md").write_text(f"# A disk is full\n\ncurl -H 'Authorization: {token}'")
-    room.near.take_runbooks(room.folder)
+    (room.directory / "disk.md").write_text(f"# A disk is full\n\ncurl -H 'Authorization: {token}'")
+    room.near.take_runbooks(room.directory)
 
     room.by_meaning(room.looker()).find(RunbookQuery(f"disk full {token}"))
 
-    assert room.server.asked
-    assert token not in str(room.server.asked)
+    assert room.server.requests
+    assert token not in str(room.server.requests)
 
 
 async def test_a_server_of_ones_own_serves_as_well(room: Room) -> None:
     async with open_model_server() as server, aiohttp.ClientSession() as session:
-        models = LlmConfig(url=server.url, embedding="minilm")
-        looker = create_semantic_searcher(models, room.accounts, SystemClock(), session)
+        llm = LlmConfig(url=server.url, embedding="minilm")
+        looker = create_semantic_searcher(llm, room.accounts, SystemClock(), session)
         candidates = (
             RunbookCandidate("queue.md", "The consumer waits", 1.0),
             RunbookCandidate("disk.md", "The disk is full of journals " * 100, 1.0),
         )
 
-        hits = await looker.look(SemanticSearchRequest("ssd full of journals", 2, candidates))
+        hits = await looker.poll(SemanticSearchRequest("ssd full of journals", 2, candidates))
 
     assert (hits.by, hits.why) == ("minilm", "")
-    assert [it.place for it in hits.hits] == ["disk.md", "queue.md"]
-    assert {str(it["model"]) for it in server.asked} == {"minilm"}
+    assert [it.location for it in hits.hits] == ["disk.md", "queue.md"]
+    assert {str(it["model"]) for it in server.requests} == {"minilm"}
     assert room.accounts.spent_usd(0) == 0, "a server on this machine bills nothing"
 
 
@@ -220,10 +220,10 @@ async def test_an_instance_searches_through_its_llm_worker(
     found: list[str] = []
 
     def search() -> str:
-        library = InstanceRunbookSearch(paths.root / "ledger.sqlite", room.folder)
+        library = InstanceRunbookSearch(paths.root / "ledger.sqlite", room.directory)
         try:
             found[:] = keys(library.find(RunbookQuery("disk is full of storage")))
-            return library.said
+            return library.status_text
         finally:
             library.close()
 
@@ -231,17 +231,17 @@ async def test_an_instance_searches_through_its_llm_worker(
         raise AssertionError("nothing is to be written")
 
     assert await asyncio.to_thread(search) == ""
-    async with serve_requests(paths.scribe_socket, write, room.looker(base=True).look):
+    async with serve_requests(paths.llm_worker_socket, write, room.looker(base=True).poll):
         assert await asyncio.to_thread(search) == "KB12345678"
         assert found[0] == "disk.md"
     # A searcher without a configured backend reports nothing.
     nobody = create_semantic_searcher(
         LlmConfig(url="http://127.0.0.1:1/v1"), room.accounts, SystemClock()
     )
-    async with serve_requests(paths.scribe_socket, write, nobody.look):
+    async with serve_requests(paths.llm_worker_socket, write, nobody.poll):
         assert await asyncio.to_thread(search) == ""
         assert found == ["disk.md"]
-    paths.scribe_socket.touch()
+    paths.llm_worker_socket.touch()
     assert await asyncio.to_thread(search) == "the LLM worker does not respond"
     assert found == ["disk.md"]
 
@@ -249,6 +249,6 @@ async def test_an_instance_searches_through_its_llm_worker(
 async def test_what_is_not_asked_costs_nothing(room: Room) -> None:
     looker = room.looker()
 
-    assert (await looker.look(SemanticSearchRequest("", 5))).hits == ()
-    assert (await looker.look(SemanticSearchRequest("disk", 5))).hits == ()
-    assert room.server.asked == []
+    assert (await looker.poll(SemanticSearchRequest("", 5))).hits == ()
+    assert (await looker.poll(SemanticSearchRequest("disk", 5))).hits == ()
+    assert room.server.requests == []

@@ -7,7 +7,7 @@ from engine.observe.checks.registry import CHECKS
 from engine.observe.telemetry.samples import ChecksObservation, Observation
 from engine.outputs.notify.engine_status import OpenProblem
 from engine.outputs.summary.impact import ImpactTracker
-from engine.reports.incidents.views.situation import troubles
+from engine.reports.incidents.views.situation import open_problems
 from engine.server.views.finding_texts import FindingTexts
 from tests.unit.agents.checked_site import DB, Site
 
@@ -24,8 +24,8 @@ def lock_summary(queries: int) -> str:
 class ShownSite(Site):
     """A site whose check reports also reach the engine's store of finding texts."""
 
-    def __init__(self, folder: Path) -> None:
-        self.ledger = folder / "ledger.sqlite"
+    def __init__(self, directory: Path) -> None:
+        self.ledger = directory / "ledger.sqlite"
         self.texts: FindingTexts | None = None
         super().__init__(checks=CHECKS)
         self.restart_engine()
@@ -33,7 +33,7 @@ class ShownSite(Site):
     def restart_engine(self) -> None:
         if self.texts is not None:
             self.texts.close()
-        self.texts, self.impact = FindingTexts(self.ledger, self.council), ImpactTracker()
+        self.texts, self.impact = FindingTexts(self.ledger, self.state_machine), ImpactTracker()
 
     def lock(self, queries: int) -> None:
         self.find(
@@ -51,7 +51,9 @@ class ShownSite(Site):
         assert self.texts is not None
         self.texts.update(self.now_ms)
         self.impact.findings = self.texts.notified
-        (found,), _ = troubles(self.council, self.windows[0], {}, {}, self.now_ms, self.impact)
+        (found,), _ = open_problems(
+            self.state_machine, self.windows[0], {}, {}, self.now_ms, self.impact
+        )
         return found
 
     def _observe(self) -> list[Observation]:

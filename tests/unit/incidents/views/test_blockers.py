@@ -16,7 +16,7 @@ from engine.core.types import (
 from engine.observe.telemetry.sliding_window import SlidingWindow
 from engine.reports.incidents.views import Projection
 from engine.reports.incidents.views.alarms import escalation_alarms
-from engine.reports.incidents.views.situation import troubles
+from engine.reports.incidents.views.situation import open_problems
 from tests.cluster_harness import (
     ACTUATOR,
     AGENTS,
@@ -39,25 +39,25 @@ def certified(harness):
 
 
 def held(harness):
-    row = Projection(harness.council, SlidingWindow(MANIFEST)).state(1).incident
+    row = Projection(harness.state_machine, SlidingWindow(MANIFEST)).state(1).incident
     assert row is not None
     return row.held
 
 
 def explain(harness, why=LIMIT):
     certificate = harness.attempt.certificate
-    harness.say(ACTUATOR, StepFailureExplained(certificate_digest(certificate.body), 0, why))
+    harness.submit(ACTUATOR, StepFailureExplained(certificate_digest(certificate.body), 0, why))
 
 
-def test_a_certified_plan_says_what_keeps_the_actuator_from_it():
+def test_a_certified_plan_shows_what_blocks_the_actuator():
     harness = certified(ClusterHarness())
     assert held(harness) == ""
 
     explain(harness)
-    (trouble,), _ = troubles(harness.council, None, {})
+    (problem,), _ = open_problems(harness.state_machine, None, {})
 
     assert held(harness) == LIMIT
-    assert {fact.label: fact.words for fact in trouble.facts}[
+    assert {fact.label: fact.words for fact in problem.facts}[
         "Status"
     ] == f"Incident Commander is waiting: {LIMIT}"
 
@@ -72,7 +72,7 @@ def test_the_explanation_of_the_actuator_is_in_the_incident_timeline():
     ]
 
 
-def test_a_plan_that_lapsed_says_so_and_why():
+def test_a_plan_reports_that_it_lapsed_and_why():
     harness = certified(ClusterHarness())
     explain(harness)
 
@@ -87,16 +87,16 @@ def test_a_plan_that_finally_ran_is_not_shown_as_blocked():
     harness.act(OutcomeKind.DONE)
     assert held(harness) == ""
 
-    for _ in range(harness.council.rules.limits.attempts):
+    for _ in range(harness.state_machine.rules.limits.attempts):
         harness.elapse(IncidentStep.RECOVER)
         harness.elapse(IncidentStep.PLAN)
-    (alarm,) = escalation_alarms(harness.council)
+    (alarm,) = escalation_alarms(harness.state_machine)
 
     assert LIMIT not in alarm.why
 
 
 @pytest.mark.parametrize(
-    ("operation", "said"),
+    ("operation", "expected"),
     [
         (
             AutomationFrozen(CommandId("f")),
@@ -108,16 +108,16 @@ def test_a_plan_that_finally_ran_is_not_shown_as_blocked():
         ),
     ],
 )
-def test_an_operator_block_is_named_with_the_command_that_lifts_it(operation, said):
+def test_an_operator_block_is_named_with_the_command_that_lifts_it(operation, expected):
     harness = ClusterHarness()
     harness.open()
     harness.propose(restart())
 
-    harness.say(OPERATOR, operation)
+    harness.submit(OPERATOR, operation)
     if isinstance(operation, MaintenanceStarted):
         harness.incident.subject = PAYMENTS
 
-    assert held(harness) == said
+    assert held(harness) == expected
 
 
 def test_an_unapproved_plan_is_reported_as_such_after_escalation():
@@ -130,4 +130,4 @@ def test_an_unapproved_plan_is_reported_as_such_after_escalation():
     harness.elapse(IncidentStep.APPROVE)
 
     assert held(harness) == "the plan was not approved in time"
-    assert escalation_alarms(harness.council)[0].why == "the plan was not approved in time"
+    assert escalation_alarms(harness.state_machine)[0].why == "the plan was not approved in time"

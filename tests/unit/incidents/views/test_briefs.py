@@ -42,12 +42,12 @@ def test_an_approval_shows_the_statement_host_and_risk_until_a_freeze_blocks_it(
     site = DatabaseSite()
     site.fail_users()
     site.show([HOLDER, *WAITERS])
-    machine, window = site.council, site.windows[0]
-    projection = Projection(machine, window)
+    state_machine, window = site.state_machine, site.windows[0]
+    projection = Projection(state_machine, window)
     writer = BriefWriter(
-        machine,
-        projection.story,
-        lambda incident, _: open_incident_summary(incident, machine, window, {}, None),
+        state_machine,
+        projection.timelines,
+        lambda incident, _: open_incident_summary(incident, state_machine, window, {}, None),
         window,
         "db-host",
     )
@@ -68,7 +68,7 @@ def test_an_approval_shows_the_statement_host_and_risk_until_a_freeze_blocks_it(
     assert first.approval_notice in projection.state(site.now_ms).notices
     assert row() is first, "nothing has changed, so nothing is rebuilt"
 
-    site.harness.say(OPERATOR, AutomationFrozen(site.harness.command()))
+    site.harness.submit(OPERATOR, AutomationFrozen(site.harness.command()))
     assert row().brief.state == "Blocked by a freeze"
     assert row().brief.next_command.endswith(" unfreeze")
 
@@ -90,7 +90,7 @@ def test_an_approval_shows_the_statement_host_and_risk_until_a_freeze_blocks_it(
     ],
 )
 def test_a_guarded_action_has_its_exact_command(action, command):
-    assert step_command(action, DatabaseSite().council, {}) == command
+    assert step_command(action, DatabaseSite().state_machine, {}) == command
 
 
 def test_an_old_recording_answers_as_of_the_replayed_time(tmp_path, monkeypatch):
@@ -127,22 +127,22 @@ def test_availability_counts_the_quiet_time_before_the_first_entry(tmp_path, qui
 
 def test_the_list_marks_a_false_alarm_and_an_incident_that_only_records_an_action():
     def row(harness):
-        return row_of(harness.incident, 1, 2, council=harness.council)
+        return row_of(harness.incident, 1, 2, state_machine=harness.state_machine)
 
     opened = ClusterHarness()
     opened.open()
     assert not row(opened).is_false_alarm
     key, version = opened.incident.key, opened.incident.version
     closing = IncidentClosedManually(opened.command(), key, version, ManualResolution.FALSE_ALARM)
-    opened.say(OPERATOR, closing)
+    opened.submit(OPERATOR, closing)
     assert (row(opened).is_false_alarm, row(opened).is_for_action) == (True, False)
 
     manual = ClusterHarness(key=OF_PAYMENTS)
-    manual.say(OPERATOR, requested(manual, key=""))
+    manual.submit(OPERATOR, requested(manual, key=""))
     assert (row(manual).is_false_alarm, row(manual).is_for_action) == (False, True)
 
 
-def test_a_phone_says_what_a_rejection_a_freeze_and_no_answer_do():
+def test_a_phone_explains_what_a_rejection_a_freeze_and_no_answer_do():
     state = waiting()
 
     html = incident_controls(Session(operator="ann", device="phone"), state.incident, state)

@@ -28,7 +28,7 @@ from engine.reports.incidents.postmortem.collector import IncidentCollector
 from engine.reports.incidents.postmortem.history import IncidentHistory
 from engine.reports.incidents.postmortem.template import DocumentFormat, render_postmortem
 from engine.reports.incidents.postmortem.timeline import phrase_of
-from engine.reports.incidents.views.situation import troubles
+from engine.reports.incidents.views.situation import open_problems
 from engine.stream.changes import WhatChanged
 from tests.cluster_harness import AGENTS, CHECKOUT, OPERATOR, PAYMENTS, VERIFIER
 from tests.example_changes import HEALTHY, entry
@@ -43,15 +43,17 @@ def test_a_requested_undo_of_a_healthy_change_claims_no_failure() -> None:
     site.run(8)
     change = site.deploy()
     site.run(90)
-    site.harness.say(OPERATOR, RevertRequested(site.harness.command(), change.id))
+    site.harness.submit(OPERATOR, RevertRequested(site.harness.command(), change.id))
     site.run(30)
 
-    (problem,), _ = troubles(site.council, site.windows[0], {}, {}, site.now_ms, ImpactTracker())
+    (problem,), _ = open_problems(
+        site.state_machine, site.windows[0], {}, {}, site.now_ms, ImpactTracker()
+    )
     assert problem.title == "An operator requested the undo of a change of web"
     site.execute()
     site.run(60)
     gathered = IncidentCollector(
-        problem.key, site.council, Epochs(Committee(site.harness.genesis, VERIFIER))
+        problem.key, site.state_machine, Epochs(Committee(site.harness.genesis, VERIFIER))
     )
     gathered.incident = site.incidents[0]
     text = render_postmortem(build_postmortem(gathered), DocumentFormat.TEXT)
@@ -60,23 +62,28 @@ def test_a_requested_undo_of_a_healthy_change_claims_no_failure() -> None:
     assert "the failure followed" not in text
     diagnosis = next(it for it in site.submitted if isinstance(it, IncidentDiagnosed))
     event = StateEvent(1, "diagnosed", AGENTS[1], gathered.key, diagnosis)
-    assert "operator requested" in phrase_of(event, gathered.incident, council=site.council)
+    assert "operator requested" in phrase_of(
+        event, gathered.incident, state_machine=site.state_machine
+    )
 
 
 def test_the_restart_of_a_deployment_that_is_not_listed_is_not_called_manual() -> None:
     harness = fixed_crash()
     by = ChangeInitiator.PERSON
     for agent in AGENTS:
-        harness.say(
+        harness.submit(
             agent,
             ServiceChangeObserved(PAYMENTS, ServiceChangeKind.RESTARTED, by, BEGAN_MS - 300_000),
         )
-    incident = harness.council.incidents[CHECKOUT]
+    incident = harness.state_machine.incidents[CHECKOUT]
     listed = WhatChanged(others=(shown_change(entry(PAYMENTS, BEGAN_MS - 1_000, HEALTHY)),))
 
     def texts(logged: WhatChanged) -> str:
         return str(
-            [it.text for it in changes_before(incident, harness.council, BEGAN_MS, (), logged)]
+            [
+                it.text
+                for it in changes_before(incident, harness.state_machine, BEGAN_MS, (), logged)
+            ]
         )
 
     assert "restarted" in texts(listed)
@@ -87,11 +94,11 @@ def test_the_first_line_names_only_the_newest_of_many_changes(tmp_path: Path) ->
     past = IncidentHistory(write_ledger(fixed_crash(), tmp_path), tmp_path / "cache")
     past.all()
     report = past.postmortem(CHECKOUT)
-    assert report.account is not None
+    assert report.incident_summary is not None
     changes = tuple(PrecedingChange(PAYMENTS, f"edit {it}", BEGAN_MS + it) for it in range(5))
 
     line = IncidentAnswerer(
-        report, replace(report.account, changes=changes), BEGAN_MS, UTC
+        report, replace(report.incident_summary, changes=changes), BEGAN_MS, UTC
     )._changed()
 
     assert "edit 4" in line

@@ -35,7 +35,7 @@ from engine.stream.findings import FindingObject, ShownFinding
 from engine.stream.state import Health, ScreenState, SloRow, WorkRow
 from tests.cluster_harness import AGENTS, DIAGNOSIS, MANIFEST, ClusterHarness, restart
 from tests.unit.agents.deployed_site import DeployedSite, breaks_one_page
-from tests.unit.incidents.views.test_projection import DIAGNOSIS_SAID
+from tests.unit.incidents.views.test_projection import DIAGNOSIS_OPERATION
 
 RELEASE = ShownChange(
     id="ab" * 32,
@@ -155,7 +155,9 @@ def test_the_undo_of_a_release_names_the_service_and_no_path() -> None:
     live = site.incidents[-1].attempt.live
     assert live is not None
 
-    text = describe_undo_plan(live.plan, site.council, [replace(RELEASE, id=release.id.hex())])
+    text = describe_undo_plan(
+        live.plan, site.state_machine, [replace(RELEASE, id=release.id.hex())]
+    )
 
     assert text == "roll web back from 1.1.0 to 1.0.0"
 
@@ -163,15 +165,17 @@ def test_the_undo_of_a_release_names_the_service_and_no_path() -> None:
 def test_the_impact_names_only_the_failing_work_of_the_incident() -> None:
     harness = ClusterHarness()
     harness.open()
-    harness.say(DIAGNOSIS, DIAGNOSIS_SAID)
-    machine = harness.council
-    projection = Projection(machine, SlidingWindow(MANIFEST))
+    harness.submit(DIAGNOSIS, DIAGNOSIS_OPERATION)
+    state_machine = harness.state_machine
+    projection = Projection(state_machine, SlidingWindow(MANIFEST))
     rows = (
         WorkRow("invoices", "queue", Health.BROKEN, consumers=("payments",)),
         WorkRow("backup", "job", Health.BROKEN, service="redis"),
     )
     state = replace(projection.state(1_000), work={it.key: it for it in rows})
-    writer = BriefWriter(machine, projection.story, lambda it, _: build_summary(it, machine))
+    writer = BriefWriter(
+        state_machine, projection.timelines, lambda it, _: build_summary(it, state_machine)
+    )
 
     row = writer.in_state(state, {}, ()).incident
 
@@ -180,24 +184,28 @@ def test_the_impact_names_only_the_failing_work_of_the_incident() -> None:
     assert row.brief.impact == "Background work is failing: invoices"
 
 
-def test_the_votes_on_a_certified_fix_say_that_it_was_signed() -> None:
+def test_the_votes_on_a_certified_fix_show_that_it_was_signed() -> None:
     harness = ClusterHarness()
     harness.open()
     harness.propose(restart())
     harness.accept(*AGENTS[:3])
     harness.certify()
 
-    assert _votes(harness.incident, harness.council) == "3 of 5 agents agree; 4 signed the fix"
+    assert (
+        _votes(harness.incident, harness.state_machine) == "3 of 5 agents agree; 4 signed the fix"
+    )
 
 
 @pytest.mark.parametrize(("permille", "share"), [(3, "Less than 1%"), (40, "Up to 4%")])
 def test_a_share_of_recent_errors_has_one_bound(permille: int, share: str) -> None:
     harness = ClusterHarness()
     harness.open()
-    summary = build_summary(harness.incident, harness.council, SummaryContext())
+    summary = build_summary(harness.incident, harness.state_machine, SummaryContext())
     context = BriefContext(impact_service="gateway", recent_errors_permille=permille)
 
-    assert _impact(replace(summary, felt=type(summary.felt)()), context).startswith(f"{share} of")
+    assert _impact(replace(summary, user_impact=type(summary.user_impact)()), context).startswith(
+        f"{share} of"
+    )
 
 
 def test_a_store_that_is_named_after_its_product_is_named_once() -> None:

@@ -13,7 +13,7 @@ from engine.outputs.summary.formatting import broke, describe_problem
 from engine.outputs.summary.impact import ImpactTracker
 from engine.outputs.summary.model import ExitKind, SuspectedCause
 from engine.reports.incidents.views.briefs import BriefContext, incident_brief
-from engine.reports.incidents.views.situation import troubles
+from engine.reports.incidents.views.situation import open_problems
 from engine.reports.incidents.views.summaries import closed_incident_summary
 from tests.unit.agents.checked_site import REDIS, Site
 
@@ -32,8 +32,8 @@ class SiteWithExits(Site):
         self.probe_failure, self.failing_per_s = "status 500", 3
 
     def problem(self, tracker: ImpactTracker | None = None) -> OpenProblem:
-        [found], _ = troubles(
-            self.council, self.windows[0], {}, now_ms=self.now_ms, feelings=tracker
+        [found], _ = open_problems(
+            self.state_machine, self.windows[0], {}, now_ms=self.now_ms, feelings=tracker
         )
         return found
 
@@ -86,9 +86,11 @@ def test_a_stop_is_no_crash_after_the_service_is_back() -> None:
     site.run(120, step_s=2)
 
     [incident] = site.incidents
-    summary = closed_incident_summary(incident, site.council, None, tracker)
+    summary = closed_incident_summary(incident, site.state_machine, None, tracker)
     assert describe_problem(summary) == "redis was not running because it was stopped"
-    from_ledger = build_summary(incident, site.council, SummaryContext(opened_ms), lambda _: None)
+    from_ledger = build_summary(
+        incident, site.state_machine, SummaryContext(opened_ms), lambda _: None
+    )
     assert describe_problem(from_ledger) == "redis was not running"
 
 
@@ -107,15 +109,15 @@ def test_a_reported_crash_is_a_fact_before_it_is_the_confirmed_cause(
     site.run(20)
     [incident] = site.incidents
     suspect = SuspectedCause(REDIS, FaultKind.CRASH, is_sure=True, exit_kind=exit_kind)
-    summary = replace(build_summary(incident, site.council), suspects=(suspect,))
+    summary = replace(build_summary(incident, site.state_machine), suspects=(suspect,))
 
-    brief = incident_brief(incident, site.council, summary, BriefContext())
+    brief = incident_brief(incident, site.state_machine, summary, BriefContext())
 
     assert brief.headline == headline
     assert brief.cause.startswith(cause)
 
 
-def test_a_release_that_crashes_is_not_said_to_return_errors() -> None:
+def test_a_release_that_crashes_is_not_reported_as_returning_errors() -> None:
     site = SiteWithExits()
     site.end("code 1")
     site.run(5)

@@ -44,7 +44,7 @@ def given_up() -> ClusterHarness:
     harness = ClusterHarness()
     harness.open()
     hang = Hypothesis(PAYMENTS, FaultKind.HANG, 940)
-    harness.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, harness.attempt.number, (hang,)))
+    harness.submit(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, harness.attempt.number, (hang,)))
     for _ in range(harness.rules.limits.attempts):
         harness.elapse(IncidentStep.PLAN)
     return harness
@@ -52,40 +52,44 @@ def given_up() -> ClusterHarness:
 
 def site() -> SlidingWindow:
     window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
-    for asked in (1, 2, 3):
-        failed = max(0, asked - 1)
-        at_ms = T - 30_000 * (3 - asked) - 1
-        window.add(LinkObservation(at_ms, USERS, "gateway", asked, failed, busy_ms=5_000 * failed))
+    for requests in (1, 2, 3):
+        failed = max(0, requests - 1)
+        at_ms = T - 30_000 * (3 - requests) - 1
+        window.add(
+            LinkObservation(at_ms, USERS, "gateway", requests, failed, busy_ms=5_000 * failed)
+        )
     return window
 
 
-def told(seconds: int, *, waits_for: tuple[ServiceName, ...] = (), harness: ClusterHarness) -> str:
+def alarm_text(
+    seconds: int, *, waits_for: tuple[ServiceName, ...] = (), harness: ClusterHarness
+) -> str:
     window = site()
     now_ms = hanging(window, seconds, waits_for)
-    (alarm,) = escalation_alarms(harness.council, window, now_ms)
+    (alarm,) = escalation_alarms(harness.state_machine, window, now_ms)
     return alarm.in_words
 
 
 def test_a_starting_service_is_given_time_first() -> None:
-    assert "is still starting" in told(5, harness=given_up())
+    assert "is still starting" in alarm_text(5, harness=given_up())
 
 
 def test_a_restart_that_has_not_helped_is_called_so_with_what_it_waits_for() -> None:
-    said = told(15, waits_for=(POSTGRES,), harness=given_up())
+    text = alarm_text(15, waits_for=(POSTGRES,), harness=given_up())
 
-    assert "restarted manually or by a deployment, but requests to it still hang" in said
-    assert "check postgres, which payments is waiting for" in said
+    assert "restarted manually or by a deployment, but requests to it still hang" in text
+    assert "check postgres, which payments is waiting for" in text
 
 
 def test_what_was_changed_before_is_named() -> None:
     harness = given_up()
-    assert "such as a plugin or a setting" in told(15, harness=harness)
+    assert "such as a plugin or a setting" in alarm_text(15, harness=harness)
 
     change = ServiceChangeObserved(
         POSTGRES, ServiceChangeKind.CONFIGURED, ChangeInitiator.PERSON, T - 60_000
     )
-    harness.council.lives[POSTGRES] = [change]
+    harness.state_machine.lives[POSTGRES] = [change]
 
-    assert told(15, harness=harness).endswith(
+    assert alarm_text(15, harness=harness).endswith(
         "last change: somebody changed the configuration of postgres"
     )

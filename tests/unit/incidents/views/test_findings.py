@@ -47,8 +47,8 @@ from tests.unit.incidents.views.findings_site import (
 )
 
 
-def locked(folder: Path) -> ShownSite:
-    site = ShownSite(folder)
+def locked(directory: Path) -> ShownSite:
+    site = ShownSite(directory)
     site.lock(12)
     site.run(10)
     return site
@@ -77,7 +77,7 @@ def test_every_notification_names_the_object_from_the_first_one_on(tmp_path: Pat
 
 
 def test_a_webhook_has_the_cause_status_and_the_finding(tmp_path: Path) -> None:
-    report = EngineStatusReport(1, "site", "00", 0, troubles=(locked(tmp_path).problem,))
+    report = EngineStatusReport(1, "site", "00", 0, problems=(locked(tmp_path).problem,))
     (message,) = NotificationGrouper().step(report, (), 1)
     data = msgspec.json.decode(body_of(Notification(DeliveryAction.OPEN, message, "1"), 1))["data"]
 
@@ -112,10 +112,10 @@ def test_a_list_row_has_the_checks_cause_and_no_text_of_the_monitored_system(
     tmp_path: Path,
 ) -> None:
     site = locked(tmp_path)
-    row = row_of(site.incidents[0], 1, 0, council=site.council)
+    row = row_of(site.incidents[0], 1, 0, state_machine=site.state_machine)
 
     assert (row.cause_status, row.service) == ("confirmed", DB)
-    assert (row.told, row.kind) == (LOCK.cause, LOCK.fault)
+    assert (row.cause_id, row.kind) == (LOCK.cause, LOCK.fault)
     assert row.title == f"{LOCK.title} (session 4711, service db, 12 queries)"
     stored = read_findings(site.ledger)[row.key]
     assert with_finding_text(row, [it.worst for it in stored]).title == lock_summary(12)
@@ -143,7 +143,7 @@ def test_a_symptom_is_named_and_not_called_a_confirmed_cause(tmp_path: Path) -> 
 def test_notices_have_no_text_of_the_monitored_system(tmp_path: Path) -> None:
     site = locked(tmp_path)
     assert site.texts is not None
-    projection = Projection(site.council, site.windows[0])
+    projection = Projection(site.state_machine, site.windows[0])
     projection.findings = site.texts.worst
     state = projection.state(site.now_ms)
 
@@ -163,7 +163,7 @@ def test_the_error_rate_comes_from_the_access_log_and_is_steady(tmp_path: Path) 
 
     assert first.title.startswith("60% of ")
     assert site.problem.title == first.title
-    services = Projection(site.council, site.windows[0]).state(site.now_ms).services
+    services = Projection(site.state_machine, site.windows[0]).state(site.now_ms).services
     assert (services[WEB].rate, services[WEB].errors) == (10, 0.5)
 
 
@@ -189,12 +189,12 @@ def test_failures_that_ended_before_an_incident_are_not_its_impact(tmp_path: Pat
     assert site.problem.title.startswith("Cause (confirmed)")
 
 
-def test_slow_requests_are_not_said_to_fail(tmp_path: Path) -> None:
+def test_slow_requests_are_not_reported_as_failing(tmp_path: Path) -> None:
     site = ShownSite(tmp_path)
     slow = Anomaly(SignalId(PROXY, SignalKind.LATENCY, USERS), 1_000, 0, 3, 970)
-    key = site.council.next_key(site.council.manifest.objective.subject)
+    key = site.state_machine.next_key(site.state_machine.manifest.slo.subject)
     for agent in AGENTS[:2]:
-        site.harness.say(agent, IncidentOpened(key, (slow,)))
+        site.harness.submit(agent, IncidentOpened(key, (slow,)))
 
     assert site.problem.title.startswith("User requests are slow")
 
@@ -205,8 +205,8 @@ def test_one_agent_cannot_change_the_counted_impact() -> None:
         assert traffic.totals(f=1) is None
         traffic.add(agent, ImpactMeasured(IncidentKey("site/web#1"), WEB, 100, failed))
 
-    felt = traffic.applied_to(UserImpact(is_kept=True), "users", f=1)
-    assert (felt.failed, felt.asked, felt.is_kept) == (41, 100, False)
+    impact = traffic.applied_to(UserImpact(is_kept=True), "users", f=1)
+    assert (impact.failed, impact.requests, impact.is_kept) == (41, 100, False)
 
 
 @pytest.mark.parametrize(
@@ -224,8 +224,11 @@ def test_a_failing_probe_does_not_stand_in_for_the_users_in_an_access_log(
     for agent in "abc":
         traffic.add(agent, ImpactMeasured(IncidentKey("site/web#1"), WEB, 280, logged))
 
-    felt = traffic.applied_to(UserImpact("user", 990, lasted_ms=47_000), "user", f=1)
-    assert describe_impact(IncidentSummary("site/web#1", "", WEB, is_over=True, felt=felt)) == shown
+    impact = traffic.applied_to(UserImpact("user", 990, lasted_ms=47_000), "user", f=1)
+    assert (
+        describe_impact(IncidentSummary("site/web#1", "", WEB, is_over=True, user_impact=impact))
+        == shown
+    )
 
 
 def test_a_notification_takes_the_duration_from_the_access_log_if_probes_saw_less() -> None:
@@ -234,8 +237,8 @@ def test_a_notification_takes_the_duration_from_the_access_log_if_probes_saw_les
         traffic.add(agent, ImpactMeasured(IncidentKey("site/web#1"), WEB, 158, 33, 50_000, 9_000))
 
     probed = UserImpact("user", 990, lasted_ms=2_000, since_ms=90_000)
-    felt = traffic.with_logged_duration(probed, closed_ms=100_000, f=1)
-    assert (felt.since_ms, felt.lasted_ms) == (50_000, 42_000)
+    impact = traffic.with_logged_duration(probed, closed_ms=100_000, f=1)
+    assert (impact.since_ms, impact.lasted_ms) == (50_000, 42_000)
 
 
 def test_a_closed_incident_does_not_speak_of_the_last_seconds() -> None:
@@ -265,13 +268,17 @@ def test_a_warning_is_muted_during_maintenance(tmp_path: Path) -> None:
     site.find(FILLING, DB, severity=FindingSeverity.WARNING, summary="/var is 91% full")
     site.run(20)
     assert site.texts is not None
-    (warning,) = active_warnings(site.council, site.windows[0], site.texts.newest, site.now_ms)
+    (warning,) = active_warnings(
+        site.state_machine, site.windows[0], site.texts.newest, site.now_ms
+    )
     assert (warning.finding.summary, warning.is_muted) == ("/var is 91% full", False)
     state = ScreenState(warnings=warning_rows([warning]))
     assert format_fleet_state(state) == [f"warning: {FILLING.title} (service db)"]
 
-    site.harness.say(OPERATOR, MaintenanceStarted(site.harness.command(), (DB,), site.now_ms * 2))
-    (warning,) = active_warnings(site.council, site.windows[0], {}, site.now_ms)
+    site.harness.submit(
+        OPERATOR, MaintenanceStarted(site.harness.command(), (DB,), site.now_ms * 2)
+    )
+    (warning,) = active_warnings(site.state_machine, site.windows[0], {}, site.now_ms)
     assert warning.is_muted
 
 

@@ -34,13 +34,13 @@ def given_up(*, proposes: bool) -> ClusterHarness:
     """Return an incident about a database whose restart too few agents accept."""
     harness = ClusterHarness()
     harness.open()
-    while harness.status() is not IncidentStatus.HANDED_OVER:
-        harness.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, harness.attempt.number, (CRASHED,)))
+    while harness.status() is not IncidentStatus.ESCALATED:
+        harness.submit(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, harness.attempt.number, (CRASHED,)))
         if proposes:
             proposal = harness.propose(restart("postgres"))
             harness.accept(*AGENTS[:3])
             for agent in AGENTS[3:]:
-                harness.say(
+                harness.submit(
                     agent, PlanAssessed(CHECKOUT, proposal.digest, AssessmentVerdict.ABSTAIN, 0)
                 )
         else:
@@ -61,7 +61,7 @@ def alarm_of(
         life=ProcessLifecycle(state, 1_000),
     )
     window.add(StatusObservation(200_000, FleetStatus((ended,))))
-    (alarm,) = escalation_alarms(harness.council, window, 200_500, RESOURCES)
+    (alarm,) = escalation_alarms(harness.state_machine, window, 200_500, RESOURCES)
     return alarm
 
 
@@ -77,11 +77,11 @@ def test_a_database_that_is_gone_is_to_be_started_and_too_few_agents_are_named()
 def test_starting_is_not_advised_for_a_service_that_could_not_be_started() -> None:
     harness = ClusterHarness()
     harness.open()
-    harness.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (CRASHED,)))
+    harness.submit(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (CRASHED,)))
     harness.decide(restart("postgres"))
     harness.certify()
     harness.act(OutcomeKind.NOT_DONE)
-    while harness.status() is not IncidentStatus.HANDED_OVER:
+    while harness.status() is not IncidentStatus.ESCALATED:
         harness.elapse(IncidentStep.PLAN)
 
     alarm = alarm_of(harness, ProcessLifecycleState.ENDED)

@@ -30,8 +30,10 @@ from tests.laws.test_snapshots import entries_of
 
 
 def row_of(harness: ClusterHarness) -> IncidentRow:
-    machine = harness.council
-    return incident_row(harness.incident, harness.proposal, machine, IncidentTimelines(machine))
+    state_machine = harness.state_machine
+    return incident_row(
+        harness.incident, harness.proposal, state_machine, IncidentTimelines(state_machine)
+    )
 
 
 @pytest.mark.parametrize("action", EXAMPLES)
@@ -76,18 +78,20 @@ def test_an_approval_that_is_overtaken_by_votes_counts_from_format_4_2_on(
     harness = ClusterHarness(Rules())
     catalogue = next(it for it in RELEASED if it.version == version)
     harness.genesis = replace(harness.genesis, catalogue=catalogue.digest)
-    harness.council = harness.new_council()
+    harness.state_machine = harness.new_state_machine()
     harness.open()
     harness.propose(roll_back())
     operator = Operator(OPERATOR, signer_of(OPERATOR), harness.genesis.cluster, 0)
     command = operator.approve(DisplayedPlan.of(row_of(harness)), 1)
     harness.accept(*AGENTS[:4])
 
-    harness.say(OPERATOR, *decode(decode(command.payload, Signed).payload, Submission).operations)
+    harness.submit(
+        OPERATOR, *decode(decode(command.payload, Signed).payload, Submission).operations
+    )
 
     assert harness.status() is status
-    machine = harness.new_council()
-    timelines = IncidentTimelines(machine)
+    state_machine = harness.new_state_machine()
+    timelines = IncidentTimelines(state_machine)
     for entry, line in zip(entries_of(harness), harness.log, strict=True):
-        timelines.ordered(entry, machine.apply(*line), 1)
+        timelines.ordered(entry, state_machine.apply(*line), 1)
     assert [it.who for it in timelines.timeline(harness.key) if it.kind == "approved"] == [OPERATOR]

@@ -13,7 +13,7 @@ from engine.core.types import (
 from engine.outputs.summary.builder import SummaryContext, build_summary
 from engine.outputs.summary.formatting import describe_losses, headline
 from engine.outputs.summary.model import UserImpact
-from engine.reports.incidents.views.situation import troubles
+from engine.reports.incidents.views.situation import open_problems
 from engine.reports.incidents.views.trends import impact_service
 from engine.stream.state import TrendRow
 from tests.cluster_harness import AGENTS
@@ -28,11 +28,11 @@ def first_title(site: Site, *failing: ServiceName) -> str:
     for observation in site._observe():
         site.windows[0].add(observation)
     anomalies = tuple(Anomaly(SignalId(it, SignalKind.ERRORS), 900, 0, 1, 999) for it in failing)
-    key = site.council.next_key(failing[0])
+    key = site.state_machine.next_key(failing[0])
     for agent in AGENTS:
-        site.harness.say(agent, IncidentOpened(key, anomalies))
-    assert site.council.incidents[key].status is IncidentStatus.OPEN
-    found, _ = troubles(site.council, site.windows[0], {}, now_ms=site.now_ms)
+        site.harness.submit(agent, IncidentOpened(key, anomalies))
+    assert site.state_machine.incidents[key].status is IncidentStatus.OPEN
+    found, _ = open_problems(site.state_machine, site.windows[0], {}, now_ms=site.now_ms)
     return next(it.title for it in found if it.key == key)
 
 
@@ -75,10 +75,13 @@ def test_a_probe_that_missed_most_of_an_outage_does_not_give_its_duration(
     began_ms, ended_ms = server.now_ms - 50_000, server.now_ms
     probed = UserImpact("user", 990, lasted_ms=1_000 * probed_s, is_probe_only=True)
     seen = SummaryContext(
-        since_ms=began_ms, ended_ms=ended_ms, felt=probed, site_outages=((began_ms, ended_ms),)
+        since_ms=began_ms,
+        ended_ms=ended_ms,
+        user_impact=probed,
+        site_outages=((began_ms, ended_ms),),
     )
 
-    summary = build_summary(server.incidents[0], server.council, seen)
+    summary = build_summary(server.incidents[0], server.state_machine, seen)
 
     assert f"for {shown_s} s" in describe_losses(summary)
     assert probed_s == shown_s or "probes" not in headline(summary)
@@ -92,8 +95,8 @@ def test_a_probe_that_does_not_see_the_outage_is_not_its_impact_chart(
 ) -> None:
     fail(server, "wiki.test", status)
     server.run(60, step_s=3)
-    seen = SummaryContext(felt=UserImpact(subject))
-    summary = build_summary(server.incidents[0], server.council, seen)
+    seen = SummaryContext(user_impact=UserImpact(subject))
+    summary = build_summary(server.incidents[0], server.state_machine, seen)
     trend = TrendRow(PROXY, server.now_ms, 10_000, (0,), (0,), (5,), is_probe=True)
 
-    assert impact_service(summary, server.council.manifest, {PROXY: trend}) == charted
+    assert impact_service(summary, server.state_machine.manifest, {PROXY: trend}) == charted

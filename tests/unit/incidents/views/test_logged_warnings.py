@@ -37,7 +37,7 @@ def test_the_only_full_disk_is_confirmed_even_after_the_escalation(tmp_path: Pat
     site.heal()
     site.run(15)
     assert [it.status.is_closed for it in site.incidents] == [True]
-    view = (site.council, site.windows[0])
+    view = (site.state_machine, site.windows[0])
     warnings = active_warnings(*view, {}, site.now_ms)
     assert warnings, "notifications still wait in case the warning returns"
     assert not warning_rows(warnings, cleared_ids(*view, site.now_ms))

@@ -18,10 +18,14 @@ def rows(now_ms):
 
 
 def test_no_status_is_shown_for_a_service_once_its_node_is_silent() -> None:
-    heard, silent = rows(2_000)["stock"], rows(20_000)["stock"]
+    reporting, silent = rows(2_000)["stock"], rows(20_000)["stock"]
 
-    assert (heard.health, heard.place, heard.mended_by) == (Health.OK, "db1", "executor on db1")
-    assert heard.seen_by
+    assert (reporting.health, reporting.place, reporting.managed_by) == (
+        Health.OK,
+        "db1",
+        "executor on db1",
+    )
+    assert reporting.seen_by
     assert (silent.health, silent.note, silent.seen_by) == (
         Health.UNKNOWN,
         "db1 is unreachable",

@@ -46,10 +46,10 @@ RESOURCES = {
 
 def test_an_unconfigured_source_is_named_with_the_reason_and_the_swarm_is_healthy() -> None:
     window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
-    projection = Projection(ClusterHarness().council, window, RESOURCES)
-    run = InstanceId(7, 5, "1")
+    projection = Projection(ClusterHarness().state_machine, window, RESOURCES)
+    process_instance = InstanceId(7, 5, "1")
     for second in range(10):
-        status = FleetStatus((ServiceStatus(ORDERS, True, run),))
+        status = FleetStatus((ServiceStatus(ORDERS, True, process_instance),))
         window.add(StatusObservation(NOW_MS + 1_000 * second, status))
 
     state = projection.state(NOW_MS + 9_500)
@@ -66,13 +66,15 @@ def test_an_unconfigured_source_is_named_with_the_reason_and_the_swarm_is_health
     )
 
 
-def test_what_an_orchestrator_has_started_again_says_what_it_died_of() -> None:
+def test_what_an_orchestrator_has_started_again_reports_why_it_exited() -> None:
     window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
-    run = InstanceId(7, NOW_MS, "1")
-    status = ServiceStatus(ORDERS, True, run, restarts=1, last_exit="out of memory")
+    process_instance = InstanceId(7, NOW_MS, "1")
+    status = ServiceStatus(ORDERS, True, process_instance, restarts=1, last_exit="out of memory")
     window.add(StatusObservation(NOW_MS + 1_000, FleetStatus((status,))))
 
-    row = Projection(ClusterHarness().council, window).state(NOW_MS + 1_500).services["orders"]
+    row = (
+        Projection(ClusterHarness().state_machine, window).state(NOW_MS + 1_500).services["orders"]
+    )
 
     assert (row.health, row.note) == (Health.OK, "restarted after out of memory")
 
@@ -89,7 +91,9 @@ def test_a_service_stopped_by_a_signal_is_not_shown_as_healthy(
     status = ServiceStatus(ORDERS, True, InstanceId(7, NOW_MS - 9_000_000, "1"), halted=True)
     window.add(StatusObservation(NOW_MS + 1_000, FleetStatus((status,))))
 
-    row = Projection(ClusterHarness().council, window).state(NOW_MS + 1_500).services["orders"]
+    row = (
+        Projection(ClusterHarness().state_machine, window).state(NOW_MS + 1_500).services["orders"]
+    )
 
     assert (row.health, row.note) == (health, "suspended by a signal")
 
@@ -124,7 +128,9 @@ def test_manual_work_is_shown_as_such(
     status = ServiceStatus(ORDERS, alive, InstanceId(7, NOW_MS, "1"), "code 3", life=life)
     window.add(StatusObservation(NOW_MS + 1_000, FleetStatus((status,))))
 
-    row = Projection(ClusterHarness().council, window).state(NOW_MS + 1_500).services["orders"]
+    row = (
+        Projection(ClusterHarness().state_machine, window).state(NOW_MS + 1_500).services["orders"]
+    )
 
     assert (row.health, row.note) == (health, note)
     assert bool(row.worked_on) == (health is Health.WARN)
@@ -151,20 +157,28 @@ def test_only_a_job_that_exited_cleanly_is_shown_as_done(
         LinkObservation(NOW_MS + 1_000, USERS, "gateway", requests=1, errors=int(pages_fail))
     )
 
-    row = Projection(ClusterHarness().council, window).state(NOW_MS + 1_500).services["orders"]
+    row = (
+        Projection(ClusterHarness().state_machine, window).state(NOW_MS + 1_500).services["orders"]
+    )
 
     assert (row.health, row.note) == (health, note)
 
 
 def test_work_that_was_never_begun_is_not_called_done() -> None:
     window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
-    run = InstanceId(7, 0, "")
+    process_instance = InstanceId(7, 0, "")
     status = ServiceStatus(
-        ORDERS, False, run, NOT_RUN_YET, life=ProcessLifecycle(ProcessLifecycleState.ENDED, 0)
+        ORDERS,
+        False,
+        process_instance,
+        NOT_RUN_YET,
+        life=ProcessLifecycle(ProcessLifecycleState.ENDED, 0),
     )
     window.add(StatusObservation(NOW_MS + 1_000, FleetStatus((status,))))
 
-    row = Projection(ClusterHarness().council, window).state(NOW_MS + 1_500).services["orders"]
+    row = (
+        Projection(ClusterHarness().state_machine, window).state(NOW_MS + 1_500).services["orders"]
+    )
 
     assert (row.health, row.note) == (Health.OK, "has not run yet")
 
@@ -175,17 +189,19 @@ def test_a_failing_site_names_the_starting_service_that_explains_it_and_until_wh
     restarted = ProcessLifecycle(
         ProcessLifecycleState.RESTARTED, NOW_MS + 58_000, Who.PERSON, up_ms=NOW_MS + 59_000
     )
-    for asked, failed in ((1, 0), (2, 0), (3, 1), (4, 2)):
-        at_ms = NOW_MS + 20_000 * asked
+    for requests, failed in ((1, 0), (2, 0), (3, 1), (4, 2)):
+        at_ms = NOW_MS + 20_000 * requests
         life = restarted if failed else before
         runs = (
             ServiceStatus(ORDERS, True, InstanceId(8, 1, "1"), life=before),
             ServiceStatus(PAYMENTS, True, InstanceId(7, life.since_ms, "1"), life=life),
         )
         window.add(StatusObservation(at_ms - 1, FleetStatus(runs)))
-        window.add(LinkObservation(at_ms, USERS, ORDERS, asked, failed, 0, 80 * asked))
+        window.add(LinkObservation(at_ms, USERS, ORDERS, requests, failed, 0, 80 * requests))
 
-    row = Projection(ClusterHarness().council, window).state(NOW_MS + 81_000).services["orders"]
+    row = (
+        Projection(ClusterHarness().state_machine, window).state(NOW_MS + 81_000).services["orders"]
+    )
 
     whose = "payments was started manually 20 s ago; grace period until 08:01:23 UTC"
     assert (row.health, row.note) == (Health.WARN, f"user requests fail because {whose}")
@@ -195,13 +211,13 @@ def test_the_reason_for_waiting_on_an_orchestrator_is_shown_instead_of_a_plan() 
     harness = ClusterHarness()
     harness.open()
     crashed = Hypothesis(PAYMENTS, FaultKind.CRASH, 900, ())
-    harness.say(DIAGNOSIS, IncidentDiagnosed(harness.incident.key, 1, (crashed,)))
+    harness.submit(DIAGNOSIS, IncidentDiagnosed(harness.incident.key, 1, (crashed,)))
     window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     life = ProcessLifecycle(ProcessLifecycleState.DEAD, NOW_MS, again=True)
     status = ServiceStatus(PAYMENTS, False, InstanceId(7, NOW_MS, "1"), "code 3", life=life)
     window.add(StatusObservation(NOW_MS + 1_000, FleetStatus((status,))))
 
-    row = Projection(harness.council, window).state(NOW_MS + 1_500).incident
+    row = Projection(harness.state_machine, window).state(NOW_MS + 1_500).incident
 
     assert row is not None
     why = "payments is not restarted because its orchestrator is already restarting it"
@@ -218,7 +234,7 @@ def test_calls_and_alerts_give_the_health_of_a_service_without_a_status() -> Non
         window.add(LinkObservation(at_ms, "gateway", "orders", requests=10 * second))
     window.add(AlertObservation(NOW_MS, "cart", "a", firing=True))
 
-    rows = Projection(ClusterHarness().council, window).state(NOW_MS + 7_500).services
+    rows = Projection(ClusterHarness().state_machine, window).state(NOW_MS + 7_500).services
 
     assert (rows["payments"].health, rows["payments"].errors) == (Health.BROKEN, 0.5)
     assert rows["orders"].health is Health.OK
@@ -230,7 +246,7 @@ def test_an_alert_makes_a_dead_service_no_better() -> None:
     window.add(StatusObservation(NOW_MS, FleetStatus((ServiceStatus(ORDERS, False, None),))))
     window.add(AlertObservation(NOW_MS, "orders", "a", firing=True))
 
-    row = Projection(ClusterHarness().council, window).state(NOW_MS + 500).services["orders"]
+    row = Projection(ClusterHarness().state_machine, window).state(NOW_MS + 500).services["orders"]
 
     assert (row.health, row.note) == (Health.BROKEN, "not running")
 
@@ -241,7 +257,9 @@ def test_a_plan_that_waits_for_approval_shows_the_very_command() -> None:
     harness.propose(restart())
     harness.accept(*AGENTS[:3])
 
-    row = Projection(harness.council, SlidingWindow(MANIFEST), RESOURCES).state(NOW_MS).incident
+    row = (
+        Projection(harness.state_machine, SlidingWindow(MANIFEST), RESOURCES).state(NOW_MS).incident
+    )
 
     assert row is not None
     assert row.needs_approval
@@ -255,23 +273,25 @@ def test_a_notice_of_what_is_only_observed_shows_the_very_command_too() -> None:
     harness.accept(*AGENTS[:3])
 
     window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
-    notices = Projection(harness.council, window, RESOURCES).state(NOW_MS).notices
+    notices = Projection(harness.state_machine, window, RESOURCES).state(NOW_MS).notices
 
-    (said,) = [it for it in notices if "is observe-only" in it]
-    assert "/opt/pay restart 'all of it'" in said
+    (notice,) = [it for it in notices if "is observe-only" in it]
+    assert "/opt/pay restart 'all of it'" in notice
 
 
 def test_a_service_that_fails_its_users_is_broken_regardless_of_other_signals() -> None:
     window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
-    for asked, failed in ((1, 0), (2, 1), (3, 2)):
+    for requests, failed in ((1, 0), (2, 1), (3, 2)):
         window.add(
-            LinkObservation(NOW_MS + 20_000 * asked, USERS, ORDERS, asked, failed, 0, 80 * asked)
+            LinkObservation(
+                NOW_MS + 20_000 * requests, USERS, ORDERS, requests, failed, 0, 80 * requests
+            )
         )
     now_ms = NOW_MS + 75_000
     run = ServiceStatus(ORDERS, True, InstanceId(7, 5, "1"))
     window.add(StatusObservation(now_ms, FleetStatus((run,))))
 
-    row = Projection(ClusterHarness().council, window).state(now_ms).services["orders"]
+    row = Projection(ClusterHarness().state_machine, window).state(now_ms).services["orders"]
 
     assert (row.health, row.note) == (Health.BROKEN, "user probe fails")
 
@@ -283,10 +303,12 @@ def test_the_subject_of_an_open_incident_is_not_shown_as_healthy() -> None:
         for it in MANIFEST.service
     )
     window.add(StatusObservation(NOW_MS, FleetStatus(runs)))
-    projection = Projection(harness.council, window)
+    projection = Projection(harness.state_machine, window)
     assert projection.state(NOW_MS).services["payments"].health is Health.OK
 
-    harness.all_say(AGENTS[:2], IncidentOpened(harness.council.next_key("payments"), (ANOMALY,)))
+    harness.submit_from_all(
+        AGENTS[:2], IncidentOpened(harness.state_machine.next_key("payments"), (ANOMALY,))
+    )
 
     row = with_service_status(projection.state(NOW_MS + 1)).services["payments"]
     assert (row.health, row.note) == (Health.WARN, "part of incident #1")
@@ -301,7 +323,7 @@ def test_a_service_that_fails_its_callers_stays_unhealthy_between_two_reports() 
         if second % 15 == 0:
             failed = max(0, second - 30)
             window.add(LinkObservation(at_ms, "orders", "payments", requests=second, errors=failed))
-    projection = Projection(ClusterHarness().council, window)
+    projection = Projection(ClusterHarness().state_machine, window)
 
     assert projection.state(NOW_MS + 99_000).services["payments"].health is Health.BROKEN
     for second in range(100, 300):
@@ -313,13 +335,15 @@ def test_a_service_that_fails_its_callers_stays_unhealthy_between_two_reports() 
 def test_the_incident_that_users_feel_is_shown_first(page: str, shown: str) -> None:
     harness = ClusterHarness()
     for service in ("payments", "catalog"):
-        sign = Anomaly(SignalId(ServiceName(service), SignalKind.LIVENESS), 0, 1_000, 3, 990)
-        harness.all_say(AGENTS[:2], IncidentOpened(harness.council.next_key(service), (sign,)))
+        anomaly = Anomaly(SignalId(ServiceName(service), SignalKind.LIVENESS), 0, 1_000, 3, 990)
+        harness.submit_from_all(
+            AGENTS[:2], IncidentOpened(harness.state_machine.next_key(service), (anomaly,))
+        )
     window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
     window.add(LinkObservation(NOW_MS, USERS, page, requests=1, errors=0))
     window.add(LinkObservation(NOW_MS + 1_000, USERS, page, requests=2, errors=1))
 
-    state = Projection(harness.council, window).state(NOW_MS + 1_500)
+    state = Projection(harness.state_machine, window).state(NOW_MS + 1_500)
 
     assert state.incident is not None
     assert state.incident.key.startswith(f"shop/{shown}#")
@@ -330,10 +354,10 @@ def test_the_incident_that_users_feel_is_shown_first(page: str, shown: str) -> N
 def test_nothing_is_shown_as_over_while_users_are_not_served(errors: int) -> None:
     harness = ClusterHarness()
     window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
-    projection = Projection(harness.council, window)
+    projection = Projection(harness.state_machine, window)
     harness.run_to_acted(restart())
     harness.recover()
-    projection.story.closed_ms[harness.incident.key] = NOW_MS
+    projection.timelines.closed_ms[harness.incident.key] = NOW_MS
     window.add(LinkObservation(NOW_MS, USERS, "gateway", requests=1, errors=0))
     window.add(LinkObservation(NOW_MS + 1_000, USERS, "gateway", requests=2, errors=errors))
 

@@ -25,7 +25,7 @@ def test_only_the_proxy_and_the_dependencies_are_listed_from_other_projects(prob
     host.run(24, step_s=2)
     changes = history(*(entry(it, BEGAN_MS) for it in PROJECTS))
     changes = replace(changes, groups=PROJECTS | {DB: "shared"})
-    found = what_changed(host.incidents[0], host.council, changes, (), host.now_ms)
+    found = what_changed(host.incidents[0], host.state_machine, changes, (), host.now_ms)
 
     assert {it.service for it in found.others} == {PROXY, WEB, DB}
     assert WIKI in found.excluded

@@ -46,7 +46,7 @@ from engine.core.types import (
 from engine.observe.telemetry.sliding_window import SlidingWindow
 from engine.reports.incidents.views import Projection, describe
 from engine.reports.incidents.views.incident import LINGER_MS, LINGER_WITH_OTHERS_MS
-from engine.reports.incidents.views.situation import troubles
+from engine.reports.incidents.views.situation import open_problems
 from engine.stream.state import Health, IncidentRow, ScreenState
 from engine.stream.state_delta import apply, diff
 from engine.stream.wire import StateSnapshot, decode_from_server, encode_message
@@ -70,12 +70,12 @@ from tests.shop_stream import SimulatedShop
 
 NOW_MS = 1_800_000_000_000
 EVIDENCE = HypothesisEvidence(SignalId(PAYMENTS, SignalKind.LIVENESS), 4200)
-DIAGNOSIS_SAID = IncidentDiagnosed(
+DIAGNOSIS_OPERATION = IncidentDiagnosed(
     CHECKOUT,
     1,
     (Hypothesis(PAYMENTS, FaultKind.CRASH, 970, (EVIDENCE,)),),
 )
-PLAN_SAID = (
+PLAN_TEXT = (
     "restart payments (pid 4711, release 1.0.0); low risk; undo: none; "
     "affects gateway, orders, payments"
 )
@@ -86,18 +86,18 @@ class Watched(ClusterHarness):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        self.projection = Projection(self.council, SlidingWindow(MANIFEST))
+        self.projection = Projection(self.state_machine, SlidingWindow(MANIFEST))
         self.now_ms = NOW_MS
         self.chain: bytes = self.genesis.cluster
 
-    def say(self, author: AuthorId, *operations: Operation) -> list[StateEvent]:
-        happenings = super().say(author, *operations)
+    def submit(self, author: AuthorId, *operations: Operation) -> list[StateEvent]:
+        events = super().submit(author, *operations)
         number, _, signed = self.log[-1]
         entry = LedgerEntry(number, 0, (signed,), ())
         self.chain = chain_after(self.chain, entry, self.genesis.cluster, self.genesis.epoch)
         self.now_ms += 1000
-        self.projection.ordered(entry, happenings, self.now_ms)
-        return happenings
+        self.projection.ordered(entry, events, self.now_ms)
+        return events
 
     @property
     def state(self) -> ScreenState:
@@ -109,20 +109,22 @@ class Watched(ClusterHarness):
         assert row is not None
         return row
 
-    def hear(self, *silent: str, **changes: object) -> None:
+    def receive_vitals(self, *silent: str, **changes: object) -> None:
         for agent in AGENTS:
             if agent not in silent:
                 vitals = Vitals(agent, 2, 7, "idle", 100, 1, 2, ready=True)
-                self.projection.heard(msgspec.structs.replace(vitals, **changes), self.now_ms)
+                self.projection.record_vitals(
+                    msgspec.structs.replace(vitals, **changes), self.now_ms
+                )
 
 
-def _story(harness: Watched) -> list[tuple[str, str, str]]:
+def _timeline_entries(harness: Watched) -> list[tuple[str, str, str]]:
     return [(entry.kind, entry.who, entry.text) for entry in harness.state.timeline]
 
 
 def test_the_status_of_a_process_does_not_carry_over_to_its_successor() -> None:
     harness = Watched()
-    harness.hear()
+    harness.receive_vitals()
     once = ProcessState(DETECTION, 4711, 0, harness.now_ms - 1000)
     again = ProcessState(DETECTION, 4712, 1, harness.now_ms + 200)
 
@@ -131,7 +133,7 @@ def test_the_status_of_a_process_does_not_carry_over_to_its_successor() -> None:
         for it in (once, again)
     )
     harness.now_ms += 1000
-    harness.hear()
+    harness.receive_vitals()
     later = harness.projection.state(harness.now_ms, processes=[again]).agents[DETECTION].health
 
     assert (before, after, later) == (Health.OK, Health.UNKNOWN, Health.OK)
@@ -142,13 +144,13 @@ def test_a_policy_change_is_described_and_shown_from_its_epoch_on() -> None:
     harness.open()
     asks = Rules(automation=Automation(low=Policy.ASK, medium=Policy.AUTO, high=Policy.AUTO))
 
-    harness.say(OPERATOR, harness.configured(asks))
+    harness.submit(OPERATOR, harness.configured(asks))
     before = harness.state.swarm
-    harness.council.begin(harness.council.changes.charter(bytes(32)))
+    harness.state_machine.begin(harness.state_machine.changes.build_next_config(bytes(32)))
     after = harness.state.swarm
 
     ordered = "policy low ask, medium auto, high auto, from the next epoch on"
-    assert _story(harness)[-1] == ("configured", OPERATOR, ordered)
+    assert _timeline_entries(harness)[-1] == ("configured", OPERATOR, ordered)
     assert before is not None
     assert after is not None
     assert (before.epoch, before.policy) == (0, "low auto, medium auto, high auto")
@@ -168,7 +170,7 @@ def test_an_invalid_policy_is_described_as_such() -> None:
 def test_the_timeline_covers_an_incident_from_its_claim_to_its_end() -> None:
     harness = Watched()
     harness.open()
-    harness.say(DIAGNOSIS, DIAGNOSIS_SAID)
+    harness.submit(DIAGNOSIS, DIAGNOSIS_OPERATION)
     harness.propose(restart())
     harness.accept(*AGENTS[:3])
     harness.certify()
@@ -176,7 +178,7 @@ def test_the_timeline_covers_an_incident_from_its_claim_to_its_end() -> None:
     harness.recover()
 
     seen = "orders→payments errors 90% (usually 1%)"
-    assert _story(harness) == [
+    assert _timeline_entries(harness) == [
         ("opened", "detection-1", seen),
         ("corroborated", "prediction-1", seen),
         ("open", "council", "confirmed by 2 agents"),
@@ -188,7 +190,7 @@ def test_the_timeline_covers_an_incident_from_its_claim_to_its_end() -> None:
         (
             "proposed",
             "resolution-1",
-            PLAN_SAID,
+            PLAN_TEXT,
         ),
         ("assessed", "detection-1", "accept 0.80"),
         ("assessed", "diagnosis-1", "accept 0.80"),
@@ -210,11 +212,11 @@ def test_the_timeline_covers_an_incident_from_its_claim_to_its_end() -> None:
 def test_an_entry_has_structured_fields_next_to_its_text() -> None:
     harness = Watched()
     harness.open()
-    harness.say(DIAGNOSIS, DIAGNOSIS_SAID)
+    harness.submit(DIAGNOSIS, DIAGNOSIS_OPERATION)
     harness.propose(restart())
     harness.assess(DIAGNOSIS, AssessmentVerdict.ABSTAIN)
     harness.accept(*AGENTS[:1])
-    harness.say(OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.row.version))
+    harness.submit(OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.row.version))
 
     meant = {entry.kind: (entry.outcome, entry.about) for entry in harness.state.timeline}
 
@@ -225,12 +227,12 @@ def test_an_entry_has_structured_fields_next_to_its_text() -> None:
         "abstain",
         "accept",
     ]
-    assert {agent.convicted for agent in harness.state.agents.values()} == {False}
+    assert {agent.quarantined for agent in harness.state.agents.values()} == {False}
 
 
 @pytest.mark.parametrize("by_two_answers", [True, False])
 def test_a_quarantined_agent_is_named_in_the_entry_and_its_row(by_two_answers: bool) -> None:
-    harness = Watched(convict=lambda *_: True)
+    harness = Watched(evidence_checker=lambda *_: True)
     harness.open()
     harness.propose(restart())
 
@@ -238,18 +240,18 @@ def test_a_quarantined_agent_is_named_in_the_entry_and_its_row(by_two_answers: b
         harness.assess(COMMUNICATION, AssessmentVerdict.ACCEPT)
         harness.assess(COMMUNICATION, AssessmentVerdict.REJECT)
     else:
-        harness.say(DETECTION, EquivocationProven(COMMUNICATION, "double commit", b"1", b"2"))
+        harness.submit(DETECTION, EquivocationProven(COMMUNICATION, "double commit", b"1", b"2"))
 
     state = harness.state
-    told = [entry.about for entry in state.timeline if entry.kind == "convicted"]
-    assert told == [(COMMUNICATION,)]
-    assert [it.id for it in state.agents.values() if it.convicted] == [COMMUNICATION]
+    subjects = [entry.about for entry in state.timeline if entry.kind == "convicted"]
+    assert subjects == [(COMMUNICATION,)]
+    assert [it.id for it in state.agents.values() if it.quarantined] == [COMMUNICATION]
 
 
 def test_the_row_names_the_plan_that_an_operator_would_approve() -> None:
     harness = Watched(rules=Rules(automation=Automation(low=Policy.ASK)))
     harness.open()
-    harness.say(DIAGNOSIS, DIAGNOSIS_SAID)
+    harness.submit(DIAGNOSIS, DIAGNOSIS_OPERATION)
     harness.propose(restart())
     harness.accept(*AGENTS[:3])
 
@@ -259,7 +261,7 @@ def test_the_row_names_the_plan_that_an_operator_would_approve() -> None:
     assert (row.accepts, row.rejects, row.threshold) == (3, 0, 3)
     assert row.title == "payments crashed"
     assert row.not_after_ms == NOT_AFTER_MS
-    harness.say(
+    harness.submit(
         OPERATOR,
         PlanApproved(
             harness.command(),
@@ -290,10 +292,10 @@ def test_votes_are_shown_next_to_their_agents() -> None:
 def test_an_ignored_operator_command_is_shown_and_a_late_agent_is_not() -> None:
     harness = Watched()
     harness.open()
-    harness.say(OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, 77))
+    harness.submit(OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, 77))
     harness.open()
 
-    kinds = [(kind, text) for kind, _, text in _story(harness)]
+    kinds = [(kind, text) for kind, _, text in _timeline_entries(harness)]
     assert kinds[-1] == (
         "taken-over",
         "had no effect: the incident has changed: it is at version 2, not 77",
@@ -303,10 +305,10 @@ def test_an_ignored_operator_command_is_shown_and_a_late_agent_is_not() -> None:
 def test_freezes_and_notes_appear_in_the_timeline() -> None:
     harness = Watched()
     harness.open()
-    harness.say(OPERATOR, NoteAdded(harness.command(), CHECKOUT, "on it"))
-    harness.say(OPERATOR, AutomationFrozen(harness.command()))
+    harness.submit(OPERATOR, NoteAdded(harness.command(), CHECKOUT, "on it"))
+    harness.submit(OPERATOR, AutomationFrozen(harness.command()))
 
-    assert _story(harness)[-2:] == [
+    assert _timeline_entries(harness)[-2:] == [
         ("noted", "alice", "on it"),
         ("frozen", "alice", "all automation is frozen"),
     ]
@@ -326,15 +328,15 @@ def test_a_closed_incident_leaves_the_screen_in_the_end() -> None:
 def test_an_escalated_incident_hides_neither_the_next_incident_nor_its_outcome() -> None:
     harness = Watched()
     harness.open()
-    harness.say(OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.row.version))
+    harness.submit(OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.row.version))
     assert harness.row.key == CHECKOUT
     second = IncidentKey("shop/catalog#2")
     seen = (Anomaly(SignalId(ServiceName("catalog"), SignalKind.LIVENESS), 1_000, 0, 9, 9_000),)
 
-    harness.say(DETECTION, IncidentOpened(second, seen))
-    harness.say(PREDICTION, IncidentCorroborated(second, seen))
+    harness.submit(DETECTION, IncidentOpened(second, seen))
+    harness.submit(PREDICTION, IncidentCorroborated(second, seen))
     assert harness.row.key == second
-    harness.all_say(AGENTS[:3], IncidentRecovered(second, 1))
+    harness.submit_from_all(AGENTS[:3], IncidentRecovered(second, 1))
 
     assert (harness.row.key, harness.row.status) == (second, IncidentStatus.SUBSIDED)
     later = harness.projection.state(harness.now_ms + LINGER_WITH_OTHERS_MS + 1).incident
@@ -361,7 +363,7 @@ def test_the_swarm_is_ready_once_a_quorum_has_reported() -> None:
     harness = Watched()
     assert harness.state.swarm is not None
     assert not harness.state.swarm.ready
-    harness.hear("communication-1")
+    harness.receive_vitals("communication-1")
 
     swarm = harness.state.swarm
     assert swarm is not None
@@ -378,14 +380,14 @@ def test_the_swarm_is_ready_once_a_quorum_has_reported() -> None:
 
 def test_one_byzantine_agent_cannot_change_the_displayed_view() -> None:
     harness = Watched()
-    harness.hear()
-    harness.projection.heard(
+    harness.receive_vitals()
+    harness.projection.record_vitals(
         Vitals(AGENTS[0], 10**9, 7, "idle", 0, 0, 0, ready=True), harness.now_ms
     )
-    stranger = msgspec.structs.replace(
+    unknown_vitals = msgspec.structs.replace(
         Vitals(AGENTS[0], 5, 7, "idle", 0, 0, 0, ready=True), agent="mallory"
     )
-    harness.projection.heard(stranger, harness.now_ms)
+    harness.projection.record_vitals(unknown_vitals, harness.now_ms)
 
     assert harness.state.swarm is not None
     assert harness.state.swarm.view == 2
@@ -396,7 +398,7 @@ def test_the_fleet_is_shown_as_the_window_sees_it() -> None:
     shop = SimulatedShop()
     window = SlidingWindow(shop.manifest)
     shop.live(20, window)
-    projection = Projection(ClusterHarness().council, window)
+    projection = Projection(ClusterHarness().state_machine, window)
     calm = projection.state(shop.now_ms)
     shop.kill("payments")
     shop.live(8, window)
@@ -416,7 +418,7 @@ def test_the_fleet_is_shown_as_the_window_sees_it() -> None:
 
 
 def test_the_probe_history_is_what_the_probe_wrote() -> None:
-    projection = Projection(ClusterHarness(probe=True).council, SlidingWindow(MANIFEST))
+    projection = Projection(ClusterHarness(probe=True).state_machine, SlidingWindow(MANIFEST))
     assert projection.state(NOW_MS).slo is None
     for second in range(20):
         bad = second in (12, 13, 14)
@@ -445,7 +447,7 @@ def test_the_ui_state_survives_encoding_and_deltas() -> None:
     harness = Watched()
     empty = harness.state
     harness.run_to_acted(restart())
-    harness.hear()
+    harness.receive_vitals()
     full = harness.state
 
     assert apply(empty, diff(empty, full)) == full
@@ -456,7 +458,7 @@ def test_the_ui_state_survives_encoding_and_deltas() -> None:
 def test_a_screen_at_rest_costs_nothing_but_the_time() -> None:
     harness = Watched()
     harness.run_to_acted(restart())
-    harness.hear()
+    harness.receive_vitals()
     before = harness.state
 
     after = harness.projection.state(harness.now_ms + 900)
@@ -490,18 +492,20 @@ def test_attempts_without_any_plan_are_not_counted() -> None:
 
     harness.recover()
 
-    told = [text for kind, _, text in _story(harness) if kind == "recovered"]
-    assert told[0] == "the telemetry is back to normal"
+    texts = [text for kind, _, text in _timeline_entries(harness) if kind == "recovered"]
+    assert texts[0] == "the telemetry is back to normal"
 
 
 def test_the_newest_note_is_in_the_report_for_the_notifier() -> None:
     harness = Watched()
-    harness.say(OPERATOR, IncidentDeclared(harness.command(), "checkout", 2, "Odd totals"))
+    harness.submit(OPERATOR, IncidentDeclared(harness.command(), "checkout", 2, "Odd totals"))
     for text in ("looking", "restoring the backup"):
-        harness.say(OPERATOR, NoteAdded(harness.command(), CHECKOUT, text))
-    timelines = harness.projection.story
+        harness.submit(OPERATOR, NoteAdded(harness.command(), CHECKOUT, text))
+    timelines = harness.projection.timelines
 
-    (problem,), _ = troubles(harness.council, None, timelines.opened_ms, timelines=timelines)
+    (problem,), _ = open_problems(
+        harness.state_machine, None, timelines.opened_ms, timelines=timelines
+    )
 
     assert (problem.note, problem.note_entry) == ("alice: restoring the backup", 3)
     assert problem.since_ms
@@ -509,11 +513,11 @@ def test_the_newest_note_is_in_the_report_for_the_notifier() -> None:
 
 def test_every_open_incident_has_a_row_with_its_start_time() -> None:
     watched = Watched()
-    subjects = [MANIFEST.objective.subject, *(it.name for it in MANIFEST.service)]
+    subjects = [MANIFEST.slo.subject, *(it.name for it in MANIFEST.service)]
     for subject in subjects:
-        key = watched.council.next_key(subject)
-        watched.say(DETECTION, IncidentOpened(key, (ANOMALY,)))
-        watched.say(PREDICTION, IncidentCorroborated(key, (ANOMALY,)))
+        key = watched.state_machine.next_key(subject)
+        watched.submit(DETECTION, IncidentOpened(key, (ANOMALY,)))
+        watched.submit(PREDICTION, IncidentCorroborated(key, (ANOMALY,)))
 
     rows = [watched.row, *watched.state.beside.values()]
 
@@ -525,8 +529,8 @@ def test_every_open_incident_has_a_row_with_its_start_time() -> None:
 def test_a_quarantine_just_before_an_incident_is_in_its_timeline(
     earlier_ms: int, is_listed: bool
 ) -> None:
-    harness = Watched(convict=lambda *_: True)
-    harness.say(DETECTION, EquivocationProven(COMMUNICATION, "double commit", b"1", b"2"))
+    harness = Watched(evidence_checker=lambda *_: True)
+    harness.submit(DETECTION, EquivocationProven(COMMUNICATION, "double commit", b"1", b"2"))
     harness.now_ms += earlier_ms
     harness.open()
 
@@ -540,7 +544,7 @@ def test_a_forecast_is_a_notice_until_the_fix_is_applied() -> None:
     )
     signal = SignalId(PAYMENTS, SignalKind.FILES)
     harness.open()
-    harness.say(PREDICTION, ForecastWarning(harness.key, signal, NOW_MS, NOW_MS, NOW_MS))
+    harness.submit(PREDICTION, ForecastWarning(harness.key, signal, NOW_MS, NOW_MS, NOW_MS))
     harness.decide(restart())
     harness.certify()
     assert notice in harness.state.notices

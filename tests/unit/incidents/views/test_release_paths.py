@@ -8,7 +8,7 @@ from engine.integrations.supervisord.binding import Supervisord
 from engine.outputs.summary.change_text import shown_change
 from engine.reports.incidents.views.change_facts import change_details
 from engine.reports.incidents.views.undo_commands import describe_undo
-from tests.cluster_harness import GENERATION, PAYMENTS
+from tests.cluster_harness import PAYMENTS, PROCESS_INSTANCE
 from tests.example_changes import entry
 from tests.guarded_examples import REVERT
 
@@ -24,7 +24,7 @@ def test_only_a_lasting_path_is_in_a_fix_and_its_diff(link: str, *, is_shown: bo
     binding = Supervisord(socket="/run/s.sock", program="payments", release_link=link)
     texts = (
         describe_undo(REVERT, binding, [change]),
-        binding.line_for(RollBack(PAYMENTS, GENERATION, "1.0.0")),
+        binding.line_for(RollBack(PAYMENTS, PROCESS_INSTANCE, "1.0.0")),
         " ".join(change_details(shown_change(replace(logged, change=change)), "").diff),
     )
 

@@ -54,14 +54,14 @@ class ReportedCluster(ClusterHarness):
 
     def __post_init__(self):
         super().__post_init__()
-        self.accounts = IncidentReportBuilder(self.council, RESOURCES)
+        self.accounts = IncidentReportBuilder(self.state_machine, RESOURCES)
         self.now_ms = BEGAN_MS
 
-    def say(self, author, *operations):
-        happenings = super().say(author, *operations)
+    def submit(self, author, *operations):
+        events = super().submit(author, *operations)
         self.now_ms += 1_000
-        self.accounts.ordered(happenings, self.now_ms)
-        return happenings
+        self.accounts.ordered(events, self.now_ms)
+        return events
 
     @property
     def account(self):
@@ -72,7 +72,7 @@ class ReportedCluster(ClusterHarness):
 def observed(plan=None):
     harness = ReportedCluster(OBSERVE)
     harness.open()
-    harness.say(
+    harness.submit(
         DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 970),))
     )
     harness.propose(plan or restart())
@@ -167,12 +167,12 @@ def test_a_repair_that_could_not_be_done_is_not_called_right():
     found = []
     for it in (harness, failed):
         it.recover()
-        told = [(it.account, actual_outcome(it.account, [EARLIER], it.now_ms))]
-        (fit,) = tally_plan_accuracy(told).values()
+        outcomes = [(it.account, actual_outcome(it.account, [EARLIER], it.now_ms))]
+        (fit,) = tally_plan_accuracy(outcomes).values()
         found.append((fit.fits, fit.fails, fit.unknown))
 
     assert found == [(1, 0, 0), (0, 0, 1)]
-    assert "the fix was attempted, but failed" in "\n".join(format_text(told, 0))
+    assert "the fix was attempted, but failed" in "\n".join(format_text(outcomes, 0))
 
 
 def test_an_incident_that_ended_before_is_left_out():
@@ -183,10 +183,10 @@ def test_an_incident_that_ended_before_is_left_out():
 
 def test_user_text_is_escaped_for_the_terminal_and_for_markdown():
     harness = observed()
-    harness.say(OPERATOR, NoteAdded(harness.command(), CHECKOUT, HOSTILE))
-    told = [(harness.account, actual_outcome(harness.account, [EARLIER], harness.now_ms))]
+    harness.submit(OPERATOR, NoteAdded(harness.command(), CHECKOUT, HOSTILE))
+    outcomes = [(harness.account, actual_outcome(harness.account, [EARLIER], harness.now_ms))]
 
-    text, markdown = "\n".join(format_text(told, 0)), "\n".join(format_markdown(told, 0))
+    text, markdown = "\n".join(format_text(outcomes, 0)), "\n".join(format_markdown(outcomes, 0))
 
     assert "alice: noted  [31mdisk *full* | <b>" in text
     assert "\x1b" not in text + markdown
@@ -200,20 +200,20 @@ def test_the_owner_of_a_fleet_is_notified_that_a_plan_awaits_approval():
     harness.accept(*AGENTS[:3])
 
     (alarm,) = escalation_alarms(
-        harness.council, SlidingWindow(MANIFEST, cadence=UNDECLARED), 0, RESOURCES
+        harness.state_machine, SlidingWindow(MANIFEST, cadence=UNDECLARED), 0, RESOURCES
     )
 
     assert alarm.kind == "asks"
     assert "supervisord restarts pay" in alarm.remedy
-    assert not escalation_alarms(harness.council, SlidingWindow(MANIFEST))
+    assert not escalation_alarms(harness.state_machine, SlidingWindow(MANIFEST))
 
 
 def test_process_changes_are_stored_and_survive_an_engine_restart(tmp_path):
     def see(at_ms, pid):
-        sightings = StateHistory(tmp_path / "sightings.sqlite")
+        state_history = StateHistory(tmp_path / "sightings.sqlite")
         row = ServiceRow(PAYMENTS, Health.OK, "1.1.0", pid, 0.0, 0.0, 0.0)
-        sightings.see(ScreenState(at_ms=at_ms, services={PAYMENTS: row}), at_ms * 1_000_000)
-        sightings.close()
+        state_history.see(ScreenState(at_ms=at_ms, services={PAYMENTS: row}), at_ms * 1_000_000)
+        state_history.close()
 
     for at_ms, pid in ((1_000, 7), (2_000, 7), (3_000, 0), (4_000, 8)):
         see(at_ms, pid)
@@ -231,13 +231,13 @@ def test_an_invalid_time_is_rejected_with_the_expected_format(text):
         since_ms(text)
 
 
-def test_a_report_begins_when_its_reader_says():
+def test_a_report_begins_at_the_requested_time():
     assert since_ms("2026-05-02T03:00+00:00") == 1_777_690_800_000
     assert since_ms("90d") < since_ms("36h")
 
 
 def test_observe_mode_gives_the_command_to_run_instead_of_reporting_a_failure():
-    (alarm,) = escalation_alarms(observed().council, None, 0, RESOURCES)
+    (alarm,) = escalation_alarms(observed().state_machine, None, 0, RESOURCES)
 
     assert (alarm.kind, alarm.why) == ("handed-over", "the policy for this service is observe-only")
     assert "supervisord restarts pay" in alarm.remedy
@@ -245,17 +245,17 @@ def test_observe_mode_gives_the_command_to_run_instead_of_reporting_a_failure():
 
 def test_under_a_freeze_the_plan_dates_from_the_vote_and_the_unfreeze_is_reported():
     harness = ReportedCluster()
-    harness.say(OPERATOR, AutomationFrozen(harness.command()))
+    harness.submit(OPERATOR, AutomationFrozen(harness.command()))
     harness.open()
-    harness.say(
+    harness.submit(
         DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 970),))
     )
     harness.propose(restart())
     harness.accept(*AGENTS[:3])
     voted_ms = harness.now_ms
     harness.accept(*AGENTS[3:])
-    harness.say(OPERATOR, AutomationUnfrozen(harness.command()))
+    harness.submit(OPERATOR, AutomationUnfrozen(harness.command()))
 
     assert harness.account.planned_ms == voted_ms
     assert "5 of 5 agents agree" in harness.account.plan
-    assert harness.account.said == (f"{OPERATOR}: reported that automation is unfrozen",)
+    assert harness.account.notes == (f"{OPERATOR}: reported that automation is unfrozen",)

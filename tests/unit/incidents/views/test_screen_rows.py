@@ -50,7 +50,7 @@ def trend_of(*intervals):
     return recorder.rows.get("web")
 
 
-def test_a_trend_tells_no_requests_from_no_measurement():
+def test_a_trend_distinguishes_no_requests_from_no_measurement():
     busy = replace(WEB, rate=2.0, errors=0.25, mean_ms=40.0, counts_requests=True)
     quiet = replace(WEB, counts_requests=True)
     trend = trend_of((busy, None), (quiet, None), (WEB, None), (None, None), (busy, None))

@@ -37,25 +37,25 @@ from engine.reports.incidents.views.step_commands import (
     step_command,
 )
 from engine.reports.incidents.views.undo_commands import describe_undo
-from tests.cluster_harness import GENERATION, PAYMENTS
+from tests.cluster_harness import PAYMENTS, PROCESS_INSTANCE
 from tests.guarded_examples import EXAMPLES, FREE_DISK, REVERT, RUN_COMMAND
 from tests.unit.agents.checked_site import DB
 from tests.unit.agents.test_database_fixes import HOLDER, WAITERS, DatabaseSite
 
 FLAG = UserAction("flag-off", ("flag", "off"), alert="Slow", undo=("flag", "on"))
-UNIT, COMPOSE = Systemd("web.service"), Compose("shop", "web", most_replicas=3)
+UNIT, COMPOSE = Systemd("web.service"), Compose("shop", "web", max_replicas=3)
 RESTART = "systemctl reset-failed web.service; systemctl restart web.service"
 ACTIONS = {
     type(it): it
     for it in (
         *EXAMPLES,
         replace(RUN_COMMAND, binding=FLAG.trigger.binding),
-        RestartService(DB, GENERATION),
-        RollBack(DB, GENERATION, "v1"),
+        RestartService(DB, PROCESS_INSTANCE),
+        RollBack(DB, PROCESS_INSTANCE, "v1"),
         RedeployRelease(DB, "v2"),
         SetParameter(DB, RuntimeParameterKind.REPLICAS, "1", "2"),
         EndSession(DB, "7", 1),
-        FlushCache(DB, GENERATION),
+        FlushCache(DB, PROCESS_INSTANCE),
         GenericAction(DB, "restore-mode", ObjectRef("path", "/run/shop"), b"state"),
     )
 }
@@ -63,7 +63,7 @@ ACTIONS = {
 
 def command_of(action):
     resources = BindingsWithActions({DB: COMPOSE}, [FLAG])
-    return step_command(replace(action, service=DB), DatabaseSite().council, resources)
+    return step_command(replace(action, service=DB), DatabaseSite().state_machine, resources)
 
 
 @pytest.mark.parametrize("kind", get_args(Repair))
@@ -154,7 +154,7 @@ def test_a_certificate_fix_shows_its_first_step_and_how_the_service_is_reloaded(
     assert certificate_command(RenewCertificate(PAYMENTS, "ab"), UNIT, fix).startswith(
         "certbot renew, then systemctl reload web.service"
     )
-    reload = ReloadService(PAYMENTS, GENERATION, "cd")
+    reload = ReloadService(PAYMENTS, PROCESS_INSTANCE, "cd")
     assert "SIGHUP for nginx" in certificate_command(
         reload, Supervisord("/run/supervisor.sock", "web"), None
     )

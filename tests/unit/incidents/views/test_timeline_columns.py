@@ -13,12 +13,14 @@ def timelines_with_notes(*notes):
     harness = ClusterHarness()
     harness.open()
     for text, person in notes:
-        harness.say(OPERATOR, ExternalNoteAdded(harness.command(), CHECKOUT, text, person, "Slack"))
-    replay = Replay(harness.new_council())
-    timelines = IncidentTimelines(replay.council)
+        harness.submit(
+            OPERATOR, ExternalNoteAdded(harness.command(), CHECKOUT, text, person, "Slack")
+        )
+    replay = Replay(harness.new_state_machine())
+    timelines = IncidentTimelines(replay.state_machine)
     for entry in entries_of(harness):
         timelines.ordered(entry, replay.apply(entry), entry.sequence_number)
-    return timelines, replay.council
+    return timelines, replay.state_machine
 
 
 def test_a_colon_in_a_note_or_a_name_does_not_change_its_author():

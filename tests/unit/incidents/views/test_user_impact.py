@@ -18,12 +18,12 @@ class Screen(Site):
 
     def __init__(self) -> None:
         super().__init__()
-        machine, window = self.council, self.windows[0]
-        self.projection = Projection(machine, window)
+        state_machine, window = self.state_machine, self.windows[0]
+        self.projection = Projection(state_machine, window)
         self.writer = BriefWriter(
-            machine,
-            self.projection.story,
-            lambda incident, _: open_incident_summary(incident, machine, window, {}, None),
+            state_machine,
+            self.projection.timelines,
+            lambda incident, _: open_incident_summary(incident, state_machine, window, {}, None),
             window,
         )
 

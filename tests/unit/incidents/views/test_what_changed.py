@@ -64,7 +64,7 @@ from engine.reports.incidents.views.change_facts import (
     undo_step,
     with_changes,
 )
-from engine.reports.incidents.views.situation import troubles
+from engine.reports.incidents.views.situation import open_problems
 from engine.reports.incidents.views.summaries import closed_incident_summaries
 from engine.reports.incidents.views.undo_plans import describe_undo_plan
 from engine.reports.incidents.views.undo_progress import UndoStage, undo_progress
@@ -106,7 +106,9 @@ class FailingSite(DeployedSite):
         if incident.status is IncidentStatus.AWAITING_APPROVAL:
             self.harness.approve()
         elif incident.status is IncidentStatus.CERTIFIED:
-            self.harness.say(ACTUATOR, StepFailureExplained(self.harness.certificate_name, 0, why))
+            self.harness.submit(
+                ACTUATOR, StepFailureExplained(self.harness.certificate_name, 0, why)
+            )
             self.harness.act(OutcomeKind.NOT_DONE)
         return not incident.status.is_automatic
 
@@ -117,7 +119,9 @@ class FailingSite(DeployedSite):
 
     @property
     def problem(self) -> OpenProblem:
-        (found,), _ = troubles(self.council, self.windows[0], {}, {}, self.now_ms, self.impact)
+        (found,), _ = open_problems(
+            self.state_machine, self.windows[0], {}, {}, self.now_ms, self.impact
+        )
         return found
 
 
@@ -212,7 +216,7 @@ def test_the_next_step_for_a_package_is_its_undo_command(failing: FailingSite) -
 
     assert failing.problem.stage is NotificationStage.PEOPLE
     assert (failing.problem.do, found[FieldLabel.UNDO_COMMAND]) == (f"Run: {command}", command)
-    assert [it.command for it in undo_items(*failing.impact.told.values())] == [command]
+    assert [it.command for it in undo_items(*failing.impact.last_summaries.values())] == [command]
 
 
 @pytest.mark.parametrize("tool", ["argo-cd", "flux"])
@@ -228,7 +232,7 @@ def test_no_command_is_advised_that_the_owner_would_undo(failing: FailingSite, t
 
 def test_channels_get_a_few_escaped_lines_of_the_diff(failing: FailingSite) -> None:
     facts(failing, history(failing.blamed(diff=DIFF + "+more\n" * 500)))
-    report = EngineStatusReport(1, "site", "00", 0, troubles=(failing.problem,))
+    report = EngineStatusReport(1, "site", "00", 0, problems=(failing.problem,))
     (message,) = NotificationGrouper().step(report, (), 1)
     data = msgspec.json.decode(body_of(Notification(DeliveryAction.OPEN, message, "1"), 1))["data"]
     (diff,) = (it for it in lines_of(message, UTC) if it.label == FieldLabel.DIFF)
@@ -266,10 +270,14 @@ def test_the_postmortem_has_the_whole_diff_and_an_llm_gets_no_text(
 def test_the_console_shows_the_blamed_change(failing: FailingSite) -> None:
     changes = history(failing.blamed())
     facts(failing, changes)
-    projection = Projection(failing.council, failing.windows[0])
-    summaries = failing.impact.told
-    state = with_changes(projection.state(failing.now_ms), changes, summaries, failing.council)
-    writer = BriefWriter(failing.council, projection.story, lambda it, _: summaries[it.key])
+    projection = Projection(failing.state_machine, failing.windows[0])
+    summaries = failing.impact.last_summaries
+    state = with_changes(
+        projection.state(failing.now_ms), changes, summaries, failing.state_machine
+    )
+    writer = BriefWriter(
+        failing.state_machine, projection.timelines, lambda it, _: summaries[it.key]
+    )
     text = incident_text(writer.in_state(state, {}, changes.changes))
 
     assert "Changed  web: the file /etc/app.conf changed" in text
@@ -280,13 +288,17 @@ def test_an_unhealthy_change_warns_until_it_is_replaced_unless_an_incident_cover
     tmp_path: Path, failing: FailingSite
 ) -> None:
     site, bad = ShownSite(tmp_path), entry(WORKER, BEGAN_MS, UNHEALTHY)
-    (warning,) = change_warnings(history(bad), site.council, site.now_ms)
-    (covered,) = change_warnings(history(failing.blamed()), failing.council, failing.now_ms)
+    (warning,) = change_warnings(history(bad), site.state_machine, site.now_ms)
+    (covered,) = change_warnings(history(failing.blamed()), failing.state_machine, failing.now_ms)
 
     assert (warning.is_muted, covered.is_muted) == (False, True)
     assert warning.finding.next_command.endswith(f"change show {bad.change.short_id}")
-    assert not change_warnings(history(bad, entry(WORKER, BEGAN_MS + 1)), site.council, site.now_ms)
-    assert not change_warnings(history(replace(bad, reverted_ms=5)), site.council, site.now_ms)
+    assert not change_warnings(
+        history(bad, entry(WORKER, BEGAN_MS + 1)), site.state_machine, site.now_ms
+    )
+    assert not change_warnings(
+        history(replace(bad, reverted_ms=5)), site.state_machine, site.now_ms
+    )
 
 
 def test_the_progress_of_an_undo_goes_from_the_approval_to_the_recovery() -> None:
@@ -294,19 +306,19 @@ def test_the_progress_of_an_undo_goes_from_the_approval_to_the_recovery() -> Non
     site.change(DB, ChangeKind.SCHEMA)  # A migration makes the undo need approval.
     site.run(8)
     change = shown_change(JudgedChange(change=site.deploy(breaks_one_page)))
-    assert undo_progress(change, site.council).stage is UndoStage.WAITING
+    assert undo_progress(change, site.state_machine).stage is UndoStage.WAITING
 
     asks = IncidentStatus.AWAITING_APPROVAL
     site.run_until(lambda: site.incidents and site.incidents[-1].status is asks, 120)
-    asked = undo_progress(change, site.council)
-    assert (asked.stage, asked.incident) == (UndoStage.NEEDS_APPROVAL, site.incidents[-1].key)
-    assert "console and press a" in asked.message
+    progress = undo_progress(change, site.state_machine)
+    assert (progress.stage, progress.incident) == (UndoStage.NEEDS_APPROVAL, site.incidents[-1].key)
+    assert "console and press a" in progress.message
 
     site.execute()
     undone = replace(change, reverted_ms=site.now_ms)
-    assert undo_progress(undone, site.council).stage is UndoStage.CHECKING
+    assert undo_progress(undone, site.state_machine).stage is UndoStage.CHECKING
     site.run_until(lambda: site.incidents[-1].closed_at, 120)
-    assert undo_progress(undone, site.council).stage is UndoStage.DONE
+    assert undo_progress(undone, site.state_machine).stage is UndoStage.DONE
 
 
 def test_an_edit_that_services_share_is_named_once(failing: FailingSite) -> None:
@@ -333,8 +345,8 @@ def test_the_banner_names_the_change_to_undo_without_text_from_the_system(
 ) -> None:
     changes = history(failing.blamed(undo_command="apt-get install libfoo=1.2"))
     facts(failing, changes)
-    state = Projection(failing.council, failing.windows[0]).state(failing.now_ms)
-    state = with_changes(state, changes, failing.impact.told, failing.council)
+    state = Projection(failing.state_machine, failing.windows[0]).state(failing.now_ms)
+    state = with_changes(state, changes, failing.impact.last_summaries, failing.state_machine)
     for_assistant = " ".join(format_fleet_state(state))
 
     assert any(f"; undo change {failing.package.short_id} of web" in it for it in state.notices)
@@ -357,9 +369,9 @@ def test_an_approval_request_names_all_that_is_undone_and_the_migration() -> Non
         described(release, "image", "The image changed from shop:41 to shop:42", **versions),
         described(config, "/etc/a.conf", "The file /etc/a.conf changed"),
     )
-    problem = troubles(site.council, site.windows[0], {}, {}, site.now_ms, impact)[0][-1]
-    state = Projection(site.council, site.windows[0]).state(site.now_ms)
-    row = with_changes(state, changes, impact.told, site.council).incident
+    problem = open_problems(site.state_machine, site.windows[0], {}, {}, site.now_ms, impact)[0][-1]
+    state = Projection(site.state_machine, site.windows[0]).state(site.now_ms)
+    row = with_changes(state, changes, impact.last_summaries, site.state_machine).incident
     found = {it.label: it.words for it in problem.facts}
     plan = (
         "roll image back from shop:42 to shop:41 and undo “the file /etc/a.conf changed” for web, "
@@ -379,13 +391,13 @@ def test_a_plan_names_a_shared_edit_once(failing: FailingSite) -> None:
     reverts = (RevertChange(it.change.record.service, it.change.id, *states) for it in entries)
     plan, changes = replace(restart(), actions=tuple(reverts)), history(*entries).changes
 
-    assert describe_undo_plan(plan, failing.council, changes) == (
+    assert describe_undo_plan(plan, failing.state_machine, changes) == (
         "undo “the file /etc/app.conf changed” for web and worker"
     )
-    assert describe_undo_plan(plan, failing.council, changes[:1]) == ""
+    assert describe_undo_plan(plan, failing.state_machine, changes[:1]) == ""
 
 
-def test_the_resolution_says_what_to_correct_so_that_the_undo_lasts() -> None:
+def test_the_resolution_states_what_to_correct_so_that_the_undo_lasts() -> None:
     site, impact = DeployedSite(), ImpactTracker()
     bad, reminder = site.deploy(breaks_one_page), "Correct the image in /srv/shop/.env:1"
     site.execute()
@@ -393,15 +405,15 @@ def test_the_resolution_says_what_to_correct_so_that_the_undo_lasts() -> None:
         JudgedChange(change=bad, reverted_ms=site.now_ms),
         JudgedChange(change=replace(site.changes[-1], reminder=f"{reminder}.")),
     )
-    troubles(site.council, site.windows[0], {}, {}, site.now_ms, impact)
-    (account,) = impact.told.values()
+    open_problems(site.state_machine, site.windows[0], {}, {}, site.now_ms, impact)
+    (summary,) = impact.last_summaries.values()
     site.run_until(lambda: site.incidents[-1].closed_at, 120)
-    (resolution,) = closed_incident_summaries(site.council, None, impact)
+    (resolution,) = closed_incident_summaries(site.state_machine, None, impact)
 
     assert resolution.do == reminder
-    assert [it.text for it in undo_items(account)] == [f"{reminder}."]
-    assert account.what_changed is not None
-    assert b".env" not in msgspec.json.encode(for_llm(account.what_changed))
+    assert [it.text for it in undo_items(summary)] == [f"{reminder}."]
+    assert summary.what_changed is not None
+    assert b".env" not in msgspec.json.encode(for_llm(summary.what_changed))
 
 
 def test_equal_changes_are_separate_edits_if_their_owners_or_their_undos_differ() -> None:
@@ -421,7 +433,7 @@ def test_an_undo_that_the_actuator_refused_is_not_recommended(failing: FailingSi
     facts(failing, history(failing.blamed(undo_command="git checkout old")))
     why = "the undo would overwrite data.db"
     refused = IncidentAction(ChangeInitiator.SWARM, WEB, "tried", why=why, is_refused_undo=True)
-    summary = replace(*failing.impact.told.values(), deeds=(refused,))
+    summary = replace(*failing.impact.last_summaries.values(), deeds=(refused,))
 
     assert undo_step(summary).endswith(why)
     assert "git checkout" not in str(
@@ -438,7 +450,7 @@ def test_only_an_objection_to_the_undo_withdraws_it_from_the_page_and_the_banner
     site = FailingSite(refusal=why)
 
     page = facts(site, history(site.blamed(undo_command="git checkout old")))
-    notices = Projection(site.council, site.windows[0]).state(site.now_ms).notices
+    notices = Projection(site.state_machine, site.windows[0]).state(site.now_ms).notices
 
     assert ("git checkout old" in str(page)) is is_recommended
     assert ("undo change" in str(notices)) is is_recommended
@@ -482,8 +494,10 @@ def test_only_a_restart_that_fits_the_confirmed_cause_counts_as_a_fix(tmp_path: 
         restarted = ServiceChangeObserved(
             service, ServiceChangeKind.RESTARTED, ChangeInitiator.PERSON, site.now_ms
         )
-        site.harness.all_say(AGENTS[:2], restarted)
-    actions = actions_taken(replace(site.incidents[0], subject=WEB), site.council, BEGAN_MS, 0)
+        site.harness.submit_from_all(AGENTS[:2], restarted)
+    actions = actions_taken(
+        replace(site.incidents[0], subject=WEB), site.state_machine, BEGAN_MS, 0
+    )
 
     assert {it.service: it.is_coincident for it in actions} == {WEB: True, DB: False}
 
@@ -512,7 +526,7 @@ def test_the_last_change_is_not_blamed_for_a_cause_in_a_cloud(failing, check, co
     suspects = [SimpleNamespace(service=WEB, kind=FaultKind.BAD_SETTINGS)]
 
     found = what_changed(
-        incident, failing.council, history(failing.blamed()), suspects, failing.now_ms
+        incident, failing.state_machine, history(failing.blamed()), suspects, failing.now_ms
     )
 
     assert len(found.blamed) == count

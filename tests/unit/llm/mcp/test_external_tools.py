@@ -62,21 +62,21 @@ async def test_tool_names_are_also_sanitised():
     offered = {"tools": [{"name": "\x1b[2Jdrop", "inputSchema": {}}]}
 
     async def answer(request: web.BaseRequest) -> web.StreamResponse:
-        asked = await request.json()
-        if "id" not in asked:
+        message = await request.json()
+        if "id" not in message:
             return web.Response(status=202)
         greeting = {"protocolVersion": "2025-06-18"}
-        result = greeting if asked["method"] == "initialize" else offered
-        return web.json_response({"jsonrpc": "2.0", "id": asked["id"], "result": result})
+        result = greeting if message["method"] == "initialize" else offered
+        return web.json_response({"jsonrpc": "2.0", "id": message["id"], "result": result})
 
     async with RawTestServer(answer) as server:
         url = str(server.make_url("/mcp"))
-        (said,) = await call_configured_tools(
+        (tool_result,) = await call_configured_tools(
             {"x": ExternalMcpServerConfig({"a": {}}, url=url)}, CASE
         )
 
-    assert said.why_not.startswith("the server has no such tool; it offers")
-    assert said.why_not.isprintable()
+    assert tool_result.why_not.startswith("the server has no such tool; it offers")
+    assert tool_result.why_not.isprintable()
 
 
 async def test_extra_messages_from_a_server_do_not_lose_the_answer():
@@ -94,9 +94,9 @@ for line in sys.stdin:
         print(json.dumps({"jsonrpc": "2.0", "id": asked["id"], **answer}), flush=True)
 """
     server = ExternalMcpServerConfig({"a": {}}, (sys.executable, "-c", program))
-    (said,) = await call_configured_tools({"x": server}, CASE)
+    (tool_result,) = await call_configured_tools({"x": server}, CASE)
 
-    assert (said.why_not, said.lines) == ("", ("all is well",))
+    assert (tool_result.why_not, tool_result.lines) == ("", ("all is well",))
 
 
 async def test_extra_messages_in_an_event_stream_do_not_lose_the_answer():
@@ -108,20 +108,20 @@ async def test_extra_messages_in_an_event_stream_do_not_lose_the_answer():
     }
 
     async def answer(request: web.BaseRequest) -> web.StreamResponse:
-        asked = await request.json()
-        if "id" not in asked:
+        message = await request.json()
+        if "id" not in message:
             return web.Response(status=202)
-        said = (
+        payload = (
             {"jsonrpc": "2.0", "method": "notifications/progress", "params": "soon"},
-            {"jsonrpc": "2.0", "id": asked["id"], "result": results[asked["method"]]},
+            {"jsonrpc": "2.0", "id": message["id"], "result": results[message["method"]]},
         )
-        text = "".join(f"data: {json.dumps(it)}\n\n" for it in said)
+        text = "".join(f"data: {json.dumps(it)}\n\n" for it in payload)
         return web.Response(text=text, content_type="text/event-stream")
 
     async with RawTestServer(answer) as server:
         url = str(server.make_url("/mcp"))
-        (said,) = await call_configured_tools(
+        (payload,) = await call_configured_tools(
             {"x": ExternalMcpServerConfig({"a": {}}, url=url)}, CASE
         )
 
-    assert (said.why_not, said.lines) == ("", ("all is well",))
+    assert (payload.why_not, payload.lines) == ("", ("all is well",))

@@ -41,15 +41,15 @@ CASE = ToolCallContext("shop/payments#7", "payments", "crash", "payments crash",
 
 
 def server_of(ledger: Path) -> McpServer:
-    looking = LedgerToolBackend(lambda: ledger)
+    backend = LedgerToolBackend(lambda: ledger)
     return McpServer(
-        tools(looking, lambda: 0), lambda: resources(looking), lambda uri: read(looking, uri)
+        tools(backend, lambda: 0), lambda: resources(backend), lambda uri: read(backend, uri)
     )
 
 
 def ask(server: McpServer, method: str, **params: object) -> dict:
-    asked = {"jsonrpc": "2.0", "id": 1, "method": method, "params": params}
-    return msgspec.json.decode(server.answer(msgspec.json.encode(asked)))
+    message = {"jsonrpc": "2.0", "id": 1, "method": method, "params": params}
+    return msgspec.json.decode(server.answer(msgspec.json.encode(message)))
 
 
 @given(st.one_of(st.binary(max_size=200), st.from_regex(r'\{"id":.{0,30}\}').map(str.encode)))
@@ -63,8 +63,8 @@ def test_a_client_of_any_revision_is_greeted() -> None:
     server = server_of(Path("/nowhere"))
 
     for wanted, spoken in (("2024-11-05", "2024-11-05"), ("2099-01-01", "2025-11-25")):
-        said = ask(server, "initialize", protocolVersion=wanted)["result"]
-        assert said["protocolVersion"] == spoken
+        result = ask(server, "initialize", protocolVersion=wanted)["result"]
+        assert result["protocolVersion"] == spoken
     assert server.answer(b'{"jsonrpc":"2.0","method":"notifications/initialized"}') == b""
 
 
@@ -74,10 +74,10 @@ def test_a_service_that_is_not_there_is_no_healthy_one(
 ) -> None:
     server = server_of(write_ledger(fixed_crash(), tmp_path))
 
-    said = ask(server, "tools/call", name=tool, arguments={"service": "biling", **more})["result"]
+    result = ask(server, "tools/call", name=tool, arguments={"service": "biling", **more})["result"]
 
-    assert said["isError"]
-    assert "biling: no such service; the services are: " in said["content"][0]["text"]
+    assert result["isError"]
+    assert "biling: no such service; the services are: " in result["content"][0]["text"]
 
 
 def test_nothing_that_is_offered_changes_anything(tmp_path: Path) -> None:
@@ -129,20 +129,20 @@ def test_the_fleet_status_includes_open_incidents(tmp_path: Path) -> None:
     harness = ClusterHarness()
     harness.open()
     ledger = write_ledger(harness, tmp_path)
-    sightings = StateHistory(ledger.with_name(STATE_HISTORY_FILE_NAME))
+    state_history = StateHistory(ledger.with_name(STATE_HISTORY_FILE_NAME))
     clock = SystemClock()
     rows = [
         ServiceRow("orders", Health.OK, "1.0.0", 7, 12.0, 0.0, 31.0),
         ServiceRow("payments", Health.BROKEN, "", 0, 0.0, 0.0, 0.0, "exited: signal 9"),
     ]
     state = ScreenState(at_ms=clock.unix_ms(), services={it.name: it for it in rows})
-    sightings.see(state, clock.unix_ms() * 1_000_000)
-    sightings.close()
+    state_history.see(state, clock.unix_ms() * 1_000_000)
+    state_history.close()
 
-    said = LedgerToolBackend(lambda: ledger).fleet().splitlines()
+    lines = LedgerToolBackend(lambda: ledger).fleet().splitlines()
 
-    assert said[0].startswith("open: shop/checkout#1")
-    assert said[1:] == [
+    assert lines[0].startswith("open: shop/checkout#1")
+    assert lines[1:] == [
         "payments: broken, exited: signal 9",
         "orders: ok, release 1.0.0, 12.0 requests/s, error rate 0.0%, p95 31 ms",
     ]
@@ -177,26 +177,26 @@ def test_an_unknown_placeholder_is_rejected_when_the_settings_are_read() -> None
 
 
 @pytest.mark.parametrize(
-    ("arguments", "said"),
+    ("arguments", "expected"),
     [
         ({}, "requires the argument 'service'"),
         ({"service": 5}, "'service' must be of type string"),
         ({"service": "a", "limit": 5}, "has no argument 'limit'"),
     ],
 )
-def test_a_tool_is_not_called_with_what_it_does_not_take(arguments: dict, said: str) -> None:
+def test_a_tool_is_not_called_with_what_it_does_not_take(arguments: dict, expected: str) -> None:
     schema = {
         "properties": {"service": {"type": "string"}},
         "required": ["service"],
         "additionalProperties": False,
     }
 
-    with pytest.raises(Malformed, match=said):
+    with pytest.raises(Malformed, match=expected):
         validate_arguments(arguments, schema)
     validate_arguments({"service": "a"}, schema)
 
 
-def test_an_answer_is_bounded_and_says_what_it_left_out() -> None:
+def test_an_answer_is_bounded_and_reports_what_it_left_out() -> None:
     texts = [{"type": "text", "text": "x" * 400 + "\x1b[2J\n" * 500}, {"type": "image"}]
 
     answer = parse_tool_result("a", "b", {"content": texts})
@@ -242,18 +242,18 @@ async def test_a_token_is_sent_to_its_server_and_not_to_redirect_targets(
 
     async def answer(request: web.Request) -> web.Response:
         seen.append((request.path, request.headers.get("Authorization")))
-        asked = msgspec.json.decode(await request.read())
+        message = msgspec.json.decode(await request.read())
         if request.path == "/elsewhere":
             raise web.HTTPTemporaryRedirect("/stolen")
-        if "id" not in asked:
+        if "id" not in message:
             return web.Response(status=202)
         results = {
             "initialize": {"protocolVersion": "2025-06-18"},
             "tools/list": {"tools": [{"name": "a", "inputSchema": {}}]},
             "tools/call": {"content": [{"type": "text", "text": "well"}]},
         }
-        said = {"jsonrpc": "2.0", "id": asked["id"], "result": results[asked["method"]]}
-        return web.json_response(said)
+        response = {"jsonrpc": "2.0", "id": message["id"], "result": results[message["method"]]}
+        return web.json_response(response)
 
     app = web.Application()
     app.router.add_post("/{name}", answer)
@@ -297,17 +297,17 @@ def test_the_command_asks_the_servers_of_the_settings(
         tools.incidents = {{ service = "{{service}}" }}
         """
     )
-    place = ("--config", str(settings), "--ledger", ledger)
+    options = ("--config", str(settings), "--ledger", ledger)
 
-    assert main(["admin", "mcp", "ask", "1", *place]) == 0
+    assert main(["admin", "mcp", "ask", "1", *options]) == 0
     assert "> shop/checkout#1  2026-" in capsys.readouterr().out
-    assert main(["admin", "mcp", "tools", *place]) == 0
-    said = capsys.readouterr().out
-    assert "✓ incidents: used" in said
-    assert "○ fleet: not used: it is not listed in the settings" in said
+    assert main(["admin", "mcp", "tools", *options]) == 0
+    output = capsys.readouterr().out
+    assert "✓ incidents: used" in output
+    assert "○ fleet: not used: it is not listed in the settings" in output
     assert main(["doctor", "--config", str(settings)]) in (0, 1)
     assert "offers incidents" in capsys.readouterr().out
-    assert main(["admin", "mcp", "ask", "99", *place]) == 1
+    assert main(["admin", "mcp", "ask", "99", *options]) == 1
     assert "99: no such incident; the newest are: shop/checkout#1" in capsys.readouterr().err
 
 

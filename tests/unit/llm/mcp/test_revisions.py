@@ -53,19 +53,19 @@ def test_an_unsupported_revision_is_rejected_with_the_supported_ones() -> None:
 def test_a_standalone_request_must_state_its_client_capabilities() -> None:
     about = {"io.modelcontextprotocol/protocolVersion": "2026-07-28"}
 
-    for said in ({}, about):
-        assert ask(server_of(NOWHERE), "server/discover", _meta=said)["error"]["code"] == -32602
+    for meta in ({}, about):
+        assert ask(server_of(NOWHERE), "server/discover", _meta=meta)["error"]["code"] == -32602
 
 
 def test_several_requests_in_a_list_are_answered_in_one() -> None:
     server = server_of(NOWHERE)
-    told = {"jsonrpc": "2.0", "method": "notifications/initialized"}
+    notification = {"jsonrpc": "2.0", "method": "notifications/initialized"}
     pings = [{"jsonrpc": "2.0", "id": it, "method": "ping"} for it in (1, 2)]
 
-    answers = msgspec.json.decode(server.answer(msgspec.json.encode([told, *pings])))
+    answers = msgspec.json.decode(server.answer(msgspec.json.encode([notification, *pings])))
 
     assert [it["id"] for it in answers] == [1, 2]
-    assert server.answer(msgspec.json.encode([told])) == b""
+    assert server.answer(msgspec.json.encode([notification])) == b""
     for wrong in ([], pings * MAX_BATCH_SIZE):
         error = msgspec.json.decode(server.answer(msgspec.json.encode(wrong)))["error"]
         assert "a batch must have 1 to 100 messages" in error["message"]
@@ -102,34 +102,38 @@ def result_of(method: str) -> dict:
 async def test_a_server_without_a_handshake_is_called_according_to_its_revision() -> None:
     async def strict(request: web.BaseRequest) -> web.StreamResponse:
         """Apply the checks that the revision calls server validation."""
-        asked = await request.json()
-        params, headers = asked["params"], request.headers
+        message = await request.json()
+        params, headers = message["params"], request.headers
         about = params.get("_meta", {})
         wanted = {
             "MCP-Protocol-Version": about.get("io.modelcontextprotocol/protocolVersion"),
-            "Mcp-Method": asked["method"],
+            "Mcp-Method": message["method"],
             "Mcp-Name": params.get("name"),
             "Mcp-Param-Service": params.get("arguments", {}).get("service"),
         }
         if {name: headers.get(name) for name in wanted} != wanted:
-            said = {"error": {"code": -32020, "message": "the headers say something else"}}
-            return web.json_response({"jsonrpc": "2.0", "id": asked["id"], **said}, status=400)
-        result = {"resultType": "complete", **result_of(asked["method"])}
-        return web.json_response({"jsonrpc": "2.0", "id": asked["id"], "result": result})
+            error_body = {"error": {"code": -32020, "message": "the headers say something else"}}
+            return web.json_response(
+                {"jsonrpc": "2.0", "id": message["id"], **error_body}, status=400
+            )
+        result = {"resultType": "complete", **result_of(message["method"])}
+        return web.json_response({"jsonrpc": "2.0", "id": message["id"], "result": result})
 
     async with behind(strict) as server:
-        (told,) = await call_configured_tools({"logs": server}, CASE)
+        (tool_result,) = await call_configured_tools({"logs": server}, CASE)
         offered = await list_server_tools(server)
 
-    assert (told.lines, told.why_not) == (("well",), "")
+    assert (tool_result.lines, tool_result.why_not) == (("well",), "")
     assert offered == {"query"}
 
 
 async def test_a_server_that_supports_only_later_revisions_is_reported() -> None:
     async def newer(request: web.BaseRequest) -> web.StreamResponse:
         error = {"code": -32022, "message": "no", "data": {"supported": ["2031-01-01"]}}
-        asked = await request.json()
-        return web.json_response({"jsonrpc": "2.0", "id": asked["id"], "error": error}, status=400)
+        message = await request.json()
+        return web.json_response(
+            {"jsonrpc": "2.0", "id": message["id"], "error": error}, status=400
+        )
 
     async with behind(newer) as server:
         with pytest.raises(Malformed, match="the server supports only MCP 2031-01-01"):
@@ -148,21 +152,21 @@ async def test_a_stream_closed_by_its_server_is_resumed(in_a_list: bool) -> None
             await response.prepare(request)
             await response.write(b"data: " + owed.pop(gone_on[-1]) + b"\n\n")
             return response
-        asked = await request.json()
-        if "id" not in asked:
+        message = await request.json()
+        if "id" not in message:
             return web.Response(status=202)
-        said = {"jsonrpc": "2.0", "id": asked["id"], "result": result_of(asked["method"])}
-        name = f"stream-{asked['id']}"
-        owed[name] = msgspec.json.encode([said] if in_a_list else said)
+        reply = {"jsonrpc": "2.0", "id": message["id"], "result": result_of(message["method"])}
+        name = f"stream-{message['id']}"
+        owed[name] = msgspec.json.encode([reply] if in_a_list else reply)
         await response.prepare(request)
         # Send the stream ID, then disconnect in the middle of an event, which is resent later.
         await response.write(f"id: {name}\nretry: 10\ndata:\n\ndata: {{".encode())
         return response
 
     async with behind(polled) as server:
-        (told,) = await call_configured_tools({"logs": server}, CASE)
+        (tool_result,) = await call_configured_tools({"logs": server}, CASE)
 
-    assert (told.lines, told.why_not) == (("well",), "")
+    assert (tool_result.lines, tool_result.why_not) == (("well",), "")
     assert gone_on == ["stream-1", "stream-2", "stream-3"]
 
 

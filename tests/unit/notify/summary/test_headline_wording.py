@@ -35,12 +35,12 @@ def test_a_bad_release_is_named_with_its_version() -> None:
         (FaultKind.ERRORS, OrchestratorFindingKind.SHUTS_OUT, "orders is unreachable: "),
     ],
 )
-def test_pods_that_get_no_requests_are_not_said_to_return_errors(
+def test_pods_that_get_no_requests_are_not_reported_as_returning_errors(
     kind: FaultKind, finding: OrchestratorFindingKind, text: str
 ) -> None:
     words = OrchestratorFinding(finding, "Deployment orders").in_words
     cause = SuspectedCause(
-        "orders", kind, 950, is_sure=True, complaint=words, complaint_kind=finding.value
+        "orders", kind, 950, is_sure=True, orchestrator_finding=words, finding_kind=finding.value
     )
 
     assert headline(replace(OPEN, suspects=(cause,))).startswith(text + words)
@@ -54,8 +54,10 @@ def test_an_unknown_cause_is_stated() -> None:
 def test_after_users_recover_the_cause_is_in_the_past_tense() -> None:
     summary = replace(
         OPEN,
-        felt=UserImpact("checkout", 700, well_since_ms=1),
-        suspects=(SuspectedCause("postgres", FaultKind.USED_UP, is_sure=True, told="disk-full"),),
+        user_impact=UserImpact("checkout", 700, healthy_since_ms=1),
+        suspects=(
+            SuspectedCause("postgres", FaultKind.USED_UP, is_sure=True, cause_id="disk-full"),
+        ),
     )
 
     assert headline(summary) == (
@@ -63,7 +65,7 @@ def test_after_users_recover_the_cause_is_in_the_past_tense() -> None:
     )
 
 
-def test_a_database_is_not_said_to_log_in_to_itself() -> None:
+def test_a_database_is_not_reported_as_logging_in_to_itself() -> None:
     line = "Access denied for user <*>"
     cause = SuspectedCause("db", FaultKind.REFUSED, is_sure=True, line=line, is_stateful=True)
 
@@ -77,8 +79,8 @@ def test_the_orchestrators_reason_for_a_hang_outranks_a_log_line() -> None:
         "web",
         FaultKind.HANG,
         is_sure=True,
-        told="connections-used-up",
-        complaint="Container web-2 is stopped by a signal",
+        cause_id="connections-used-up",
+        orchestrator_finding="Container web-2 is stopped by a signal",
     )
 
     assert headline(replace(OPEN, suspects=(cause,))) == (

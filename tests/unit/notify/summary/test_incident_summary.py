@@ -57,7 +57,7 @@ from engine.reports.assistant.ask.builtin_answer import AnswerFacts
 from engine.reports.assistant.ask.question import ParsedQuestion
 from engine.reports.incidents.postmortem.history import IncidentHistory
 from engine.reports.incidents.state_history import StateHistory
-from engine.reports.incidents.views.situation import closed_incident_summaries, troubles
+from engine.reports.incidents.views.situation import closed_incident_summaries, open_problems
 from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow, SloRow
 from tests.cluster_harness import (
     ACTUATOR,
@@ -80,43 +80,45 @@ REFUSED = 'FATAL: password authentication failed for user "<*>"'
 
 def diagnosed(kind: FaultKind, permille: int, template: str = "") -> IncidentDiagnosed:
     failing = HypothesisEvidence(SignalId(PAYMENTS, SignalKind.ERRORS, "orders"), 6_000)
-    said = HypothesisEvidence(SignalId(PAYMENTS, SignalKind.LOGS), 4_000, template)
-    line = (failing, said) if template else ()
+    counterevidence = HypothesisEvidence(SignalId(PAYMENTS, SignalKind.LOGS), 4_000, template)
+    line = (failing, counterevidence) if template else ()
     return IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, kind, permille, line),))
 
 
-def told(harness: ClusterHarness, **seen: object) -> IncidentSummary:
+def summary_of(harness: ClusterHarness, **seen: object) -> IncidentSummary:
     times = {"since_ms": BEGAN_MS, "ended_ms": BEGAN_MS + 60_000}
-    return build_summary(harness.incident, harness.council, SummaryContext(**{**times, **seen}))  # type: ignore[arg-type]
+    return build_summary(
+        harness.incident, harness.state_machine, SummaryContext(**{**times, **seen})
+    )  # type: ignore[arg-type]
 
 
 def altered(
     harness: ClusterHarness, by: ChangeInitiator, service: str = "postgres", after_ms: int = 30_000
 ) -> None:
     what = ServiceChangeObserved(service, ServiceChangeKind.RESTARTED, by, BEGAN_MS + after_ms)
-    harness.all_say(AGENTS[:2], what)
+    harness.submit_from_all(AGENTS[:2], what)
 
 
-def kept(harness: ClusterHarness, feelings: ImpactTracker, folder: Path) -> IncidentHistory:
+def kept(harness: ClusterHarness, feelings: ImpactTracker, directory: Path) -> IncidentHistory:
     """Return the incident history from the log and the engine's stored impact data."""
-    ledger = write_ledger(harness, folder)
-    sightings = StateHistory(ledger.with_name(STATE_HISTORY_FILE_NAME))
-    sightings.keep_beside(feelings.beside)
-    sightings.close()
-    return IncidentHistory(ledger, folder / "cache")
+    ledger = write_ledger(harness, directory)
+    state_history = StateHistory(ledger.with_name(STATE_HISTORY_FILE_NAME))
+    state_history.keep_beside(feelings.beside)
+    state_history.close()
+    return IncidentHistory(ledger, directory / "cache")
 
 
 # --- the first line -------------------------------------------------------------------------------
 
 
-def test_the_first_line_says_who_is_affected_how_much_and_why() -> None:
+def test_the_first_line_states_who_is_affected_how_much_and_why() -> None:
     harness = ClusterHarness()
     harness.open()
-    harness.say(DIAGNOSIS, diagnosed(FaultKind.REFUSED, 950, REFUSED))
+    harness.submit(DIAGNOSIS, diagnosed(FaultKind.REFUSED, 950, REFUSED))
 
-    account = told(harness, felt=UserImpact("checkout", 400))
+    summary = summary_of(harness, user_impact=UserImpact("checkout", 400))
 
-    assert headline(account) == (
+    assert headline(summary) == (
         "40% of checkout requests fail: payments cannot log in to its database (suspected)"
     )
 
@@ -124,30 +126,30 @@ def test_the_first_line_says_who_is_affected_how_much_and_why() -> None:
 def test_a_guess_is_no_headline() -> None:
     harness = ClusterHarness()
     harness.open()
-    harness.say(DIAGNOSIS, diagnosed(FaultKind.HANG, 20))
+    harness.submit(DIAGNOSIS, diagnosed(FaultKind.HANG, 20))
 
-    account = told(harness)
+    summary = summary_of(harness)
 
-    assert headline(account) == "90% of requests from orders to payments fail; cause not confirmed"
-    assert [it.permille for it in account.suspects] == [20]
+    assert headline(summary) == "90% of requests from orders to payments fail; cause not confirmed"
+    assert [it.permille for it in summary.suspects] == [20]
 
 
 def test_a_previous_cause_needs_less_confidence() -> None:
     harness = ClusterHarness()
     harness.open()
-    harness.say(DIAGNOSIS, diagnosed(FaultKind.CRASH, 600))
-    assert told(harness).cause is None
+    harness.submit(DIAGNOSIS, diagnosed(FaultKind.CRASH, 600))
+    assert summary_of(harness).cause is None
     harness.run_to_acted(restart())
     harness.recover()
-    key = harness.council.next_key("checkout")
+    key = harness.state_machine.next_key("checkout")
     anomaly = (Anomaly(SignalId(PAYMENTS, SignalKind.ERRORS), 900, 10, 200, 990),)
-    harness.say(DETECTION, IncidentOpened(key, anomaly))
-    harness.say(PREDICTION, IncidentCorroborated(key, anomaly))
+    harness.submit(DETECTION, IncidentOpened(key, anomaly))
+    harness.submit(PREDICTION, IncidentCorroborated(key, anomaly))
     again = IncidentDiagnosed(key, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 600),))
-    harness.say(DIAGNOSIS, again)
+    harness.submit(DIAGNOSIS, again)
 
     assert (
-        headline(build_summary(harness.council.incidents[key], harness.council))
+        headline(build_summary(harness.state_machine.incidents[key], harness.state_machine))
         == "payments crashed (suspected)"
     )
 
@@ -157,27 +159,27 @@ def test_an_alert_keeps_its_own_name_everywhere(tmp_path: Path) -> None:
     alert = AlertObservation(BEGAN_MS, "payments", "b5a5", firing=True, name="HighErrorRate")
     window.add(alert)
     seen = (Anomaly(SignalId(PAYMENTS, SignalKind.ALERT), 0, 1_000, 1, 970),)
-    harness.say(DETECTION, IncidentOpened(CHECKOUT, seen))
-    harness.say(PREDICTION, IncidentCorroborated(CHECKOUT, seen))
-    harness.all_say(AGENTS[:2], SymptomSourcesCited(CHECKOUT, sources_of(window, seen)))
-    harness.say(DIAGNOSIS, diagnosed(FaultKind.HANG, 300))
+    harness.submit(DETECTION, IncidentOpened(CHECKOUT, seen))
+    harness.submit(PREDICTION, IncidentCorroborated(CHECKOUT, seen))
+    harness.submit_from_all(AGENTS[:2], SymptomSourcesCited(CHECKOUT, sources_of(window, seen)))
+    harness.submit(DIAGNOSIS, diagnosed(FaultKind.HANG, 300))
 
     feelings = ImpactTracker()
-    ((trouble,), _alarms) = troubles(harness.council, window, {}, feelings=feelings)
+    ((problem,), _alarms) = open_problems(harness.state_machine, window, {}, feelings=feelings)
     assert (
-        trouble.title == "The alert “HighErrorRate” about payments is firing; cause not confirmed"
+        problem.title == "The alert “HighErrorRate” about payments is firing; cause not confirmed"
     )
 
-    harness.all_say(AGENTS[:2], SymptomSourcesCleared(CHECKOUT, sources_of(window, seen)))
+    harness.submit_from_all(AGENTS[:2], SymptomSourcesCleared(CHECKOUT, sources_of(window, seen)))
     harness.recover()
-    (end,) = closed_incident_summaries(harness.council, None, feelings)
+    (end,) = closed_incident_summaries(harness.state_machine, None, feelings)
     assert end.title == "The alert “HighErrorRate” about payments fired; cause not confirmed"
 
     past = kept(harness, feelings, tmp_path)
     assert [it.title for it in past.all()] == ["the alert “HighErrorRate” about payments fired"]
-    told_later = past.postmortem(CHECKOUT)
-    assert told_later.summary.startswith("The alert “HighErrorRate”")
-    assert [it.who for it in told_later.timeline if "cited " in it.text] == [AGENTS[:2]] * 2
+    postmortem = past.postmortem(CHECKOUT)
+    assert postmortem.summary.startswith("The alert “HighErrorRate”")
+    assert [it.who for it in postmortem.timeline if "cited " in it.text] == [AGENTS[:2]] * 2
 
 
 def test_external_names_are_shown_in_full() -> None:
@@ -229,28 +231,28 @@ def test_the_first_line_and_its_remedy_come_from_one_reading(
     assert cause_in(raw) == cause
     window.add(LogObservation(BEGAN_MS, PAYMENTS, "error", template, 5, cause_in(raw)))
     harness.open()
-    harness.say(DIAGNOSIS, diagnosed(FaultKind.USED_UP, 950, template))
+    harness.submit(DIAGNOSIS, diagnosed(FaultKind.USED_UP, 950, template))
     for _ in range(harness.rules.limits.attempts):
         harness.elapse(IncidentStep.PLAN)
 
     feelings = ImpactTracker()
-    ((trouble,), _alarms) = troubles(harness.council, window, {}, feelings=feelings)
-    assert (trouble.title, trouble.do) == (f"{title} (suspected)", do)
+    ((problem,), _alarms) = open_problems(harness.state_machine, window, {}, feelings=feelings)
+    assert (problem.title, problem.do) == (f"{title} (suspected)", do)
 
     harness.recover()
-    (end,) = closed_incident_summaries(harness.council, None, feelings)
+    (end,) = closed_incident_summaries(harness.state_machine, None, feelings)
     over = title.replace(" is ", " was ")
     assert end.title == f"{over} (suspected)"
 
     past = kept(harness, feelings, tmp_path)
-    told_later = past.postmortem(CHECKOUT)
+    postmortem = past.postmortem(CHECKOUT)
     assert [capitalize_first(it.title) for it in past.all()] == [over]
-    assert told_later.summary.startswith(f"{over} (suspected). ")
-    assert told_later.tasks[0].text.startswith(f"payments: {do[0].lower()}{do[1:]}.")
-    assert told_later.cause.suspect is not None
-    assert told_later.cause.suspect.told == cause
-    assert any(over[1:] in it.text for it in told_later.timeline if "suspected" in it.text)
-    known = AnswerFacts(ParsedQuestion(), BEGAN_MS, told=told_later, before=tuple(past.all()))
+    assert postmortem.summary.startswith(f"{over} (suspected). ")
+    assert postmortem.tasks[0].text.startswith(f"payments: {do[0].lower()}{do[1:]}.")
+    assert postmortem.cause.suspect is not None
+    assert postmortem.cause.suspect.cause_id == cause
+    assert any(over[1:] in it.text for it in postmortem.timeline if "suspected" in it.text)
+    known = AnswerFacts(ParsedQuestion(), BEGAN_MS, postmortem=postmortem, before=tuple(past.all()))
     pieces = [it.text for it in build_llm_request(known, LlmTask.EXPLAIN, (PAYMENTS,)).pieces]
     assert sum(over[1:] in it for it in pieces) == 2
 
@@ -264,7 +266,7 @@ def test_a_repair_that_helped_is_the_swarms() -> None:
     harness.recover()
 
     assert (
-        describe_response(told(harness))
+        describe_response(summary_of(harness))
         == "Incident Commander restarted payments automatically, so nobody had to act."
     )
 
@@ -273,13 +275,13 @@ def test_an_unsuccessful_fix_is_never_reported_as_a_success() -> None:
     harness = ClusterHarness()
     harness.run_to_acted(restart())
     harness.elapse(IncidentStep.RECOVER)
-    harness.all_say(AGENTS[:3], IncidentRecovered(CHECKOUT, harness.attempt.number))
+    harness.submit_from_all(AGENTS[:3], IncidentRecovered(CHECKOUT, harness.attempt.number))
     assert harness.status() == "recovered"
 
-    said = describe_response(told(harness))
+    text = describe_response(summary_of(harness))
 
-    assert said.startswith("Incident Commander restarted payments, which did not help")
-    assert "was resolved after 1 min, by itself or by a manual fix" in said
+    assert text.startswith("Incident Commander restarted payments, which did not help")
+    assert "was resolved after 1 min, by itself or by a manual fix" in text
 
 
 def test_what_somebody_restarted_is_not_credited_to_the_swarm() -> None:
@@ -288,14 +290,14 @@ def test_what_somebody_restarted_is_not_credited_to_the_swarm() -> None:
     altered(harness, ChangeInitiator.PERSON)
     harness.recover()
 
-    account = told(harness)
+    summary = summary_of(harness)
 
-    assert describe_actions(account) == "restarted payments and somebody restarted postgres"
+    assert describe_actions(summary) == "restarted payments and somebody restarted postgres"
     assert (
         "it is unknown whether that helped, because other changes were made at the same time"
-        in describe_response(account)
+        in describe_response(summary)
     )
-    assert "nobody had to act" not in describe_response(account)
+    assert "nobody had to act" not in describe_response(summary)
 
 
 def test_the_stop_of_another_service_is_not_credited_as_the_fix() -> None:
@@ -304,11 +306,11 @@ def test_the_stop_of_another_service_is_not_credited_as_the_fix() -> None:
     stop = ServiceChangeObserved(
         "postgres", ServiceChangeKind.STOPPED, ChangeInitiator.PERSON, BEGAN_MS + 58_000
     )
-    harness.all_say(AGENTS[:2], stop)
-    harness.all_say(AGENTS[:3], IncidentRecovered(CHECKOUT, harness.attempt.number))
+    harness.submit_from_all(AGENTS[:2], stop)
+    harness.submit_from_all(AGENTS[:3], IncidentRecovered(CHECKOUT, harness.attempt.number))
 
-    assert describe_actions(told(harness)) == ""
-    assert describe_response(told(harness)) == (
+    assert describe_actions(summary_of(harness)) == ""
+    assert describe_response(summary_of(harness)) == (
         "The failure stopped after 1 min without any action by Incident Commander. "
         "Meanwhile, somebody stopped postgres; nothing shows that this helped."
     )
@@ -319,68 +321,72 @@ def test_a_fix_that_could_not_run_is_reported_as_attempted() -> None:
     harness.open()
     harness.decide(restart())
     harness.certify()
-    harness.say(ACTUATOR, StepFailureExplained(harness.certificate_name, 0, "it did not start"))
+    harness.submit(ACTUATOR, StepFailureExplained(harness.certificate_name, 0, "it did not start"))
     harness.act(OutcomeKind.UNKNOWN)
     harness.recover()
 
-    account = told(harness)
+    summary = summary_of(harness)
 
-    assert describe_actions(account) == "tried to restart payments"
-    assert describe_response(account).startswith(
+    assert describe_actions(summary) == "tried to restart payments"
+    assert describe_response(summary).startswith(
         "Incident Commander tried to restart payments, which did not help: it did not start."
     )
 
 
-@pytest.mark.parametrize("was_mended", [False, True])
-def test_a_known_cause_stays_known_after_a_manual_fix(was_mended: bool) -> None:
+@pytest.mark.parametrize("was_fixed", [False, True])
+def test_a_known_cause_stays_known_after_a_manual_fix(was_fixed: bool) -> None:
     harness = ClusterHarness()
     harness.open()
-    harness.say(DIAGNOSIS, diagnosed(FaultKind.CRASH, 970))
+    harness.submit(DIAGNOSIS, diagnosed(FaultKind.CRASH, 970))
     harness.decide(restart())
     harness.certify()
-    harness.act(OutcomeKind.DONE if was_mended else OutcomeKind.NOT_DONE)
-    if was_mended:
+    harness.act(OutcomeKind.DONE if was_fixed else OutcomeKind.NOT_DONE)
+    if was_fixed:
         harness.elapse(IncidentStep.RECOVER)
     assert harness.attempt.number == 2
-    harness.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 2, ()))
+    harness.submit(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 2, ()))
     harness.recover()
 
-    account = told(harness)
+    summary = summary_of(harness)
 
-    assert (account.suspects[0].kind, account.cause_status) == (FaultKind.CRASH, "suspected")
+    assert (summary.suspects[0].kind, summary.cause_status) == (FaultKind.CRASH, "suspected")
 
 
 def test_what_people_did_is_not_denied() -> None:
     harness = ClusterHarness()
     harness.open()
     harness.recover()
-    assert "without any action by Incident Commander" in describe_response(told(harness))
+    assert "without any action by Incident Commander" in describe_response(summary_of(harness))
 
-    said = describe_response(told(harness, said=(ResponderNote("alice: I renewed it by hand"),)))
+    text = describe_response(
+        summary_of(harness, notes=(ResponderNote("alice: I renewed it by hand"),))
+    )
 
-    assert said == "Notes: “alice: I renewed it by hand”. The incident was resolved after 1 min."
+    assert text == "Notes: “alice: I renewed it by hand”. The incident was resolved after 1 min."
 
 
 def test_a_manual_takeover_is_reported_and_the_fix_is_not_called_automatic() -> None:
     harness = ClusterHarness()
     harness.run_to_acted(restart())
-    harness.say(OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.incident.version))
+    harness.submit(
+        OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.incident.version)
+    )
     harness.recover()
 
-    said = describe_response(told(harness, taken_over_by="alice"))
+    text = describe_response(summary_of(harness, taken_over_by="alice"))
 
-    assert "it is unknown whether that helped, because alice had taken over the incident" in said
-    assert "Alice responded to the incident. The incident was resolved after 1 min." in said
+    assert "it is unknown whether that helped, because alice had taken over the incident" in text
+    assert "Alice responded to the incident. The incident was resolved after 1 min." in text
 
 
 def test_the_person_who_acknowledged_may_have_resolved_it() -> None:
     harness = ClusterHarness()
     harness.open()
-    harness.say(OPERATOR, IncidentAcknowledged(harness.command(), CHECKOUT, 1, "ana", "slack"))
+    harness.submit(OPERATOR, IncidentAcknowledged(harness.command(), CHECKOUT, 1, "ana", "slack"))
     harness.recover()
 
     assert (
-        describe_response(told(harness))
+        describe_response(summary_of(harness))
         == "Ana responded to the incident. The incident was resolved after 1 min."
     )
 
@@ -391,10 +397,10 @@ def test_what_was_altered_before_is_a_change_and_no_repair() -> None:
     altered(harness, ChangeInitiator.DEPLOYMENT, after_ms=-60_000)
     altered(harness, ChangeInitiator.PERSON, "redis")
 
-    account = told(harness)
+    summary = summary_of(harness)
 
-    assert [it.text for it in account.changes] == ["a deployment restarted postgres"]
-    assert describe_actions(account) == ""
+    assert [it.text for it in summary.changes] == ["a deployment restarted postgres"]
+    assert describe_actions(summary) == ""
 
 
 def test_a_manual_close_is_reported_with_its_reason() -> None:
@@ -403,24 +409,24 @@ def test_a_manual_close_is_reported_with_its_reason() -> None:
     how = IncidentClosedManually(
         harness.command(), CHECKOUT, harness.incident.version, ManualResolution.FALSE_ALARM
     )
-    harness.say(OPERATOR, how)
+    harness.submit(OPERATOR, how)
 
     assert (
-        describe_response(told(harness))
+        describe_response(summary_of(harness))
         == "An operator closed the incident as false-alarm after 1 min."
     )
-    assert [it.how for it in closed_incident_summaries(harness.council)] == [
+    assert [it.how for it in closed_incident_summaries(harness.state_machine)] == [
         "An operator closed the incident as false-alarm."
     ]
 
 
 def test_the_number_of_failed_requests_is_reported_at_the_end() -> None:
-    harness, felt = ClusterHarness(), UserImpact("checkout", 280, 341, 1_218)
+    harness, impact = ClusterHarness(), UserImpact("checkout", 280, 341, 1_218)
     harness.run_to_acted(restart())
-    assert "requests" not in describe_response(told(harness, felt=felt))
+    assert "requests" not in describe_response(summary_of(harness, user_impact=impact))
     harness.recover()
 
-    assert describe_response(told(harness, felt=felt)).endswith(
+    assert describe_response(summary_of(harness, user_impact=impact)).endswith(
         "About 340 of 1,200 user requests failed."
     )
 
@@ -445,7 +451,7 @@ def test_requests_of_users_are_counted_once() -> None:
     for second in range(11):
         feeling.see(picture(second + 1, 0.25))
 
-    assert feeling.felt("checkout") == UserImpact("checkout", 250, 50, 200)
+    assert feeling.user_impact("checkout") == UserImpact("checkout", 250, 50, 200)
 
 
 def test_a_clock_that_is_put_back_does_not_end_the_counting() -> None:
@@ -453,7 +459,7 @@ def test_a_clock_that_is_put_back_does_not_end_the_counting() -> None:
     for second in (9_001, 1, 2, 3):
         feeling.see(picture(second, 0.25))
 
-    assert feeling.felt("checkout") == UserImpact("checkout", 250, 10, 40)
+    assert feeling.user_impact("checkout") == UserImpact("checkout", 250, 10, 40)
 
 
 def test_the_probe_takes_precedence_over_request_counts() -> None:
@@ -473,7 +479,7 @@ def test_recovery_does_not_reduce_the_reported_impact() -> None:
         now.append(feelings.of("a", "checkout"))
 
     assert {it.permille for it in now[3:]} == {800}
-    assert [now[at].well_since_ms for at in (10, 59)] == [0, 4_000]
+    assert [now[at].healthy_since_ms for at in (10, 59)] == [0, 4_000]
     assert feelings.end("a", "checkout", is_shared=False).permille == 800
 
 
@@ -501,18 +507,18 @@ def test_all_messages_report_the_same_impact(tmp_path: Path) -> None:
     for second in range(30):
         is_bad = second < 4
         feelings.see(picture(second + 1, 0.25 * is_bad, 200 if is_bad else 1_000), [CHECKOUT])
-    ((trouble,), _alarms) = troubles(harness.council, None, {}, feelings=feelings)
-    assert trouble.title == "checkout requests succeed again; the cause of the failure is unknown"
+    ((problem,), _alarms) = open_problems(harness.state_machine, None, {}, feelings=feelings)
+    assert problem.title == "checkout requests succeed again; the cause of the failure is unknown"
     harness.recover()
 
-    (end,) = closed_incident_summaries(harness.council, None, feelings)
-    account = kept(harness, feelings, tmp_path).postmortem(CHECKOUT).account
+    (end,) = closed_incident_summaries(harness.state_machine, None, feelings)
+    summary = kept(harness, feelings, tmp_path).postmortem(CHECKOUT).incident_summary
 
     assert end.title.startswith("80% of checkout requests failed: ")
     assert end.how.endswith("About 15 user requests failed.")
-    assert account is not None
-    assert format_user_share(account.felt.permille) == "80%"
-    assert describe_response(account).endswith("About 15 user requests failed.")
+    assert summary is not None
+    assert format_user_share(summary.user_impact.permille) == "80%"
+    assert describe_response(summary).endswith("About 15 user requests failed.")
 
 
 def test_a_title_with_a_share_has_no_other_number_below_it() -> None:
@@ -521,9 +527,9 @@ def test_a_title_with_a_share_has_no_other_number_below_it() -> None:
     for second in range(11):
         feelings.see(picture(second + 1, 0.25, good=400), [CHECKOUT])
 
-    ((trouble,), _alarms) = troubles(harness.council, None, {}, feelings=feelings)
+    ((problem,), _alarms) = open_problems(harness.state_machine, None, {}, feelings=feelings)
 
-    broken = next(it.words for it in trouble.facts if it.label == "Symptom")
+    broken = next(it.words for it in problem.facts if it.label == "Symptom")
     assert broken == "requests from orders to payments fail"
 
 
@@ -535,16 +541,16 @@ def test_remaining_tasks_are_reported_at_the_end() -> None:
     )
     window.add(LogObservation(BEGAN_MS, "payments", "error", REFUSED, 5, "credential-refused"))
     harness.open()
-    harness.say(DIAGNOSIS, diagnosed(FaultKind.REFUSED, 950, REFUSED))
+    harness.submit(DIAGNOSIS, diagnosed(FaultKind.REFUSED, 950, REFUSED))
     for _ in range(harness.rules.limits.attempts):
         harness.elapse(IncidentStep.PLAN)
-    found, _ = troubles(harness.council, window, {}, feelings=feelings)
-    board = NotificationGrouper()
-    board.step(EngineStatusReport(1_000, "shop", "00", 0, troubles=found), (), 1_000)
+    found, _ = open_problems(harness.state_machine, window, {}, feelings=feelings)
+    grouper = NotificationGrouper()
+    grouper.step(EngineStatusReport(1_000, "shop", "00", 0, problems=found), (), 1_000)
     harness.recover()
 
-    over = closed_incident_summaries(harness.council, None, feelings)
-    (message,) = board.step(EngineStatusReport(2_000, "shop", "00", 0, ended=over), (), 2_000)
+    over = closed_incident_summaries(harness.state_machine, None, feelings)
+    (message,) = grouper.step(EngineStatusReport(2_000, "shop", "00", 0, ended=over), (), 2_000)
 
     assert message.headline().endswith(
         "If not done yet: renew the password or key, and update it in the service's configuration."
@@ -556,9 +562,9 @@ def test_an_escalated_incident_is_not_reported_as_resolving_by_itself() -> None:
     harness.open()
     harness.recover()
 
-    said = describe_response(told(harness, was_handed_over=True))
+    text = describe_response(summary_of(harness, was_escalated=True))
 
-    assert said == "Incident Commander had escalated the incident. It was resolved after 1 min."
+    assert text == "Incident Commander had escalated the incident. It was resolved after 1 min."
 
 
 def test_current_user_impact_comes_from_the_best_available_source() -> None:

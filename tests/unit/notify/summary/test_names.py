@@ -39,13 +39,13 @@ def test_commands_and_plans_name_the_node_of_an_instance():
     ],
 )
 def test_a_finding_names_its_node_once_and_keeps_quotations(service, summary, statement):
-    node = FLEET.spec(service).place
+    node = FLEET.spec(service).node_name
     found = ShownFinding("1", "c", FindingObject("", ""), summary, service=service, node=node)
     assert labelled_finding(FLEET, labelled_finding(FLEET, found)).statement == statement
 
 
 def test_the_map_shows_the_label_and_the_role():
-    row = ServiceRow("pg", Health.OK, "", 0, 0, 0, 0, place="db", service="pg", role="primary")
+    row = ServiceRow("pg", Health.OK, "", 0, 0, 0, 0, node_name="db", service="pg", role="primary")
     state = ScreenState(services={"pg": row})
     line = MapLine("", "service", "pg", "port 5432; on node db", "port 5432")
     assert line_texts(state, line) == ("pg on db", "primary; port 5432")

@@ -36,7 +36,7 @@ ROOT, SITE = issue("Root", 3_000, 3_650), "shop.example.org"
 EXPIRING = issue(SITE, 0.1, by=ROOT)
 KEY = EXPIRING[1]
 RENEWED, EXPIRED = (issue(SITE, it, by=ROOT, key=KEY) for it in (80, -5))
-RUN = InstanceId(1, 1, "")
+PROCESS_INSTANCE = InstanceId(1, 1, "")
 CLOCK = SystemClock()
 
 
@@ -174,7 +174,7 @@ class Nginx:
         )
 
     async def read(self, _service: str) -> FreshReading:
-        return FreshReading(self.target, self.files(), RUN)
+        return FreshReading(self.target, self.files(), PROCESS_INSTANCE)
 
     def wait_for(self, issued) -> None:
         deadline = time.monotonic() + 30
@@ -196,7 +196,7 @@ class Nginx:
         (fix,) = (it.certificate_fix for it in self.findings())
         if fix.source is CertificateSource.CERTBOT:
             return RenewCertificate("proxy", fix.served)
-        return ReloadService("proxy", RUN, fix.replacement)
+        return ReloadService("proxy", PROCESS_INSTANCE, fix.replacement)
 
     def perform(self, action) -> str:
         handler = self.handlers[type(action)]

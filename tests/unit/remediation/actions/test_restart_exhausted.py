@@ -23,8 +23,8 @@ from tests.unit.remediation.actions.test_start_service import CACHE, CONFIG
 
 
 async def test_only_the_named_process_is_restarted_and_only_within_the_limit(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("exhausted")
-    (folder / "main.ini").write_text(CONFIG.format(folder))
+    directory = tmp_path_factory.mktemp("exhausted")
+    (directory / "main.ini").write_text(CONFIG.format(directory))
     argv = (
         sys.executable,
         "-W",
@@ -32,25 +32,25 @@ async def test_only_the_named_process_is_restarted_and_only_within_the_limit(tmp
         "-m",
         "supervisor.supervisord",
         "-c",
-        folder / "main.ini",
+        directory / "main.ini",
     )
     process = await asyncio.create_subprocess_exec(*argv, stdout=subprocess.DEVNULL)
-    bindings, clock = {CACHE: Supervisord(str(folder / "s.sock"), CACHE)}, SystemClock()
+    bindings, clock = {CACHE: Supervisord(str(directory / "s.sock"), CACHE)}, SystemClock()
     try:
-        with closing(ExecutorStore(folder / "store.sqlite")) as store:
+        with closing(ExecutorStore(directory / "store.sqlite")) as store:
             reader = ServiceStateReader(bindings, store, clock)
-            limit = ActionLog(folder / "limit", clock)
+            limit = ActionLog(directory / "limit", clock)
             handler = RestartExhaustedHandler(bindings, reader, limit)
             executor = GuardedExecutor({RESTART_EXHAUSTED: handler}, reader, store)
             async with asyncio.timeout(60):
-                while not ((old := await reader.look(CACHE)) and old.alive):  # noqa: ASYNC110
+                while not ((old := await reader.poll(CACHE)) and old.alive):  # noqa: ASYNC110
                     await asyncio.sleep(0.1)
-            action = exhausted_restart(CACHE, "worker-pool", "", old.generation)
+            action = exhausted_restart(CACHE, "worker-pool", "", old.process_instance)
             assert await handler.verify(action) == "the old process still runs"
 
             done = await executor.perform(ActionKey(b"1" * 32, 0), action)
             assert done.outcome is OutcomeKind.DONE
-            assert done.generation not in (None, old.generation)
+            assert done.process_instance not in (None, old.process_instance)
 
             outdated = await executor.perform(ActionKey(b"2" * 32, 0), action)
             assert outdated.outcome is OutcomeKind.NOT_DONE
@@ -58,11 +58,11 @@ async def test_only_the_named_process_is_restarted_and_only_within_the_limit(tmp
 
             for _ in range(MAX_RESTARTS_PER_HOUR - 1):
                 limit.record(CACHE)
-            again = exhausted_restart(CACHE, "worker-pool", "", done.generation)
+            again = exhausted_restart(CACHE, "worker-pool", "", done.process_instance)
             limited = await executor.perform(ActionKey(b"3" * 32, 0), again)
             assert limited.outcome is OutcomeKind.NOT_DONE
             assert "within an hour" in limited.reason
-            assert (await reader.look(CACHE)).generation == done.generation
+            assert (await reader.poll(CACHE)).process_instance == done.process_instance
     finally:
         process.terminate()
         await process.wait()

@@ -54,23 +54,23 @@ startsecs = 0
 class Site:
     """A program's files, and their saved states."""
 
-    def __init__(self, folder):
-        self.folder, self.conf, self.migrated = folder, folder / "app.conf", False
+    def __init__(self, directory):
+        self.directory, self.conf, self.migrated = directory, directory / "app.conf", False
         self._states, self.executor = {}, None
 
     def _read(self):
         check = ("grep", "-qv", "syntax-error", str(self.conf))
         with suppress(FileNotFoundError):
             yield FileReader().part(APP, ChangeKind.CONFIG, str(self.conf), validate=check)
-        yield FileReader().part(APP, ChangeKind.UNIT, str(self.folder / "app.ini"))
-        for path in self.folder.glob("*.extra"):
+        yield FileReader().part(APP, ChangeKind.UNIT, str(self.directory / "app.ini"))
+        for path in self.directory.glob("*.extra"):
             part = FileReader().part(APP, ChangeKind.CONFIG, str(path))
             yield replace(part, restore={**part.restore, "created": str(path)})
-        target = str((self.folder / "current").readlink())
-        yield release(target, link=str(self.folder / "current"), target=target)
-        if (self.folder / "repo").exists():
+        target = str((self.directory / "current").readlink())
+        yield release(target, link=str(self.directory / "current"), target=target)
+        if (self.directory / "repo").exists():
             commit = self.git("rev-parse", "HEAD")
-            yield release(commit, checkout=str(self.folder / "repo"), commit=commit)
+            yield release(commit, checkout=str(self.directory / "repo"), commit=commit)
 
     async def current(self, service):
         parts = tuple(self._read())
@@ -95,12 +95,12 @@ class Site:
 
     def git(self, *arguments):
         argv = ["git", "-c", "user.name=a", "-c", "user.email=a@example.test", *arguments]
-        return subprocess.check_output(argv, cwd=self.folder / "repo", text=True).strip()
+        return subprocess.check_output(argv, cwd=self.directory / "repo", text=True).strip()
 
     def deploy(self, name):
-        (self.folder / name).mkdir()
-        (self.folder / "current").unlink(missing_ok=True)
-        (self.folder / "current").symlink_to(name)
+        (self.directory / name).mkdir()
+        (self.directory / "current").unlink(missing_ok=True)
+        (self.directory / "current").symlink_to(name)
 
     async def undo_to(self, state, **fields):
         return RevertChange(APP, Digest(bytes(32)), await self.current(APP), state, **fields)
@@ -109,7 +109,7 @@ class Site:
         return await self.executor.perform(ActionKey(bytes([number]) * 32, 0), action)
 
     async def starts(self, count):
-        path = self.folder / "starts"
+        path = self.directory / "starts"
         while not path.exists() or len(path.read_text().splitlines()) < count:  # noqa: ASYNC110
             await asyncio.sleep(0.02)
         return path.read_text().splitlines()
@@ -124,12 +124,12 @@ def release(content, **restore):
 
 @pytest.fixture
 async def site(tmp_path_factory, request):
-    folder = tmp_path_factory.mktemp("undo")
-    found = Site(folder)
+    directory = tmp_path_factory.mktemp("undo")
+    found = Site(directory)
     found.deploy("r1")
     found.conf.write_text("good\n")
-    (folder / "app.ini").write_text(getattr(request, "param", PROGRAM).format(folder, "one"))
-    (folder / "main.ini").write_text(MAIN.format(folder))
+    (directory / "app.ini").write_text(getattr(request, "param", PROGRAM).format(directory, "one"))
+    (directory / "main.ini").write_text(MAIN.format(directory))
     process = await asyncio.create_subprocess_exec(
         *(
             sys.executable,
@@ -138,16 +138,16 @@ async def site(tmp_path_factory, request):
             "-m",
             "supervisor.supervisord",
             "-c",
-            f"{folder}/main.ini",
+            f"{directory}/main.ini",
         ),
         stdout=subprocess.DEVNULL,
     )
     try:
         await found.starts(1)
-        bindings = {APP: Supervisord(str(folder / "s.sock"), APP)}
-        with closing(ExecutorStore(folder / "store.sqlite")) as store:
+        bindings = {APP: Supervisord(str(directory / "s.sock"), APP)}
+        with closing(ExecutorStore(directory / "store.sqlite")) as store:
             reader = found.reader = ServiceStateReader(bindings, store, SystemClock())
-            handler = RevertChangeHandler(found, bindings, reader, folder / "replaced")
+            handler = RevertChangeHandler(found, bindings, reader, directory / "replaced")
             found.executor = GuardedExecutor({RevertChange: handler}, reader, store)
             yield found
     finally:
@@ -160,7 +160,7 @@ async def test_a_release_and_its_files_are_restored_with_one_restart(site):
     healthy = await site.current(APP)
     site.deploy("r2")
     site.conf.write_text("bad\n")
-    (site.folder / "new.extra").write_text("added\n")
+    (site.directory / "new.extra").write_text("added\n")
     action = await site.undo_to(healthy)
 
     report = await site.perform(action)
@@ -169,21 +169,21 @@ async def test_a_release_and_its_files_are_restored_with_one_restart(site):
     assert await site.perform(action) == report
     assert await site.starts(2) == ["one good r1", "one good r1"]
     assert site.conf.stat().st_mode & 0o777 == 0o640
-    assert not (site.folder / "new.extra").exists()
-    kept = {it.name: it.read_text() for it in (site.folder / "replaced").rglob("*.*")}
+    assert not (site.directory / "new.extra").exists()
+    kept = {it.name: it.read_text() for it in (site.directory / "replaced").rglob("*.*")}
     assert kept == {"app.conf": "bad\n", "new.extra": "added\n"}
-    assert (site.folder / "replaced").stat().st_mode & 0o077 == 0
+    assert (site.directory / "replaced").stat().st_mode & 0o077 == 0
 
     again = replace(action, expected=action.restored, restored=action.expected)
     assert (await site.perform(again, 2)).outcome is OutcomeKind.DONE
     assert (await site.starts(3))[-1] == "one bad r2"
-    assert (site.folder / "new.extra").read_text() == "added\n"
+    assert (site.directory / "new.extra").read_text() == "added\n"
 
 
 async def test_a_restored_program_definition_is_loaded(site):
-    (site.folder / "app.ini").write_text(PROGRAM.format(site.folder, "two"))
+    (site.directory / "app.ini").write_text(PROGRAM.format(site.directory, "two"))
     other = await site.current(APP)
-    (site.folder / "app.ini").write_text(PROGRAM.format(site.folder, "one"))
+    (site.directory / "app.ini").write_text(PROGRAM.format(site.directory, "one"))
 
     report = await site.perform(await site.undo_to(other))
 
@@ -233,7 +233,7 @@ async def test_a_newer_edit_by_a_person_is_not_overwritten(site):
 
     assert (report.outcome, "somebody changed" in report.reason) == (OutcomeKind.NOT_DONE, True)
     assert site.conf.read_text() == "my own fix\n"
-    assert str((site.folder / "current").readlink()) == "r2"
+    assert str((site.directory / "current").readlink()) == "r2"
 
 
 async def test_nothing_stays_changed_if_the_saved_file_fails_validation(site):
@@ -250,7 +250,7 @@ async def test_nothing_stays_changed_if_the_saved_file_fails_validation(site):
     assert len(await site.starts(1)) == 1
 
 
-async def test_a_release_with_a_migration_is_undone_only_by_a_plan_that_says_so(site):
+async def test_a_release_with_a_migration_is_undone_only_by_a_plan_that_declares_it(site):
     healthy = await site.current(APP)
     site.deploy("r2")
     site.migrated = True
@@ -278,8 +278,8 @@ async def test_a_release_that_a_person_has_restored_is_still_checked_for_a_migra
     healthy = await site.current(APP)
     site.deploy("r2")
     undo = await site.undo_to(healthy)
-    (site.folder / "current").unlink()
-    (site.folder / "current").symlink_to("r1")
+    (site.directory / "current").unlink()
+    (site.directory / "current").symlink_to("r1")
     site.migrated = True
 
     report = await site.perform(undo)
@@ -287,7 +287,7 @@ async def test_a_release_that_a_person_has_restored_is_still_checked_for_a_migra
     assert (report.outcome, "schema changed" in report.reason) == (OutcomeKind.NOT_DONE, True)
 
 
-async def test_a_rotated_secret_is_restored_only_by_a_plan_that_says_so(site):
+async def test_a_rotated_secret_is_restored_only_by_a_plan_that_declares_it(site):
     site.conf.write_text("good\npassword = leaked\n")
     earlier = await site.current(APP)
     site.conf.write_text("good\npassword = rotated\n")
@@ -301,7 +301,7 @@ async def test_a_rotated_secret_is_restored_only_by_a_plan_that_says_so(site):
 async def test_a_release_whose_directory_is_gone_is_not_restored(site):
     healthy = await site.current(APP)
     site.deploy("r2")
-    (site.folder / "r1").rmdir()
+    (site.directory / "r1").rmdir()
 
     report = await site.perform(await site.undo_to(healthy))
 
@@ -310,7 +310,7 @@ async def test_a_release_whose_directory_is_gone_is_not_restored(site):
 
 @pytest.mark.parametrize(("edited", "outcome"), [("notes", "done"), ("code", "not-done")])
 async def test_a_checkout_is_reset_without_losing_uncommitted_edits(site, edited, outcome):
-    repo = site.folder / "repo"
+    repo = site.directory / "repo"
     repo.mkdir()
     site.git("init", "-q")
     states = []
@@ -343,22 +343,22 @@ LOOP = PROGRAM.replace("exec sleep 600", "while sleep 600; do :; done") + "stopa
     ids=["sleeping", "working", "with a sourced file"],
 )
 async def test_the_undo_of_a_checkout_restarts_a_loop_only_while_it_works(site, is_restarted):
-    (site.folder / "repo").mkdir()
+    (site.directory / "repo").mkdir()
     site.git("init", "-q")
     states = []
     for version in ("1", "2"):
-        (site.folder / "repo/code").write_text(version)
+        (site.directory / "repo/code").write_text(version)
         site.git("add", ".")
         site.git("commit", "-qm", version)
         states.append(await site.current(APP))
-    before = await site.reader.look(APP)
+    before = await site.reader.poll(APP)
     await asyncio.to_thread(until, lambda: list(process_tree(before.process))[1:])
 
     report = await site.perform(await site.undo_to(states[0]))
 
     assert report.outcome is OutcomeKind.DONE, report.reason
     assert await site.current(APP) == states[0]
-    assert ((await site.reader.look(APP)).process != before.process) is is_restarted
+    assert ((await site.reader.poll(APP)).process != before.process) is is_restarted
 
 
 @pytest.mark.parametrize(("name", "expected"), [("nginx", True), ("apache2", False)])
@@ -416,7 +416,7 @@ async def test_an_undo_is_not_resumed_after_people_have_taken_over(site, monkeyp
         on_node = SerializedExecutor(RoutingExecutor({}, guarded=site.executor))
         on_node.set_freeze_check(lambda: True)
     else:
-        stored = journal.read_journal(next((site.folder / "replaced").iterdir()))
+        stored = journal.read_journal(next((site.directory / "replaced").iterdir()))
         assert stored is not None
         replace(stored, started_ms=0).enter(stored.phase)
 
@@ -433,7 +433,12 @@ async def test_a_reversal_restarts_a_service_that_loaded_half_of_the_undo(site, 
     site.deploy("r2")
     site.conf.write_text("bad\n")
     await interrupt(site, monkeypatch, action := await site.undo_to(invalid))
-    control = (sys.executable, "-m", "supervisor.supervisorctl", f"-sunix://{site.folder}/s.sock")
+    control = (
+        sys.executable,
+        "-m",
+        "supervisor.supervisorctl",
+        f"-sunix://{site.directory}/s.sock",
+    )
     await asyncio.to_thread(subprocess.run, [*control, "restart", APP], check=True)
     await site.starts(2)
 
@@ -447,7 +452,7 @@ async def test_a_reversal_restarts_a_service_that_loaded_half_of_the_undo(site, 
 async def test_an_interrupted_reset_is_finished_unless_a_newer_commit_came(
     site, monkeypatch, is_deployed_since
 ):
-    (repo := site.folder / "repo").mkdir()
+    (repo := site.directory / "repo").mkdir()
     commit(repo, "echo 1 | tee a b")
     healthy = await site.current(APP)
     commit(repo, "echo 2 | tee a b")
@@ -467,10 +472,10 @@ async def test_a_stop_during_an_undo_ends_it(site, monkeypatch):
     healthy = await site.current(APP)
     site.conf.write_text("bad\n")
     control = (sys.executable, "-W", "ignore", "-m", "supervisor.supervisorctl")
-    stop = (*control, "-s", f"unix://{site.folder}/s.sock", "stop", APP)
+    stop = (*control, "-s", f"unix://{site.directory}/s.sock", "stop", APP)
     monkeypatch.setattr(revert_change, "validate", lambda *_: subprocess.run(stop, check=True))
 
     report = await site.perform(await site.undo_to(healthy))
 
     assert (report.outcome, "somebody has stopped" in report.reason) == (OutcomeKind.NOT_DONE, True)
-    assert not (await site.reader.look(APP)).alive
+    assert not (await site.reader.poll(APP)).alive

@@ -30,8 +30,8 @@ ALERT = 'alert = "SlowSearch"\nlabels = { tier = "1" }\n'
 TRUE = 'run = ["/bin/true"]\n'
 
 
-def settings_file(folder: Path, action: str) -> Path:
-    file = folder / "site.toml"
+def settings_file(directory: Path, action: str) -> Path:
+    file = directory / "site.toml"
     file.write_text(f'[[service]]\nname = "web"\n[[action]]\nname = "flag-off"\n{action}')
     return file
 
@@ -40,11 +40,11 @@ def shell(key: str, script: str) -> str:
     return f"{key} = {json.dumps(['/bin/sh', '-c', script])}\n"
 
 
-def instance(folder: Path, action: str) -> tuple[DataPaths, RunCommand]:
+def instance(directory: Path, action: str) -> tuple[DataPaths, RunCommand]:
     """Return an instance that is monitored only by alerts, and the action as its agents know it."""
-    paths = DataPaths(folder / "data")
+    paths = DataPaths(directory / "data")
     paths.actuator.mkdir(parents=True)
-    prepare(settings_file(folder, ALERT + action), paths)
+    prepare(settings_file(directory, ALERT + action), paths)
     (trigger,) = read_manifest(paths.manifest).service[0].commands
     return paths, RunCommand(WEB, trigger.name, trigger.binding, trigger.has_undo)
 

@@ -35,8 +35,8 @@ startsecs=0
 
 
 async def test_only_the_named_stop_is_ended(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("start")
-    (folder / "main.ini").write_text(CONFIG.format(folder))
+    directory = tmp_path_factory.mktemp("start")
+    (directory / "main.ini").write_text(CONFIG.format(directory))
     argv = (
         sys.executable,
         "-W",
@@ -44,20 +44,20 @@ async def test_only_the_named_stop_is_ended(tmp_path_factory):
         "-m",
         "supervisor.supervisord",
         "-c",
-        folder / "main.ini",
+        directory / "main.ini",
     )
     process = await asyncio.create_subprocess_exec(*argv, stdout=subprocess.DEVNULL)
-    bindings, clock = {CACHE: Supervisord(str(folder / "s.sock"), CACHE)}, SystemClock()
+    bindings, clock = {CACHE: Supervisord(str(directory / "s.sock"), CACHE)}, SystemClock()
     try:
-        with closing(ExecutorStore(folder / "store.sqlite")) as store:
+        with closing(ExecutorStore(directory / "store.sqlite")) as store:
             reader = ServiceStateReader(bindings, store, clock)
-            handler = StartServiceHandler(bindings, reader, ActionLog(folder / "limit", clock))
+            handler = StartServiceHandler(bindings, reader, ActionLog(directory / "limit", clock))
             executor = GuardedExecutor({StartService: handler}, reader, store)
             async with asyncio.timeout(60):
-                while not ((status := await reader.look(CACHE)) and status.alive):  # noqa: ASYNC110
+                while not ((status := await reader.poll(CACHE)) and status.alive):  # noqa: ASYNC110
                     await asyncio.sleep(0.1)
-            await call_supervisord(bindings[CACHE], "stopProcess", CACHE, True, within_s=30)
-            life = (await reader.look(CACHE)).life
+            await call_supervisord(bindings[CACHE], "stopProcess", CACHE, True, timeout_s=30)
+            life = (await reader.poll(CACHE)).life
             assert life.state is ProcessLifecycleState.STOPPED
 
             reports = [
@@ -70,7 +70,7 @@ async def test_only_the_named_stop_is_ended(tmp_path_factory):
                 (OutcomeKind.DONE, ""),
                 (OutcomeKind.NOT_DONE, "the service is no longer stopped"),
             ]
-            assert (await reader.look(CACHE)).generation == reports[1].generation
+            assert (await reader.poll(CACHE)).process_instance == reports[1].process_instance
     finally:
         process.terminate()
         await process.wait()

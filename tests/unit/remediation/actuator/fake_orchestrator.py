@@ -90,7 +90,7 @@ class Shop:
 
     def _change(self, key: ActionKey, action: Action) -> ExecutorReport:
         now = self.running[action.service]
-        if not isinstance(action, RedeployRelease) and action.generation != now:
+        if not isinstance(action, RedeployRelease) and action.process_instance != now:
             return ExecutorReport(
                 OutcomeKind.NOT_DONE,
                 now,
@@ -107,7 +107,7 @@ class Shop:
 class FakeLog:
     """A fake log that receives the actuator's reports and can be unreachable."""
 
-    said: list[Operation] = field(default_factory=list)
+    operations: list[Operation] = field(default_factory=list)
     kill_before: bool = False
     kill_after: bool = False
 
@@ -115,25 +115,25 @@ class FakeLog:
         if self.kill_before:
             self.kill_before = False
             raise Killed
-        self.said += operations
+        self.operations += operations
         if self.kill_after:
             self.kill_after = False
             raise Killed
-        return len(self.said)
+        return len(self.operations)
 
     @property
     def outcomes(self) -> list[tuple[str, int, OutcomeKind]]:
         """A short form of the reports received."""
         return [
             (type(operation).__name__, operation.step, operation.outcome)
-            for operation in self.said
+            for operation in self.operations
             if isinstance(operation, StepExecuted | UndoStepExecuted)
         ]
 
 
 def certify(harness: ClusterHarness, plan: RemediationPlan) -> Certificate:
     """Make ``harness`` decide ``plan`` and return its certificate."""
-    if not harness.council.open_incidents:
+    if not harness.state_machine.open_incidents:
         harness.open()
     harness.decide(plan)
     harness.certify()
@@ -155,7 +155,7 @@ class Machine:
     harness: ClusterHarness = field(default_factory=ClusterHarness)
     rules: Rules = DRILL_RULES
     clock: ManualClock = field(default_factory=ManualClock)
-    council: FakeLog = field(default_factory=FakeLog)
+    log: FakeLog = field(default_factory=FakeLog)
     shop: Shop = field(default_factory=lambda: Shop(dict.fromkeys(SERVICES, FIRST)))
 
     def __post_init__(self) -> None:
@@ -171,15 +171,15 @@ class Machine:
             VERIFIER,
             self.journal,
             self.shop,
-            self.council,
+            self.log,
             self.clock,
             retry_s=0,
         )
 
-    async def obey(self, order: ActionRequest) -> None:
+    async def execute(self, request: ActionRequest) -> None:
         """Send a request. If that kills the actuator, restart it and let it finish pending work."""
         try:
-            await self.actuator.obey(encode(order))
+            await self.actuator.execute(encode(request))
         except Killed:
             await self.restart()
 

@@ -32,7 +32,7 @@ from tests.cluster_harness import (
     MANIFEST,
     NOT_AFTER_MS,
     OPERATOR,
-    STRANGER,
+    UNKNOWN_AUTHOR,
     VERIFIER,
     ClusterHarness,
     restart,
@@ -63,8 +63,8 @@ def plan_with(**changes: object) -> Certificate:
     return signed(body, plan)
 
 
-def proof(order: ActionRequest) -> str:
-    return authorization_objection(order, [HARNESS.genesis], MANIFEST, VERIFIER)
+def proof(request: ActionRequest) -> str:
+    return authorization_objection(request, [HARNESS.genesis], MANIFEST, VERIFIER)
 
 
 def test_a_valid_request_raises_no_objection() -> None:
@@ -102,7 +102,7 @@ def test_a_valid_request_raises_no_objection() -> None:
                 CERTIFICATE.body,
                 CERTIFICATE.plan,
                 *AGENTS[:3],
-                *(AgentId(name) for name in (STRANGER, OPERATOR, AuthorId("actuator"))),
+                *(AgentId(name) for name in (UNKNOWN_AUTHOR, OPERATOR, AuthorId("actuator"))),
             ),
             "the certificate has 3 valid signatures; the quorum is 4",
         ),
@@ -194,11 +194,11 @@ def test_an_undo_is_refused_while_conditions_forbid_it(
     conditions: dict[str, object], reason: str
 ) -> None:
     words = tuple(HARNESS.sign(agent, IncidentWorsened(CHECKOUT, 1))[1] for agent in AGENTS[:2])
-    order = ActionRequest(CERTIFICATE, words)
+    request = ActionRequest(CERTIFICATE, words)
     known = msgspec.structs.replace(NOTHING_AGAINST, **conditions)
 
-    assert proof(order) == ""
-    assert execution_objection(order, HARNESS.rules, known) == reason
+    assert proof(request) == ""
+    assert execution_objection(request, HARNESS.rules, known) == reason
 
 
 def test_plan_of_another_certificate_does_not_pass() -> None:

@@ -69,27 +69,28 @@ def good_roll_back() -> RemediationPlan:
     plan = roll_back()
     (action,) = plan.actions
     return plan_of(
-        msgspec.structs.replace(action, generation=FIRST, to_release="0.9.0"), service=PAYMENTS
+        msgspec.structs.replace(action, process_instance=FIRST, to_release="0.9.0"),
+        service=PAYMENTS,
     )
 
 
 async def test_certified_action_is_done_and_reported(machine: Machine) -> None:
-    order = ActionRequest(certify(machine.harness, restart()))
+    request = ActionRequest(certify(machine.harness, restart()))
 
-    await machine.obey(order)
+    await machine.execute(request)
 
-    assert machine.council.outcomes == DONE_ONCE
+    assert machine.log.outcomes == DONE_ONCE
     assert machine.shop.running[PAYMENTS].pid == FIRST.pid + 1
 
 
 async def test_a_resent_request_does_nothing(machine: Machine) -> None:
-    order = ActionRequest(certify(machine.harness, restart()))
+    request = ActionRequest(certify(machine.harness, restart()))
 
     for _ in range(3):
-        await machine.obey(order)
+        await machine.execute(request)
         await machine.restart()
 
-    assert machine.council.outcomes == DONE_ONCE
+    assert machine.log.outcomes == DONE_ONCE
     assert len(machine.shop.effects) == 1
 
 
@@ -99,38 +100,38 @@ async def test_a_resent_request_does_nothing(machine: Machine) -> None:
 async def test_crash_between_intent_and_effect(machine: Machine) -> None:
     machine.shop.kill_before = True
 
-    await machine.obey(ActionRequest(certify(machine.harness, restart())))
+    await machine.execute(ActionRequest(certify(machine.harness, restart())))
 
-    assert machine.council.outcomes == DONE_ONCE
+    assert machine.log.outcomes == DONE_ONCE
     assert len(machine.shop.effects) == 1
 
 
 async def test_crash_between_effect_and_outcome(machine: Machine) -> None:
     machine.shop.kill_after = True
 
-    await machine.obey(ActionRequest(certify(machine.harness, restart())))
+    await machine.execute(ActionRequest(certify(machine.harness, restart())))
 
-    assert machine.council.outcomes == DONE_ONCE
+    assert machine.log.outcomes == DONE_ONCE
     assert len(machine.shop.effects) == 1
 
 
 async def test_crash_between_outcome_and_report(machine: Machine) -> None:
-    machine.council.kill_before = True
+    machine.log.kill_before = True
 
-    await machine.obey(ActionRequest(certify(machine.harness, restart())))
+    await machine.execute(ActionRequest(certify(machine.harness, restart())))
 
-    assert machine.council.outcomes == DONE_ONCE
+    assert machine.log.outcomes == DONE_ONCE
     assert len(machine.shop.effects) == 1
 
 
 async def test_a_crash_after_the_report_causes_a_duplicate_report_but_no_second_action(
     machine: Machine,
 ) -> None:
-    machine.council.kill_after = True
+    machine.log.kill_after = True
 
-    await machine.obey(ActionRequest(certify(machine.harness, restart())))
+    await machine.execute(ActionRequest(certify(machine.harness, restart())))
 
-    assert machine.council.outcomes == DONE_ONCE * 2
+    assert machine.log.outcomes == DONE_ONCE * 2
     assert len(machine.shop.effects) == 1
     assert machine.harness.act()[0].kind == "acted"
     assert machine.harness.act()[0].note == "this step was already reported"
@@ -138,29 +139,29 @@ async def test_a_crash_after_the_report_causes_a_duplicate_report_but_no_second_
 
 async def test_an_intended_step_is_not_executed_after_it_expires(machine: Machine) -> None:
     machine.shop.kill_before = True
-    order = ActionRequest(certify(machine.harness, restart()))
+    request = ActionRequest(certify(machine.harness, restart()))
     with pytest.raises(Killed):
-        await machine.actuator.obey(encode(order))
+        await machine.actuator.execute(encode(request))
 
     machine.clock.now_ms = NOT_AFTER_MS
     await machine.restart()
 
-    assert machine.council.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
+    assert machine.log.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
     assert not machine.shop.effects
 
 
 async def test_intended_step_is_not_done_when_frozen_meanwhile(machine: Machine) -> None:
     machine.shop.kill_before = True
-    order = ActionRequest(certify(machine.harness, restart()))
+    request = ActionRequest(certify(machine.harness, restart()))
     with pytest.raises(Killed):
-        await machine.actuator.obey(encode(order))
+        await machine.actuator.execute(encode(request))
 
-    machine.actuator.freeze_or_thaw(
+    machine.actuator.freeze_or_unfreeze(
         machine.harness.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
     )
     await machine.restart()
 
-    assert machine.council.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
+    assert machine.log.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
     assert not machine.shop.effects
 
 
@@ -170,38 +171,38 @@ async def test_intended_step_is_not_done_when_frozen_meanwhile(machine: Machine)
 async def test_lost_answer_is_observed_and_not_repeated(machine: Machine) -> None:
     machine.shop.loses_answer = True
 
-    await machine.obey(ActionRequest(certify(machine.harness, restart())))
+    await machine.execute(ActionRequest(certify(machine.harness, restart())))
 
-    assert machine.council.outcomes == DONE_ONCE
+    assert machine.log.outcomes == DONE_ONCE
     assert len(machine.shop.effects) == 1
 
 
 async def test_unreachable_for_a_while_is_not_done(machine: Machine) -> None:
     machine.shop.unreachable = 5
 
-    await machine.obey(ActionRequest(certify(machine.harness, restart())))
+    await machine.execute(ActionRequest(certify(machine.harness, restart())))
 
-    assert machine.council.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
+    assert machine.log.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
 
 
 async def test_a_permanently_unreachable_executor_gives_a_final_unknown_outcome(
     machine: Machine,
 ) -> None:
     machine.shop.unreachable = 1_000
-    order = ActionRequest(certify(machine.harness, restart()))
+    request = ActionRequest(certify(machine.harness, restart()))
 
-    await machine.obey(order)
+    await machine.execute(request)
     machine.shop.unreachable = 0
-    await machine.obey(order)
+    await machine.execute(request)
 
-    assert machine.council.outcomes == [("StepExecuted", 0, OutcomeKind.UNKNOWN)]
+    assert machine.log.outcomes == [("StepExecuted", 0, OutcomeKind.UNKNOWN)]
     assert not machine.shop.effects
 
 
 async def test_precondition_that_no_longer_holds_is_not_done(machine: Machine) -> None:
-    await machine.obey(ActionRequest(certify(machine.harness, restart(pid=1))))
+    await machine.execute(ActionRequest(certify(machine.harness, restart(pid=1))))
 
-    assert machine.council.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
+    assert machine.log.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
     assert not machine.shop.effects
 
 
@@ -209,11 +210,11 @@ async def test_step_after_one_that_was_not_done_is_not_begun(machine: Machine) -
     stale = RestartService(PAYMENTS, msgspec.structs.replace(FIRST, pid=1))
     live = RestartService(PAYMENTS, FIRST)
 
-    await machine.obey(
+    await machine.execute(
         ActionRequest(certify(machine.harness, plan_of(stale, live, service=PAYMENTS)))
     )
 
-    assert machine.council.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
+    assert machine.log.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
     assert not machine.shop.effects
 
 
@@ -223,14 +224,14 @@ async def test_step_after_one_that_was_not_done_is_not_begun(machine: Machine) -
 async def test_nothing_is_executed_after_the_certificate_expires(machine: Machine) -> None:
     machine.clock.now_ms = NOT_AFTER_MS
 
-    await machine.obey(ActionRequest(certify(machine.harness, restart())))
+    await machine.execute(ActionRequest(certify(machine.harness, restart())))
 
     assert not machine.shop.effects
-    assert [it.why for it in machine.council.said] == ["the plan has expired"]
+    assert [it.why for it in machine.log.operations] == ["the plan has expired"]
 
 
 async def test_certificate_of_another_cluster_does_nothing(machine: Machine) -> None:
-    await machine.obey(ActionRequest(certify(ClusterHarness(name="other"), restart())))
+    await machine.execute(ActionRequest(certify(ClusterHarness(name="other"), restart())))
 
     assert not machine.shop.effects
 
@@ -242,17 +243,17 @@ async def test_rate_is_limited_over_all_incidents(machine: Machine) -> None:
     machine.harness = ClusterHarness(machine.rules)
     machine.start()
     first = certify(machine.harness, restart())
-    await machine.obey(ActionRequest(first))
+    await machine.execute(ActionRequest(first))
     machine.harness.act(OutcomeKind.DONE)
     machine.harness.worsen()
     second = certify(machine.harness, restart("catalog"))
 
     for _ in range(3):
-        await machine.obey(ActionRequest(second))
+        await machine.execute(ActionRequest(second))
     assert len(machine.shop.effects) == 1
-    (held,) = (it for it in machine.council.said if isinstance(it, StepFailureExplained))
+    (held,) = (it for it in machine.log.operations if isinstance(it, StepFailureExplained))
     assert held.why == "too many actions in ten minutes: the policy allows 1"
-    machine.harness.say(ACTUATOR, held)
+    machine.harness.submit(ACTUATOR, held)
     assert machine.harness.attempt.why_not == held.why
     # The limit clears after ten minutes. The certificate would have expired by then, so check only
     # the journal.
@@ -264,26 +265,26 @@ async def test_rate_is_limited_over_all_incidents(machine: Machine) -> None:
 async def test_an_action_that_was_not_done_does_not_count_towards_the_rate_limit(
     machine: Machine,
 ) -> None:
-    await machine.obey(ActionRequest(certify(machine.harness, restart(pid=1))))
+    await machine.execute(ActionRequest(certify(machine.harness, restart(pid=1))))
 
-    assert machine.council.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
+    assert machine.log.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
     assert machine.journal.intended_since(0) == 0
 
 
 async def test_expiry_does_not_hide_the_reason_that_blocked_an_action(machine: Machine) -> None:
-    order = ActionRequest(certify(machine.harness, restart()))
-    machine.actuator.freeze_or_thaw(
+    request = ActionRequest(certify(machine.harness, restart()))
+    machine.actuator.freeze_or_unfreeze(
         machine.harness.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
     )
-    await machine.obey(order)
+    await machine.execute(request)
 
-    machine.actuator.freeze_or_thaw(
+    machine.actuator.freeze_or_unfreeze(
         machine.harness.sign(OPERATOR, AutomationUnfrozen(CommandId("t")))[1]
     )
     machine.clock.now_ms = NOT_AFTER_MS
-    await machine.obey(order)
+    await machine.execute(request)
 
-    assert [it.why for it in machine.council.said] == ["automation is frozen"]
+    assert [it.why for it in machine.log.operations] == ["automation is frozen"]
 
 
 async def test_a_new_policy_binds_the_actuator_as_soon_as_its_epoch_config_is_proven(
@@ -291,23 +292,23 @@ async def test_a_new_policy_binds_the_actuator_as_soon_as_its_epoch_config_is_pr
 ) -> None:
     harness, asks = machine.harness, Rules(automation=Automation(low=Policy.ASK))
     by_old_rules = certify(harness, restart())
-    harness.say(OPERATOR, harness.configured(asks))
-    charter = harness.council.changes.charter(bytes(32))
-    harness.council.begin(charter)
-    harness.genesis = charter
+    harness.submit(OPERATOR, harness.configured(asks))
+    epoch_config = harness.state_machine.changes.build_next_config(bytes(32))
+    harness.state_machine.begin(epoch_config)
+    harness.genesis = epoch_config
 
-    machine.actuator.begin(charter)
-    await machine.obey(ActionRequest(by_old_rules))
+    machine.actuator.begin(epoch_config)
+    await machine.execute(ActionRequest(by_old_rules))
     by_old_policy = msgspec.structs.replace(by_old_rules.body, epoch=1, policy=machine.rules.digest)
-    await machine.obey(ActionRequest(signed_by_all(by_old_policy, restart())))
+    await machine.execute(ActionRequest(signed_by_all(by_old_policy, restart())))
     unapproved = msgspec.structs.replace(by_old_policy, policy=asks.digest)
-    await machine.obey(ActionRequest(signed_by_all(unapproved, restart())))
+    await machine.execute(ActionRequest(signed_by_all(unapproved, restart())))
     assert not machine.shop.effects
 
     approval = AttemptApproved(harness.command(), CHECKOUT, 1, unapproved.plan, approved=True)
     approved = msgspec.structs.replace(unapproved, approval=approval_digest(approval))
     _, proof = harness.sign(OPERATOR, approval)
-    await machine.obey(ActionRequest(signed_by_all(approved, restart()), approval=proof))
+    await machine.execute(ActionRequest(signed_by_all(approved, restart()), approval=proof))
     assert len(machine.shop.effects) == 1
 
 
@@ -320,16 +321,16 @@ async def test_a_service_is_changed_only_through_the_executor_that_operators_con
         for spec in MANIFEST.service
     )
     fleet = msgspec.structs.replace(MANIFEST, service=services)
-    harness.say(OPERATOR, FleetReplaced(CommandId("fleet"), encode(fleet)))
+    harness.submit(OPERATOR, FleetReplaced(CommandId("fleet"), encode(fleet)))
     machine.actuator.begin(harness.begin_epoch())
-    order = ActionRequest(certify(harness, restart()))
+    request = ActionRequest(certify(harness, restart()))
 
     machine.actuator.bound = {PAYMENTS: "edited since"}
-    await machine.obey(order)
+    await machine.execute(request)
     assert not machine.shop.effects
 
     machine.actuator.bound = {PAYMENTS: "ordered"}
-    await machine.obey(order)
+    await machine.execute(request)
     assert len(machine.shop.effects) == 1
     assert machine.actuator.another_fleet.is_set()
 
@@ -339,10 +340,10 @@ async def test_a_plan_spanning_two_nodes_does_not_run_without_a_clearance(
 ) -> None:
     harness = machine.harness
     services = tuple(
-        msgspec.structs.replace(spec, place="db1") if spec.name == CATALOG else spec
+        msgspec.structs.replace(spec, node="db1") if spec.name == CATALOG else spec
         for spec in MANIFEST.service
     )
-    harness.say(
+    harness.submit(
         OPERATOR,
         FleetReplaced(
             CommandId("fleet"), encode(msgspec.structs.replace(MANIFEST, service=services))
@@ -351,10 +352,10 @@ async def test_a_plan_spanning_two_nodes_does_not_run_without_a_clearance(
     machine.actuator.begin(harness.begin_epoch())
     both = (RestartService(PAYMENTS, FIRST), RestartService(CATALOG, FIRST))
 
-    await machine.obey(ActionRequest(certify(harness, plan_of(*both, service=PAYMENTS))))
+    await machine.execute(ActionRequest(certify(harness, plan_of(*both, service=PAYMENTS))))
 
     assert not machine.shop.effects
-    assert not machine.council.said
+    assert not machine.log.operations
 
 
 async def test_a_plan_approved_for_lack_of_a_track_record_gets_the_approval_plan_lifetime(
@@ -362,7 +363,7 @@ async def test_a_plan_approved_for_lack_of_a_track_record_gets_the_approval_plan
 ) -> None:
     harness = machine.harness
     fleet = msgspec.structs.replace(MANIFEST, earns_trust=True)
-    harness.say(OPERATOR, FleetReplaced(CommandId("fleet"), encode(fleet)))
+    harness.submit(OPERATOR, FleetReplaced(CommandId("fleet"), encode(fleet)))
     machine.actuator.begin(harness.begin_epoch())
     assert not machine.actuator.another_fleet.is_set(), "trust alone binds nothing to other hands"
     machine.clock.now_ms = NOT_AFTER_MS - machine.rules.spans.ask_ms
@@ -373,11 +374,11 @@ async def test_a_plan_approved_for_lack_of_a_track_record_gets_the_approval_plan
     certificate = harness.attempt.certificate
     unapproved = msgspec.structs.replace(certificate.body, approval=NO_DIGEST)
 
-    await machine.obey(ActionRequest(signed_by_all(unapproved, restart())))
-    await machine.obey(ActionRequest(certificate))
+    await machine.execute(ActionRequest(signed_by_all(unapproved, restart())))
+    await machine.execute(ActionRequest(certificate))
     assert not machine.shop.effects
-    proof = harness.council.signed_approvals[certificate.body.approval]
-    await machine.obey(ActionRequest(certificate, approval=proof))
+    proof = harness.state_machine.signed_approvals[certificate.body.approval]
+    await machine.execute(ActionRequest(certificate, approval=proof))
 
     assert len(machine.shop.effects) == 1
 
@@ -392,16 +393,16 @@ async def test_older_attempt_cannot_act_after_a_newer_one(machine: Machine) -> N
     withheld = certify(harness, restart())
     harness.act(OutcomeKind.NOT_DONE)
     newer = certify(harness, restart("catalog"))
-    await machine.obey(ActionRequest(newer))
+    await machine.execute(ActionRequest(newer))
 
-    await machine.obey(ActionRequest(withheld))
+    await machine.execute(ActionRequest(withheld))
 
     assert [key.certificate for key in machine.shop.effects] == [certificate_digest(newer.body)]
 
 
 async def test_a_malformed_request_does_nothing(machine: Machine) -> None:
     for raw in (b"", b"\x00", b"\xff" * 100, encode(Signed(b"", b""))):
-        await machine.actuator.obey(raw)
+        await machine.actuator.execute(raw)
 
     assert not machine.shop.effects
 
@@ -410,41 +411,41 @@ async def test_a_malformed_request_does_nothing(machine: Machine) -> None:
 
 
 async def acted_roll_back(machine: Machine) -> ActionRequest:
-    order = ActionRequest(certify(machine.harness, good_roll_back()))
-    await machine.obey(order)
+    request = ActionRequest(certify(machine.harness, good_roll_back()))
+    await machine.execute(request)
     machine.harness.act()
-    return order
+    return request
 
 
 async def test_two_agents_statements_trigger_one_undo(machine: Machine) -> None:
-    order = await acted_roll_back(machine)
+    request = await acted_roll_back(machine)
     machine.harness.worsen()
-    undo = undo_order(machine.harness, order.certificate)
+    undo = undo_order(machine.harness, request.certificate)
 
     for _ in range(2):
-        await machine.obey(undo)
+        await machine.execute(undo)
 
-    assert machine.council.outcomes == [*DONE_ONCE, ("UndoStepExecuted", 0, OutcomeKind.DONE)]
+    assert machine.log.outcomes == [*DONE_ONCE, ("UndoStepExecuted", 0, OutcomeKind.DONE)]
     assert machine.shop.running[PAYMENTS].release == FIRST.release
     assert len(machine.shop.effects) == 2
 
 
 async def test_an_operators_statement_triggers_the_undo(machine: Machine) -> None:
-    order = await acted_roll_back(machine)
+    request = await acted_roll_back(machine)
     harness = machine.harness
-    plan = plan_digest(order.certificate.plan)
-    harness.say(
+    plan = plan_digest(request.certificate.plan)
+    harness.submit(
         OPERATOR, UndoRequested(harness.command(), CHECKOUT, harness.incident.version, plan)
     )
 
-    await machine.obey(undo_order(harness, order.certificate))
+    await machine.execute(undo_order(harness, request.certificate))
 
     assert len(machine.shop.effects) == 2
 
 
 @pytest.mark.parametrize("forgery", ["one agent", "twice the same", "of another key", "garbage"])
 async def test_forged_undo_requests_undo_nothing(machine: Machine, forgery: str) -> None:
-    order = await acted_roll_back(machine)
+    request = await acted_roll_back(machine)
     harness, other = machine.harness, ClusterHarness(name="other")
     word = IncidentWorsened(CHECKOUT, 1)
     forged = {
@@ -454,16 +455,16 @@ async def test_forged_undo_requests_undo_nothing(machine: Machine, forgery: str)
         "garbage": (b"", b"\x00"),
     }[forgery]
 
-    await machine.obey(ActionRequest(order.certificate, forged))
+    await machine.execute(ActionRequest(request.certificate, forged))
 
     assert len(machine.shop.effects) == 1
 
 
 async def test_statements_about_another_attempt_undo_nothing(machine: Machine) -> None:
-    order = await acted_roll_back(machine)
+    request = await acted_roll_back(machine)
     words = tuple(machine.harness.sign(agent, IncidentWorsened(CHECKOUT, 2))[1] for agent in AGENTS)
 
-    await machine.obey(ActionRequest(order.certificate, words))
+    await machine.execute(ActionRequest(request.certificate, words))
 
     assert len(machine.shop.effects) == 1
 
@@ -472,7 +473,7 @@ async def test_what_was_not_done_is_not_undone(machine: Machine) -> None:
     certificate = certify(machine.harness, good_roll_back())
     words = tuple(machine.harness.sign(agent, IncidentWorsened(CHECKOUT, 1))[1] for agent in AGENTS)
 
-    await machine.obey(ActionRequest(certificate, words))
+    await machine.execute(ActionRequest(certificate, words))
 
     assert not machine.shop.effects
 
@@ -486,31 +487,31 @@ def worsened(machine: Machine, certificate: Certificate) -> ActionRequest:
 async def test_a_refused_step_is_not_undone(machine: Machine, crashes: bool) -> None:
     certificate = certify(machine.harness, good_roll_back())
     machine.shop.running[PAYMENTS] = msgspec.structs.replace(FIRST, pid=1)
-    await machine.obey(ActionRequest(certificate))
+    await machine.execute(ActionRequest(certificate))
     undo = worsened(machine, certificate)
     if crashes:
         key = ActionKey(certificate_digest(certificate.body), 0, undo=True)
         machine.journal.intend(key, undo, machine.clock.now_ms, 0)
         await machine.restart()
 
-    await machine.obey(undo)
+    await machine.execute(undo)
 
     assert not machine.shop.effects
-    assert machine.council.outcomes[1:] == [("UndoStepExecuted", 0, OutcomeKind.NOT_DONE)]
+    assert machine.log.outcomes[1:] == [("UndoStepExecuted", 0, OutcomeKind.NOT_DONE)]
 
 
 @pytest.mark.parametrize("refused", [1, 2])
 async def test_only_the_steps_that_ran_are_undone(machine: Machine, refused: int) -> None:
     (action,) = good_roll_back().actions
     other = msgspec.structs.replace(action, service=CATALOG)
-    stale = msgspec.structs.replace(other, generation=msgspec.structs.replace(FIRST, pid=1))
+    stale = msgspec.structs.replace(other, process_instance=msgspec.structs.replace(FIRST, pid=1))
     # A restart has no undo. If the restart is refused, the rollback after it never starts.
-    between = [RestartService(CATALOG, stale.generation)] if refused == 2 else []
+    between = [RestartService(CATALOG, stale.process_instance)] if refused == 2 else []
     plan = plan_of(action, *between, stale, service=PAYMENTS)
     certificate = certify(machine.harness, plan)
-    await machine.obey(ActionRequest(certificate))
+    await machine.execute(ActionRequest(certificate))
 
-    await machine.obey(worsened(machine, certificate))
+    await machine.execute(worsened(machine, certificate))
 
     assert [(it.undo, it.step) for it in machine.shop.effects] == [(False, 0), (True, 1)]
     assert machine.shop.running[CATALOG] == FIRST
@@ -518,50 +519,50 @@ async def test_only_the_steps_that_ran_are_undone(machine: Machine, refused: int
 
 
 async def test_a_refused_later_action_does_not_block_an_undo(machine: Machine) -> None:
-    order = await acted_roll_back(machine)
+    request = await acted_roll_back(machine)
     machine.harness.elapse(IncidentStep.RECOVER)
-    await machine.obey(ActionRequest(certify(machine.harness, restart())))
-    assert machine.council.outcomes[-1] == ("StepExecuted", 0, OutcomeKind.NOT_DONE)
+    await machine.execute(ActionRequest(certify(machine.harness, restart())))
+    assert machine.log.outcomes[-1] == ("StepExecuted", 0, OutcomeKind.NOT_DONE)
 
-    await machine.obey(worsened(machine, order.certificate))
+    await machine.execute(worsened(machine, request.certificate))
 
     assert machine.shop.running[PAYMENTS].release == FIRST.release
 
 
 async def test_what_is_being_undone_is_not_done_again(machine: Machine) -> None:
-    order = await acted_roll_back(machine)
+    request = await acted_roll_back(machine)
     machine.harness.worsen()
-    await machine.obey(undo_order(machine.harness, order.certificate))
-    key = ActionKey(certificate_digest(order.certificate.body), 0)
-    conditions = machine.journal.conditions(order, machine.clock.now_ms)
+    await machine.execute(undo_order(machine.harness, request.certificate))
+    key = ActionKey(certificate_digest(request.certificate.body), 0)
+    conditions = machine.journal.conditions(request, machine.clock.now_ms)
 
-    await machine.obey(order)
+    await machine.execute(request)
 
     assert conditions.undo_begun
     assert machine.shop.effects.count(key) == 1
 
 
 async def test_agents_cannot_fire_an_undo_long_after_the_action(machine: Machine) -> None:
-    order = await acted_roll_back(machine)
+    request = await acted_roll_back(machine)
     machine.harness.worsen()
     machine.clock.now_ms += machine.rules.spans.undo_ms + 1
 
-    await machine.obey(undo_order(machine.harness, order.certificate))
+    await machine.execute(undo_order(machine.harness, request.certificate))
 
     assert len(machine.shop.effects) == 1
 
 
 async def test_undo_does_not_overwrite_a_newer_change_of_the_same_service(machine: Machine) -> None:
-    order = await acted_roll_back(machine)
+    request = await acted_roll_back(machine)
     harness = machine.harness
     words = tuple(harness.sign(agent, IncidentWorsened(CHECKOUT, 1))[1] for agent in AGENTS)
     harness.elapse(IncidentStep.RECOVER)
     (action,) = restart().actions
     now = machine.shop.running[PAYMENTS]
-    newer = plan_of(msgspec.structs.replace(action, generation=now), service=PAYMENTS)
-    await machine.obey(ActionRequest(certify(harness, newer)))
+    newer = plan_of(msgspec.structs.replace(action, process_instance=now), service=PAYMENTS)
+    await machine.execute(ActionRequest(certify(harness, newer)))
 
-    await machine.obey(ActionRequest(order.certificate, words))
+    await machine.execute(ActionRequest(request.certificate, words))
 
     assert machine.shop.running[PAYMENTS].release == "0.9.0"
     assert len(machine.shop.effects) == 2
@@ -571,24 +572,24 @@ async def test_undo_does_not_overwrite_a_newer_change_of_the_same_service(machin
 
 
 async def test_a_frozen_actuator_defers_the_action_until_unfrozen(machine: Machine) -> None:
-    order = ActionRequest(certify(machine.harness, restart()))
-    frozen = machine.actuator.freeze_or_thaw(
+    request = ActionRequest(certify(machine.harness, restart()))
+    frozen = machine.actuator.freeze_or_unfreeze(
         machine.harness.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
     )
-    await machine.obey(order)
+    await machine.execute(request)
     assert (frozen, machine.shop.effects) == ("frozen", [])
 
-    thawed = machine.actuator.freeze_or_thaw(
+    result = machine.actuator.freeze_or_unfreeze(
         machine.harness.sign(OPERATOR, AutomationUnfrozen(CommandId("t")))[1]
     )
-    await machine.obey(order)
+    await machine.execute(request)
 
-    assert thawed == "thawed"
-    assert machine.council.outcomes == DONE_ONCE
+    assert result == "thawed"
+    assert machine.log.outcomes == DONE_ONCE
 
 
 async def test_freeze_survives_a_crash(machine: Machine) -> None:
-    machine.actuator.freeze_or_thaw(
+    machine.actuator.freeze_or_unfreeze(
         machine.harness.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
     )
 
@@ -600,65 +601,67 @@ async def test_freeze_survives_a_crash(machine: Machine) -> None:
 async def test_freeze_between_two_steps_stops_the_second(machine: Machine) -> None:
     first = RestartService(PAYMENTS, FIRST)
     second = RestartService(PAYMENTS, msgspec.structs.replace(FIRST, pid=4712, started_ms=1_001))
-    order = ActionRequest(certify(machine.harness, plan_of(first, second, service=PAYMENTS)))
-    machine.council.kill_after = True
+    request = ActionRequest(certify(machine.harness, plan_of(first, second, service=PAYMENTS)))
+    machine.log.kill_after = True
     with pytest.raises(Killed):
-        await machine.actuator.obey(encode(order))
+        await machine.actuator.execute(encode(request))
     machine.start()
 
-    machine.actuator.freeze_or_thaw(
+    machine.actuator.freeze_or_unfreeze(
         machine.harness.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
     )
     await machine.actuator.settle()
-    await machine.obey(order)
+    await machine.execute(request)
 
     assert len(machine.shop.effects) == 1
 
 
 def test_a_replayed_old_unfreeze_is_rejected(machine: Machine) -> None:
-    say = machine.actuator.freeze_or_thaw
-    say(machine.harness.sign(OPERATOR, AutomationFrozen(CommandId("f1")))[1])
+    submit = machine.actuator.freeze_or_unfreeze
+    submit(machine.harness.sign(OPERATOR, AutomationFrozen(CommandId("f1")))[1])
     old = machine.harness.sign(OPERATOR, AutomationUnfrozen(CommandId("t1")))[1]
-    say(old)
-    say(machine.harness.sign(OPERATOR, AutomationFrozen(CommandId("f2")))[1])
+    submit(old)
+    submit(machine.harness.sign(OPERATOR, AutomationFrozen(CommandId("f2")))[1])
 
-    assert say(old) == "refused: the command is older than the latest freeze or unfreeze"
+    assert submit(old) == "refused: the command is older than the latest freeze or unfreeze"
     assert machine.journal.frozen
 
 
 def test_a_replayed_old_freeze_is_rejected_after_an_unfreeze(machine: Machine) -> None:
-    say = machine.actuator.freeze_or_thaw
+    submit = machine.actuator.freeze_or_unfreeze
     old = machine.harness.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
-    say(old)
-    assert say(old) == "frozen"
-    say(machine.harness.sign(OPERATOR, AutomationUnfrozen(CommandId("t")))[1])
+    submit(old)
+    assert submit(old) == "frozen"
+    submit(machine.harness.sign(OPERATOR, AutomationUnfrozen(CommandId("t")))[1])
 
-    assert say(old) == "refused: this freeze was already applied and then lifted; send a new freeze"
+    assert (
+        submit(old) == "refused: this freeze was already applied and then lifted; send a new freeze"
+    )
     assert not machine.journal.frozen
 
 
 def test_a_freeze_applies_even_if_another_operator_has_a_higher_counter(machine: Machine) -> None:
-    say, harness = machine.actuator.freeze_or_thaw, machine.harness
+    submit, harness = machine.actuator.freeze_or_unfreeze, machine.harness
     early = harness.sign(OTHER_OPERATOR, AutomationFrozen(CommandId("f")))[1]
-    say(harness.sign(OPERATOR, AutomationUnfrozen(CommandId("t")))[1])
+    submit(harness.sign(OPERATOR, AutomationUnfrozen(CommandId("t")))[1])
 
-    assert say(early) == "frozen"
+    assert submit(early) == "frozen"
     assert machine.journal.frozen
 
 
 def test_future_counters_can_neither_freeze_forever_nor_unfreeze_in_advance(
     machine: Machine,
 ) -> None:
-    say, harness = machine.actuator.freeze_or_thaw, machine.harness
+    submit, harness = machine.actuator.freeze_or_unfreeze, machine.harness
     harness._counter = 1 << 62
-    assert say(harness.sign(OTHER_OPERATOR, AutomationFrozen(CommandId("f")))[1]) == "frozen"
-    assert "clock is ahead" in say(
+    assert submit(harness.sign(OTHER_OPERATOR, AutomationFrozen(CommandId("f")))[1]) == "frozen"
+    assert "clock is ahead" in submit(
         harness.sign(OTHER_OPERATOR, AutomationUnfrozen(CommandId("t1")))[1]
     )
 
     machine.clock.now_ms += 700_000
     harness._counter = machine.clock.now_ms
-    assert say(harness.sign(OPERATOR, AutomationUnfrozen(CommandId("t2")))[1]) == "thawed"
+    assert submit(harness.sign(OPERATOR, AutomationUnfrozen(CommandId("t2")))[1]) == "thawed"
 
 
 @pytest.mark.parametrize(
@@ -675,17 +678,17 @@ def test_future_counters_can_neither_freeze_forever_nor_unfreeze_in_advance(
     ids=["an agent", "another cluster", "no freeze", "nothing", "garbage"],
 )
 def test_only_operators_freeze(machine: Machine, raw: Callable[[ClusterHarness], bytes]) -> None:
-    assert machine.actuator.freeze_or_thaw(raw(machine.harness)).startswith("refused: ")
+    assert machine.actuator.freeze_or_unfreeze(raw(machine.harness)).startswith("refused: ")
     assert not machine.journal.frozen
 
 
 def test_a_device_freezes_but_cannot_unfreeze(machine: Machine) -> None:
     harness, phone = machine.harness, AuthorId("phone")
-    harness.say(OPERATOR, DeviceEnrolled(harness.command(), phone, *harness.key_of(phone)))
+    harness.submit(OPERATOR, DeviceEnrolled(harness.command(), phone, *harness.key_of(phone)))
     machine.actuator.begin(harness.begin_epoch())
 
     freeze, unfreeze = (
-        machine.actuator.freeze_or_thaw(harness.sign(phone, kind(harness.command()))[1])
+        machine.actuator.freeze_or_unfreeze(harness.sign(phone, kind(harness.command()))[1])
         for kind in (AutomationFrozen, AutomationUnfrozen)
     )
 
@@ -694,12 +697,12 @@ def test_a_device_freezes_but_cannot_unfreeze(machine: Machine) -> None:
 
 def test_journal_keeps_progress(machine: Machine) -> None:
     certificate = certify(machine.harness, restart())
-    order = ActionRequest(certificate)
+    request = ActionRequest(certificate)
     key = ActionKey(certificate_digest(certificate.body), 0)
 
     assert machine.journal.entry(key) is None
-    machine.journal.intend(key, order, 1, 1)
+    machine.journal.intend(key, request, 1, 1)
     machine.start()
     (entry,) = machine.journal.unsettled()
 
-    assert (entry.progress, entry.order, entry.report) == (StepProgress.INTENDED, order, None)
+    assert (entry.progress, entry.request, entry.report) == (StepProgress.INTENDED, request, None)

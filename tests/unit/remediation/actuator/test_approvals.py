@@ -22,7 +22,7 @@ from tests.cluster_harness import (
     MANIFEST,
     OPERATOR,
     OTHER_OPERATOR,
-    STRANGER,
+    UNKNOWN_AUTHOR,
     VERIFIER,
     ClusterHarness,
     restart,
@@ -39,8 +39,8 @@ REQUEST = PlanRequested("request", "", restart())
 @pytest.fixture
 def harness():
     harness = ClusterHarness()
-    harness.say(OPERATOR, harness.appointed("observer", OperatorRole.ANSWER))
-    harness.say(OPERATOR, DeviceEnrolled(harness.command(), "phone", *harness.key_of("phone")))
+    harness.submit(OPERATOR, harness.appointed("observer", OperatorRole.ANSWER))
+    harness.submit(OPERATOR, DeviceEnrolled(harness.command(), "phone", *harness.key_of("phone")))
     harness.begin_epoch()
     return harness
 
@@ -51,7 +51,9 @@ def objection(harness, cited, proof):
     signatures = {it: sign_body(body, signer_of(it)) for it in AGENTS}
     request = ActionRequest(Certificate(body, restart(), signatures), approval=proof)
     received = decode(encode(request), ActionRequest)
-    return authorization_objection(received, harness.council.constitutions, MANIFEST, VERIFIER)
+    return authorization_objection(
+        received, harness.state_machine.epoch_configs, MANIFEST, VERIFIER
+    )
 
 
 @pytest.mark.parametrize(
@@ -64,7 +66,7 @@ def test_a_responder_or_a_device_can_approve(harness, author, command):
 @pytest.mark.parametrize(
     ("author", "command", "reason"),
     [
-        (STRANGER, APPROVAL, "no valid signature"),
+        (UNKNOWN_AUTHOR, APPROVAL, "no valid signature"),
         (DETECTION, APPROVAL, "not a responder"),
         ("observer", APPROVAL, "not a responder"),
         ("phone", REQUEST, "not for this plan"),
@@ -88,7 +90,7 @@ def test_a_wrong_signature_is_refused(harness):
 @pytest.mark.parametrize(("author", "is_valid"), [(OPERATOR, True), (OTHER_OPERATOR, False)])
 def test_an_approval_outlasts_its_epoch_but_not_its_key(harness, author, is_valid):
     _, proof = harness.sign(author, APPROVAL)
-    harness.say(OPERATOR, KeyRevoked(harness.command(), OTHER_OPERATOR))
+    harness.submit(OPERATOR, KeyRevoked(harness.command(), OTHER_OPERATOR))
     harness.begin_epoch()
 
     assert (objection(harness, APPROVAL, proof) == "") is is_valid
@@ -98,6 +100,6 @@ def test_an_approval_outlasts_its_epoch_but_not_its_key(harness, author, is_vali
 def test_an_undo_needs_a_responder(harness, author, is_valid):
     certificate = certify(harness, roll_back())
     _, proof = harness.sign(author, UndoRequested("undo", CHECKOUT, 1, certificate.body.plan))
-    request, epochs = ActionRequest(certificate, (proof,)), harness.council.constitutions
+    request, epochs = ActionRequest(certificate, (proof,)), harness.state_machine.epoch_configs
 
     assert (authorization_objection(request, epochs, MANIFEST, VERIFIER) == "") is is_valid

@@ -30,7 +30,7 @@ KEY = ActionKey(bytes(32), 0)
 
 def executor(binding: Binding, **services: object) -> AwsExecutor:
     services.setdefault("cloudformation", CloudFormation())
-    return AwsExecutor({NAME: binding}, clients_of(**services), look_every_s=0.01)
+    return AwsExecutor({NAME: binding}, clients_of(**services), poll_every_s=0.01)
 
 
 async def test_a_restart_is_done_when_another_task_runs() -> None:
@@ -38,25 +38,25 @@ async def test_a_restart_is_done_when_another_task_runs() -> None:
     old = ecs.start("orders")
     began_ms = round(ecs.tasks[old]["createdAt"].timestamp() * 1_000)
     action = RestartService(NAME, InstanceId(fencing_number(old), began_ms, "shop:1"))
-    hands = executor(EcsService("shop", "orders"), ecs=ecs)
+    aws_executor = executor(EcsService("shop", "orders"), ecs=ecs)
 
-    restarting = asyncio.create_task(hands.perform(KEY, action))
+    restarting = asyncio.create_task(aws_executor.perform(KEY, action))
     await until(lambda: ecs.tasks[old]["desiredStatus"] == "STOPPED", 10)
     assert ecs.tasks[old]["lastStatus"] == "RUNNING"
     # An actuator that restarts in the meantime also waits, and stops no further task.
     again = asyncio.create_task(
         executor(EcsService("shop", "orders"), ecs=ecs).perform(KEY, action)
     )
-    looks = ecs.calls["ListTasks"]
-    await until(lambda: ecs.calls["ListTasks"] > looks + 8, 10)
+    polls = ecs.calls["ListTasks"]
+    await until(lambda: ecs.calls["ListTasks"] > polls + 8, 10)
     assert not restarting.done()
     assert not again.done()
     ecs.pass_time()
 
     report = await restarting
     assert report.outcome is OutcomeKind.DONE
-    assert report.generation is not None
-    assert report.generation.pid != action.generation.pid
+    assert report.process_instance is not None
+    assert report.process_instance.pid != action.process_instance.pid
     assert await again == report
     assert ecs.calls["StopTask"] == 1
 
@@ -88,9 +88,9 @@ class Lambda:
 
 async def test_a_release_gets_all_calls_of_an_alias() -> None:
     function = Lambda()
-    hands = executor(LambdaAlias("orders", "live"), **{"lambda": function})
+    aws_executor = executor(LambdaAlias("orders", "live"), **{"lambda": function})
 
-    report = await hands.perform(KEY, RollBack(NAME, InstanceId(0, 0, "1"), "1"))
+    report = await aws_executor.perform(KEY, RollBack(NAME, InstanceId(0, 0, "1"), "1"))
 
     assert report.outcome is OutcomeKind.DONE
     assert function.alias["RoutingConfig"] == {"AdditionalVersionWeights": {}}
@@ -151,14 +151,14 @@ class AutoScaling:
 
 async def test_a_release_of_a_group_replaces_its_instance() -> None:
     group = AutoScaling()
-    hands = executor(AutoScalingGroup("orders", "orders"), autoscaling=group)
+    aws_executor = executor(AutoScalingGroup("orders", "orders"), autoscaling=group)
     live = InstanceId(fencing_number("i-0000000000000000a"), 0, "2")
 
-    report = await hands.perform(KEY, RollBack(NAME, live, "1"))
+    report = await aws_executor.perform(KEY, RollBack(NAME, live, "1"))
 
     assert report.outcome is OutcomeKind.DONE
-    assert report.generation is not None
-    assert report.generation.release == "1"
+    assert report.process_instance is not None
+    assert report.process_instance.release == "1"
     assert group.calls["TerminateInstanceInAutoScalingGroup"] == 1
 
 

@@ -68,7 +68,7 @@ def request(plan: RemediationPlan) -> ActionRequest:
 
 
 async def running(machine: Machine, shop: SlowShop, plan: RemediationPlan) -> asyncio.Task[None]:
-    task = asyncio.create_task(machine.obey(request(plan)))
+    task = asyncio.create_task(machine.execute(request(plan)))
     await until(lambda: shop.started == 1)
     return task
 
@@ -79,14 +79,14 @@ async def test_a_slow_fix_delays_only_fixes_of_the_same_service(
     slow = await running(machine, shop, restart())
 
     for plan in (restart(), restart(pid=4712), restart("catalog")):
-        await machine.obey(request(plan))
+        await machine.execute(request(plan))
 
     assert (shop.started, shop.running[CATALOG].pid) == (1, FIRST.pid + 1)
-    (held,) = (it for it in machine.council.said if isinstance(it, StepFailureExplained))
+    (held,) = (it for it in machine.log.operations if isinstance(it, StepFailureExplained))
     assert held.why == "another fix is still running on payments"
     shop.finish.set()
     await slow
-    await machine.obey(request(restart(pid=4712)))
+    await machine.execute(request(restart(pid=4712)))
     assert (shop.started, len(shop.effects)) == (2, 2)  # Its target instance is gone by now.
 
 
@@ -96,7 +96,7 @@ async def test_a_plan_continues_past_its_expiry_after_a_slow_step(
     machine.actuator.slow_after_s = 0.01
     steps = (RestartService(PAYMENTS, FIRST), RestartService(CATALOG, FIRST))
     slow = await running(machine, shop, plan_of(*steps, service=PAYMENTS))
-    await until(lambda: any(isinstance(it, StepStarted) for it in machine.council.said))
+    await until(lambda: any(isinstance(it, StepStarted) for it in machine.log.operations))
     machine.clock.now_ms = NOT_AFTER_MS + 60_000
 
     shop.finish.set()
@@ -113,7 +113,7 @@ async def test_retiring_waits_for_running_fixes_and_starts_no_new_one(
     retiring = asyncio.create_task(machine.actuator.retire())
     await asyncio.sleep(0)
 
-    await machine.obey(request(restart("catalog")))
+    await machine.execute(request(restart("catalog")))
     assert not machine.actuator.retired.is_set()
     shop.finish.set()
     await asyncio.gather(slow, retiring)
@@ -130,9 +130,9 @@ async def test_a_quorum_cannot_skip_a_mandatory_approval(machine: Machine, shop:
     body = replace(harness.attempt.body, approval=NO_DIGEST)
     signatures = {it: sign_body(body, signer_of(it)) for it in AGENTS}
 
-    await machine.obey(ActionRequest(Certificate(body, plan, signatures)))
+    await machine.execute(ActionRequest(Certificate(body, plan, signatures)))
 
-    (held,) = machine.council.said
+    (held,) = machine.log.operations
     assert isinstance(held, StepFailureExplained)
     assert "requires approval" in held.why
     assert not shop.started

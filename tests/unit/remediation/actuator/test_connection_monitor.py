@@ -16,7 +16,7 @@ NAME = "обработчик".encode()[:15]
 
 
 @pytest.fixture
-def looking(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ConnectionMonitor:
+def halted_monitor(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ConnectionMonitor:
     """Return a monitor for one process suspended by a signal, on a machine without connections."""
     (tmp_path / "4711").mkdir()
     (tmp_path / "4711" / "stat").write_bytes(b"4711 (" + NAME + b") T 1 4711")
@@ -25,78 +25,78 @@ def looking(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ConnectionMonito
     return ConnectionMonitor(lambda: STATUS, tmp_path)
 
 
-def test_any_process_name_is_handled(looking: ConnectionMonitor) -> None:
-    looking.look()
+def test_any_process_name_is_handled(halted_monitor: ConnectionMonitor) -> None:
+    halted_monitor.poll()
 
-    assert looking.status.services[0].halted
+    assert halted_monitor.status.services[0].halted
 
 
 def test_a_resumed_process_is_no_longer_halted_even_before_the_next_poll(
-    looking: ConnectionMonitor, tmp_path: Path
+    halted_monitor: ConnectionMonitor, tmp_path: Path
 ) -> None:
-    looking.look()
+    halted_monitor.poll()
     (tmp_path / "4711" / "stat").write_bytes(b"4711 (api) S 1 4711")
 
-    assert not looking.status.services[0].halted
+    assert not halted_monitor.status.services[0].halted
 
 
 @pytest.mark.parametrize("error", [TimeoutError("slow"), ValueError("strange")])
 async def test_a_failed_kernel_query_leaves_the_state_unknown_and_is_retried(
-    looking: ConnectionMonitor, monkeypatch: pytest.MonkeyPatch, error: Exception
+    halted_monitor: ConnectionMonitor, monkeypatch: pytest.MonkeyPatch, error: Exception
 ) -> None:
     monkeypatch.setattr(connection_monitor, "POLL_INTERVAL_S", 0.01)
     monkeypatch.setattr(connection_monitor, "PAUSE_FACTOR", 0)
-    looking.look()
-    is_told = False
+    halted_monitor.poll()
+    is_readable = False
 
-    def tell(_: object) -> tuple[list[object], bool]:
-        if is_told:
+    def read_sockets(_: object) -> tuple[list[object], bool]:
+        if is_readable:
             return [], False
         raise error
 
     async def until_halted_is(wanted: bool) -> None:
-        while looking.status.services[0].halted is not wanted:  # noqa: ASYNC110 -- it looks in a thread
+        while halted_monitor.status.services[0].halted is not wanted:  # noqa: ASYNC110 -- it looks in a thread
             await asyncio.sleep(0.01)
 
-    monkeypatch.setattr(connection_monitor, "_read_tcp_sockets", tell)
+    monkeypatch.setattr(connection_monitor, "_read_tcp_sockets", read_sockets)
     async with asyncio.timeout(20):
-        task = asyncio.create_task(looking.run())
+        task = asyncio.create_task(halted_monitor.run())
         await until_halted_is(False)
-        is_told = True
+        is_readable = True
         await until_halted_is(True)
     assert not task.done()
     task.cancel()
 
 
 def test_expensive_polls_are_made_less_often_and_this_is_reported(
-    looking: ConnectionMonitor, monkeypatch: pytest.MonkeyPatch
+    halted_monitor: ConnectionMonitor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     spent_s = iter([0.0, 0.01, 1.0, 1.5, 2.0, 2.01])
     monkeypatch.setattr("time.thread_time", lambda: next(spent_s))
 
-    looking.look()
-    assert looking.rest_s == connection_monitor.POLL_INTERVAL_S
-    assert looking.status.partly == ""
+    halted_monitor.poll()
+    assert halted_monitor.rest_s == connection_monitor.POLL_INTERVAL_S
+    assert halted_monitor.status.partly == ""
 
-    looking.look()
-    assert looking.rest_s == pytest.approx(25), "2 % of a processor"
-    assert "checked only every 25 s" in looking.status.partly
+    halted_monitor.poll()
+    assert halted_monitor.rest_s == pytest.approx(25), "2 % of a processor"
+    assert "checked only every 25 s" in halted_monitor.status.partly
 
-    looking.look()
-    assert looking.status.partly == ""
+    halted_monitor.poll()
+    assert halted_monitor.status.partly == ""
 
 
 def test_unread_connections_are_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(connection_monitor, "MAX_PARTS", 0)
-    looking = ConnectionMonitor(lambda: STATUS)
+    monitor = ConnectionMonitor(lambda: STATUS)
 
-    looking.look()
+    monitor.poll()
 
-    assert "only partly read" in looking.status.partly
+    assert "only partly read" in monitor.status.partly
 
 
 def test_a_service_is_halted_when_all_its_workers_are(
-    looking: ConnectionMonitor, tmp_path: Path
+    halted_monitor: ConnectionMonitor, tmp_path: Path
 ) -> None:
     def started(pid: int, state: str, *children: int) -> None:
         (tmp_path / f"{pid}" / "task" / f"{pid}").mkdir(parents=True, exist_ok=True)
@@ -105,8 +105,8 @@ def test_a_service_is_halted_when_all_its_workers_are(
         (tmp_path / f"{pid}" / "task" / f"{pid}" / "children").write_text(below)
 
     def is_halted() -> bool:
-        looking.look()
-        return looking.status.services[0].halted
+        halted_monitor.poll()
+        return halted_monitor.status.services[0].halted
 
     started(4711, "T", 4712, 4713)
     started(4712, "S")

@@ -14,7 +14,7 @@ async def test_evidence_is_saved_once_and_before_the_effect(machine: Machine) ->
 
     machine.actuator.before_action = save
     for _ in range(2):
-        await machine.obey(ActionRequest(certify(machine.harness, restart())))
+        await machine.execute(ActionRequest(certify(machine.harness, restart())))
 
     assert (saved, len(machine.shop.effects)) == ([(CHECKOUT, 0)], 1)
 
@@ -24,10 +24,10 @@ async def test_a_freeze_during_the_snapshot_stops_the_action(machine: Machine) -
 
     async def freeze(_incident: str, _action: Repair) -> None:
         command = machine.harness.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
-        answers.append(machine.actuator.freeze_or_thaw(command))
+        answers.append(machine.actuator.freeze_or_unfreeze(command))
 
     machine.actuator.before_action = freeze
     for _ in range(2):
-        await machine.obey(ActionRequest(certify(machine.harness, restart())))
+        await machine.execute(ActionRequest(certify(machine.harness, restart())))
 
     assert (answers, machine.shop.effects) == (["frozen"], [])

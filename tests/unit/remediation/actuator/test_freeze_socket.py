@@ -19,10 +19,10 @@ NONSENSE = "refused: the request is not a line of hexadecimal digits"
 
 class Listener:
     def __init__(self) -> None:
-        self.heard: list[bytes] = []
+        self.received: list[bytes] = []
 
     def __call__(self, signed: bytes) -> str:
-        self.heard.append(signed)
+        self.received.append(signed)
         return "frozen"
 
 
@@ -37,7 +37,7 @@ async def path(tmp_path: Path, listener: Listener) -> AsyncGenerator[Path]:
         yield tmp_path / "freeze.sock"
 
 
-async def say(path: Path, data: bytes, *, eof: bool = False) -> str:
+async def send_request(path: Path, data: bytes, *, eof: bool = False) -> str:
     reader, writer = await asyncio.open_unix_connection(path)
     try:
         writer.write(data)
@@ -52,32 +52,32 @@ async def test_a_command_is_delivered_and_its_response_returned(
     path: Path, listener: Listener
 ) -> None:
     assert await send_freeze_command(path, b"signed word") == "frozen"
-    assert listener.heard == [b"signed word"]
+    assert listener.received == [b"signed word"]
 
 
 @pytest.mark.parametrize("garbage", [b"\n", b"hello\n", b"\xff\xfe\n", b"abc\n"])
 async def test_garbage_is_rejected_and_not_executed(
     path: Path, listener: Listener, garbage: bytes
 ) -> None:
-    answer = await say(path, garbage)
+    answer = await send_request(path, garbage)
 
-    assert answer == NONSENSE or (garbage == b"\n" and listener.heard == [b""])
-    assert b"\xff\xfe" not in listener.heard
+    assert answer == NONSENSE or (garbage == b"\n" and listener.received == [b""])
+    assert b"\xff\xfe" not in listener.received
 
 
 async def test_a_line_that_is_too_long_or_cut_off_is_refused(
     path: Path, listener: Listener
 ) -> None:
-    assert await say(path, b"ab" * MAX_LINE_BYTES) == NONSENSE
-    assert await say(path, b"abcd", eof=True) == NONSENSE
-    assert listener.heard == []
+    assert await send_request(path, b"ab" * MAX_LINE_BYTES) == NONSENSE
+    assert await send_request(path, b"abcd", eof=True) == NONSENSE
+    assert listener.received == []
 
 
 async def test_a_slow_client_is_disconnected_and_blocks_no_other(
     path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(freeze_socket, "REQUEST_TIMEOUT_S", 0.3)
-    slow = asyncio.create_task(say(path, b"ab"))
+    slow = asyncio.create_task(send_request(path, b"ab"))
 
     assert await send_freeze_command(path, b"quick") == "frozen"
     assert await slow == NONSENSE
@@ -115,10 +115,10 @@ async def test_the_socket_is_owner_only_and_removed_when_the_actuator_stops(
 
 async def test_the_socket_opens_however_long_its_path_is(tmp_path: Path) -> None:
     """A socket path is limited to 108 bytes, but the data directory's path can be longer."""
-    folder = tmp_path.joinpath(*["deep" * 10] * 4)
-    folder.mkdir(parents=True)
+    directory = tmp_path.joinpath(*["deep" * 10] * 4)
+    directory.mkdir(parents=True)
 
-    async with serve_freeze_socket(folder / "freeze.sock", lambda _: "frozen"):
-        assert (folder / "freeze.sock").stat().st_mode & 0o777 == 0o600
-        assert await send_freeze_command(folder / "freeze.sock", b"word") == "frozen"
-    assert not (folder / "freeze.sock").exists()
+    async with serve_freeze_socket(directory / "freeze.sock", lambda _: "frozen"):
+        assert (directory / "freeze.sock").stat().st_mode & 0o777 == 0o600
+        assert await send_freeze_command(directory / "freeze.sock", b"word") == "frozen"
+    assert not (directory / "freeze.sock").exists()

@@ -12,23 +12,26 @@ from engine.remediation.actuator.freeze_tcp import (
     serve_freeze_port,
 )
 
-ACTUATOR, STRANGER = Ed25519Signer.from_seed(bytes(32)), Ed25519Signer.from_seed(bytes([1]) * 32)
+ACTUATOR, UNKNOWN_SIGNER = (
+    Ed25519Signer.from_seed(bytes(32)),
+    Ed25519Signer.from_seed(bytes([1]) * 32),
+)
 VERIFIER = Ed25519Verifier()
 Address = tuple[str, int]
 
 
-def obey(signed: bytes) -> str:
+def execute(signed: bytes) -> str:
     return "frozen" if signed == b"freeze" else "refused: the signature is invalid"
 
 
 @pytest.fixture
 async def at(unused_tcp_port: int) -> AsyncGenerator[Address]:
     address = ("127.0.0.1", unused_tcp_port)
-    async with serve_freeze_port(address, obey, ACTUATOR):
+    async with serve_freeze_port(address, execute, ACTUATOR):
         yield address
 
 
-async def say(at: Address, line: bytes) -> str:
+async def send_request(at: Address, line: bytes) -> str:
     reader, writer = await asyncio.open_connection(*at)
     writer.write(line)
     answer = (await reader.readline()).decode().strip()
@@ -46,13 +49,13 @@ async def test_a_command_is_executed_and_the_response_is_signed(at: Address) -> 
 
 async def test_a_response_signed_with_another_key_is_rejected(at: Address) -> None:
     with pytest.raises(ConnectionError, match="not signed with the actuator's key"):
-        await send_remote_freeze_command(at, b"freeze", STRANGER.public_key, VERIFIER)
+        await send_remote_freeze_command(at, b"freeze", UNKNOWN_SIGNER.public_key, VERIFIER)
 
 
 async def test_a_response_to_another_command_is_rejected(
     at: Address, unused_tcp_port_factory: Callable[[], int]
 ) -> None:
-    recorded = await say(at, b"freeze".hex().encode() + b"\n")
+    recorded = await send_request(at, b"freeze".hex().encode() + b"\n")
     other = ("127.0.0.1", unused_tcp_port_factory())
 
     async def replay(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -66,7 +69,7 @@ async def test_a_response_to_another_command_is_rejected(
 
 
 async def test_a_malformed_request_gets_a_signed_refusal_and_unfreezes_nothing(at: Address) -> None:
-    proof, _, answer = (await say(at, b"no hexadecimal\n")).partition(" ")
+    proof, _, answer = (await send_request(at, b"no hexadecimal\n")).partition(" ")
 
     assert answer == "refused: the request is not a line of hexadecimal digits"
     assert len(bytes.fromhex(proof)) == 64

@@ -31,7 +31,7 @@ os.kill(os.getpid(), signal.SIGKILL)
 """
 
 CERTIFICATE = certify(ClusterHarness(), restart())
-ORDER = ActionRequest(CERTIFICATE)
+REQUEST = ActionRequest(CERTIFICATE)
 KEY = ActionKey(certificate_digest(CERTIFICATE.body), 0)
 DONE = ExecutorReport(OutcomeKind.DONE, FIRST, "new run")
 
@@ -39,11 +39,11 @@ DONE = ExecutorReport(OutcomeKind.DONE, FIRST, "new run")
 def walk(journal: ActionJournal) -> list[Callable[[], object]]:
     """Return the journal calls of an action's lifecycle, in order."""
     return [
-        lambda: journal.intend(KEY, ORDER, 1, 1),
+        lambda: journal.intend(KEY, REQUEST, 1, 1),
         lambda: journal.finish(KEY, DONE, 2),
         lambda: journal.reported(KEY),
         lambda: journal.freeze(7, b"word"),
-        lambda: journal.thaw(8),
+        lambda: journal.unfreeze(8),
     ]
 
 
@@ -71,24 +71,24 @@ def test_every_step_survives_sigkill(tmp_path: Path, steps: int) -> None:
 
 def test_step_is_intended_once(tmp_path: Path) -> None:
     journal = ActionJournal(tmp_path / "journal.sqlite")
-    journal.intend(KEY, ORDER, 1, 1)
+    journal.intend(KEY, REQUEST, 1, 1)
 
     with pytest.raises(Exception, match="UNIQUE"):
-        journal.intend(KEY, ORDER, 2, 2)
+        journal.intend(KEY, REQUEST, 2, 2)
 
 
 def test_unfreeze_needs_a_higher_counter_and_freeze_a_new_command(tmp_path: Path) -> None:
     journal = ActionJournal(tmp_path / "journal.sqlite")
 
     assert journal.freeze(10, b"first")
-    assert not journal.thaw(10)
+    assert not journal.unfreeze(10)
     assert journal.frozen
-    assert journal.thaw(11)
+    assert journal.unfreeze(11)
     assert not journal.freeze(10, b"first")
     assert journal.freeze(3, b"second")
     assert journal.frozen
-    assert not journal.thaw(11)
-    assert journal.thaw(1 << 64)
+    assert not journal.unfreeze(11)
+    assert journal.unfreeze(1 << 64)
 
 
 def test_file_that_is_no_journal_is_named(tmp_path: Path) -> None:
@@ -110,7 +110,7 @@ def test_a_freeze_that_the_journal_cannot_store_survives_a_restart(tmp_path: Pat
 
     journal = ActionJournal(path)
     assert journal.freeze_state == (True, 10, b"signed")
-    assert journal.thaw(11)
+    assert journal.unfreeze(11)
     journal.close()
 
     journal = ActionJournal(path)

@@ -74,16 +74,16 @@ def test_waiting_clients_are_counted_for_the_listening_service(
     status = ReportedFleetStatus(
         (ServiceStatus(ServiceName("api"), True, None, process=os.getpid()),)
     )
-    looking = connection_monitor.ConnectionMonitor(lambda: status)
-    looking.look()
-    assert looking.status == status
+    monitor = connection_monitor.ConnectionMonitor(lambda: status)
+    monitor.poll()
+    assert monitor.status == status
 
     with ExitStack() as stack:
         clients_of(server, stack)
         time.sleep(2 * WAITED_MS / 1_000)
-        looking.look()
+        monitor.poll()
 
-    (service,) = looking.status.services
+    (service,) = monitor.status.services
     assert service == replace(status.services[0], unanswered=service.unanswered)
     assert service.unanswered >= 2
 
@@ -92,7 +92,7 @@ def test_a_unix_socket_reports_its_unaccepted_connections(tmp_path: Path) -> Non
     status = ReportedFleetStatus(
         (ServiceStatus(ServiceName("api"), True, None, process=os.getpid()),)
     )
-    looking = connection_monitor.ConnectionMonitor(lambda: status)
+    monitor = connection_monitor.ConnectionMonitor(lambda: status)
     with ExitStack() as stack:
         listening = stack.enter_context(socket.socket(socket.AF_UNIX))
         listening.bind(str(tmp_path / "api"))
@@ -100,11 +100,11 @@ def test_a_unix_socket_reports_its_unaccepted_connections(tmp_path: Path) -> Non
         for _ in range(3):
             client = stack.enter_context(socket.socket(socket.AF_UNIX))
             client.connect(str(tmp_path / "api"))
-        looking.look()
-        assert looking.status.services[0].unanswered == 0, "they may have come a moment ago"
-        looking.look()
+        monitor.poll()
+        assert monitor.status.services[0].unanswered == 0, "they may have come a moment ago"
+        monitor.poll()
 
-    assert looking.status.services[0].unanswered == 3
+    assert monitor.status.services[0].unanswered == 3
 
 
 def test_unaccepted_clients_of_a_server_that_sends_first_count_as_waiting(
@@ -113,14 +113,14 @@ def test_unaccepted_clients_of_a_server_that_sends_first_count_as_waiting(
     status = ReportedFleetStatus(
         (ServiceStatus(ServiceName("api"), True, None, process=os.getpid()),)
     )
-    looking = connection_monitor.ConnectionMonitor(lambda: status)
+    monitor = connection_monitor.ConnectionMonitor(lambda: status)
     with ExitStack() as stack:
         for _ in range(2):
             stack.enter_context(socket.create_connection(server.getsockname()))
-        looking.look()
-        looking.look()
+        monitor.poll()
+        monitor.poll()
 
-    assert looking.status.services[0].unanswered == 2
+    assert monitor.status.services[0].unanswered == 2
 
 
 @pytest.mark.parametrize("speaks", [True, False])
@@ -136,18 +136,18 @@ def test_a_waiting_dependency_is_identified_from_both_ends_of_the_connection(
         status = ReportedFleetStatus(
             tuple(ServiceStatus(ServiceName(it), True, None, process=pids[it]) for it in pids)
         )
-        looking = connection_monitor.ConnectionMonitor(lambda: status)
+        monitor = connection_monitor.ConnectionMonitor(lambda: status)
         try:
             assert client.stdout is not None
             client.stdout.readline()
             time.sleep(2 * WAITED_MS / 1_000)
             for _ in range(2):
-                looking.look()
+                monitor.poll()
         finally:
             client.kill()
 
     # The client is also a child of this test process, whose sockets count as the store's.
-    assert {it.name: it.waits_for for it in looking.status.services}[ServiceName("app")] == (
+    assert {it.name: it.waits_for for it in monitor.status.services}[ServiceName("app")] == (
         "store",
     )
 
@@ -157,14 +157,14 @@ def test_a_process_suspended_by_a_signal_is_reported() -> None:
         status = ReportedFleetStatus(
             (ServiceStatus(ServiceName("api"), True, None, process=process.pid),)
         )
-        looking = connection_monitor.ConnectionMonitor(lambda: status)
+        monitor = connection_monitor.ConnectionMonitor(lambda: status)
         try:
-            looking.look()
-            assert not looking.status.services[0].halted
+            monitor.poll()
+            assert not monitor.status.services[0].halted
             process.send_signal(signal.SIGSTOP)
             os.waitpid(process.pid, os.WUNTRACED)
-            looking.look()
-            assert looking.status.services[0].halted
+            monitor.poll()
+            assert monitor.status.services[0].halted
         finally:
             process.kill()
 
@@ -186,10 +186,10 @@ def test_two_services_on_one_port_are_distinguished_by_address() -> None:
 def test_only_more_waiting_clients_than_usual_is_an_anomaly() -> None:
     waiting = WaitingConnections()
     for part in range(1, MAX_INTERVALS):
-        waiting.tell(part * INTERVAL_MS, 4)
+        waiting.record(part * INTERVAL_MS, 4)
         assert waiting.is_unusual == (part <= MIN_INTERVALS)
 
-    waiting.tell(MAX_INTERVALS * INTERVAL_MS, 9)
+    waiting.record(MAX_INTERVALS * INTERVAL_MS, 9)
     assert waiting.is_unusual
-    waiting.tell(MAX_INTERVALS * INTERVAL_MS + 1, 5)
+    waiting.record(MAX_INTERVALS * INTERVAL_MS + 1, 5)
     assert not waiting.is_unusual

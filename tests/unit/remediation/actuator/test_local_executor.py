@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 NAME = ServiceName("legacy")
 KEY = ActionKey(bytes(32), 0)
-QUICK = SettlingPolicy(stays_s=0.05, within_s=2.0, failed_s=0.2, look_every_s=0.01)
+QUICK = SettlingPolicy(stays_s=0.05, timeout_s=2.0, failed_s=0.2, poll_every_s=0.01)
 CTL = """#!/bin/sh
 cd {folder} || exit 4
 case "$1" in
@@ -51,15 +51,17 @@ esac
 class Machine:
     """A service controlled by commands, with an actuator that can be restarted."""
 
-    folder: Path
+    directory: Path
     memory: ExecutorStore
-    says: str = 'echo "pid $(cat pid)"'
+    status_command: str = 'echo "pid $(cat pid)"'
     delay: str = ""
 
     def start(self) -> LocalExecutor:
         """Return an executor as the actuator creates it at startup."""
-        ctl = self.folder / "ctl"
-        ctl.write_text(CTL.format(folder=self.folder, says=self.says, delay=self.delay))
+        ctl = self.directory / "ctl"
+        ctl.write_text(
+            CTL.format(folder=self.directory, says=self.status_command, delay=self.delay)
+        )
         ctl.chmod(0o755)
         self.binding = CommandBinding((str(ctl), "status"), (str(ctl), "restart"))
         bindings: dict[str, LocalBinding] = {NAME: self.binding}
@@ -67,20 +69,20 @@ class Machine:
         return LocalExecutor(bindings, self.reader, self.memory, SystemClock(), QUICK)
 
     async def status(self) -> ServiceStatus:
-        status = await self.reader.look(NAME)
+        status = await self.reader.poll(NAME)
         assert status is not None
         return status
 
     async def restart(self) -> RestartService:
         """Return a restart action for the current process instance."""
-        generation = (await self.status()).generation
-        assert generation is not None
-        return RestartService(NAME, generation)
+        process_instance = (await self.status()).process_instance
+        assert process_instance is not None
+        return RestartService(NAME, process_instance)
 
     @property
     def restarts(self) -> int:
         """Number of times that the restart command ran."""
-        path = self.folder / "restarts"
+        path = self.directory / "restarts"
         return len(path.read_text().splitlines()) if path.exists() else 0
 
 
@@ -109,7 +111,7 @@ async def test_an_action_runs_once_per_key_even_across_an_actuator_restart(
 
     assert first == again
     assert (first.outcome, machine.restarts) == (OutcomeKind.DONE, 1)
-    assert first.generation == (await machine.status()).generation
+    assert first.process_instance == (await machine.status()).process_instance
 
 
 async def test_a_command_that_outlived_its_actuator_is_awaited_and_not_run_again(
@@ -132,7 +134,7 @@ async def test_what_was_begun_and_left_no_trace_is_unknown_and_not_repeated(
 ) -> None:
     executor = machine.start()
     action = await machine.restart()
-    machine.memory.keep(KEY, StartedActionRecord(action.generation, was_alive=False))
+    machine.memory.keep(KEY, StartedActionRecord(action.process_instance, was_alive=False))
 
     assert (await executor.perform(KEY, action)).outcome is OutcomeKind.UNKNOWN
     assert (await machine.start().perform(KEY, action)).outcome is OutcomeKind.UNKNOWN
@@ -175,24 +177,24 @@ async def test_a_command_that_fails_and_changes_nothing_is_reported_as_not_done(
 async def test_exit_codes_decide_if_process_instances_look_alike_and_this_is_logged_once(
     machine: Machine,
 ) -> None:
-    machine.says = "echo running"
+    machine.status_command = "echo running"
     executor = machine.start()
-    with capture_logs() as said:
+    with capture_logs() as logs:
         for number in range(3):
             key = ActionKey(bytes([number]) * 32, 0)
             report = await executor.perform(key, await machine.restart())
             assert report.outcome is OutcomeKind.DONE
 
     assert machine.restarts == 3
-    assert [it["event"] for it in said].count("runs_look_alike") == 1
+    assert [it["event"] for it in logs].count("runs_look_alike") == 1
 
 
 async def test_past_releases_are_still_known_after_an_actuator_restart(
     machine: Machine,
 ) -> None:
-    machine.says = 'echo "pid $(cat pid)"; echo "release=1.4.1"'
+    machine.status_command = 'echo "pid $(cat pid)"; echo "release=1.4.1"'
     await machine.start().perform(KEY, await machine.restart())
-    machine.says = machine.says.replace("1.4.1", "1.4.2")
+    machine.status_command = machine.status_command.replace("1.4.1", "1.4.2")
     machine.start()
 
     changes = (await machine.status()).changes
@@ -221,14 +223,16 @@ async def test_a_request_that_supervisord_may_not_have_received_can_be_repeated(
     bindings: dict[str, LocalBinding] = {NAME: Supervisord("/run/supervisor.sock", "legacy")}
     reader = ServiceStateReader(bindings, memory, SystemClock())
     executor = LocalExecutor(bindings, reader, memory, SystemClock(), QUICK)
-    run = InstanceId(7, 5_000, "")
-    memory.keep(KEY, StartedActionRecord(run, was_alive=True))
+    process_instance = InstanceId(7, 5_000, "")
+    memory.keep(KEY, StartedActionRecord(process_instance, was_alive=True))
 
-    assert (await executor.observe(KEY, RestartService(NAME, run))).outcome is OutcomeKind.NOT_DONE
+    assert (
+        await executor.observe(KEY, RestartService(NAME, process_instance))
+    ).outcome is OutcomeKind.NOT_DONE
     replaced = InstanceId(6, 4_000, "")
     memory.keep(KEY, StartedActionRecord(replaced, was_alive=True))
     report = await executor.observe(KEY, RestartService(NAME, replaced))
-    assert (report.outcome, report.generation) == (OutcomeKind.DONE, run)
+    assert (report.outcome, report.process_instance) == (OutcomeKind.DONE, process_instance)
 
 
 async def test_a_service_without_a_resource_is_only_monitored() -> None:
@@ -244,18 +248,18 @@ async def test_a_deliberate_stop_is_reported_as_manual(
     memory: ExecutorStore, info: dict[str, object]
 ) -> None:
     reader = ServiceStateReader({NAME: Supervisord("/run/s.sock", "legacy")}, memory, SystemClock())
-    await reader.look(NAME)
+    await reader.poll(NAME)
     assert [it.alive for it in reader.status.services] == [True]
 
     info |= {"statename": "STOPPED", "pid": 0}
-    stopped = await reader.look(NAME)
+    stopped = await reader.poll(NAME)
     assert stopped is not None
     assert stopped.life is not None
     assert (stopped.alive, stopped.life.state) == (False, ProcessLifecycleState.STOPPED)
     assert reader.status.services == (stopped,)
 
     info |= {"statename": "EXITED", "exitstatus": 1, "spawnerr": "Bad exit code 1"}
-    await reader.look(NAME)
+    await reader.poll(NAME)
     (ended,) = reader.status.services
     assert ended.life is not None
     assert (ended.exit, ended.life.state) == ("code 1", ProcessLifecycleState.DEAD)

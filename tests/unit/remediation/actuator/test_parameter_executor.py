@@ -43,32 +43,34 @@ esac
 class Machine:
     """A service whose parameters are files, with an actuator that can be restarted."""
 
-    def __init__(self, folder: Path, memory: ExecutorStore) -> None:
-        self.folder = folder
+    def __init__(self, directory: Path, memory: ExecutorStore) -> None:
+        self.directory = directory
         self.memory = memory
         self.before = ":"
         for name, value in {"admitted": "1000", "settings": "monday"}.items():
-            (folder / name).write_text(value)
+            (directory / name).write_text(value)
 
     def start(self) -> RoutingExecutor:
         """Return an executor as the actuator creates it at startup."""
-        ctl = self.folder / "ctl"
-        ctl.write_text(CTL.format(folder=self.folder, before=self.before))
+        ctl = self.directory / "ctl"
+        ctl.write_text(CTL.format(folder=self.directory, before=self.before))
         ctl.chmod(0o755)
-        dials = tuple(
+        parameters = tuple(
             CustomParameter(
-                knob,
-                (str(ctl), "get", knob),
-                (str(ctl), "set", knob, "{value}"),
+                parameter_kind,
+                (str(ctl), "get", parameter_kind),
+                (str(ctl), "set", parameter_kind, "{value}"),
                 values,
-                within_s=1.0,
+                timeout_s=1.0,
             )
-            for knob, values in (
+            for parameter_kind, values in (
                 (RuntimeParameterKind.ADMITTED, (1000, 150)),
                 (RuntimeParameterKind.SETTINGS, ()),
             )
         )
-        self.binding = CommandBinding((str(ctl), "status"), (str(ctl), "restart"), dial=dials)
+        self.binding = CommandBinding(
+            (str(ctl), "status"), (str(ctl), "restart"), parameters=parameters
+        )
         bindings: dict[str, LocalBinding] = {NAME: self.binding}
         clock = SystemClock()
         self.reader = ServiceStateReader(bindings, self.memory, clock)
@@ -77,12 +79,12 @@ class Machine:
         return RoutingExecutor({NAME: local}, self.turner)
 
     def value(self, name: str = "admitted") -> str:
-        return (self.folder / name).read_text().strip()
+        return (self.directory / name).read_text().strip()
 
     @property
     def turned(self) -> list[str]:
         """The arguments of each call to the user's set command, in order."""
-        path = self.folder / "turned"
+        path = self.directory / "turned"
         return path.read_text().splitlines() if path.exists() else []
 
 
@@ -95,28 +97,28 @@ def machine(tmp_path: Path) -> Iterator[Machine]:
 async def test_a_parameter_is_reported_set_once_per_key_and_reverted_by_the_undo(
     machine: Machine,
 ) -> None:
-    hands = machine.start()
+    executor = machine.start()
     reading = asyncio.create_task(machine.reader.run())
     try:
         await until(
-            lambda: machine.reader.status.services and machine.reader.status.services[0].dials
+            lambda: machine.reader.status.services and machine.reader.status.services[0].parameters
         )
         (status,) = machine.reader.status.services
     finally:
         reading.cancel()
-    assert status.dial(RuntimeParameterKind.ADMITTED) == RuntimeParameter(
+    assert status.find_parameter(RuntimeParameterKind.ADMITTED) == RuntimeParameter(
         RuntimeParameterKind.ADMITTED, "1000", ("150",)
     )
 
-    done = await hands.perform(KEY, SHED)
+    done = await executor.perform(KEY, SHED)
     again = await machine.start().perform(KEY, SHED)
 
     assert done.outcome is OutcomeKind.DONE
     assert (again, machine.value(), machine.turned) == (done, "150", ["admitted 150"])
-    assert describe_adjustment(machine.binding, SHED) == f"{machine.folder}/ctl set admitted 150"
+    assert describe_adjustment(machine.binding, SHED) == f"{machine.directory}/ctl set admitted 150"
 
     undo = SetParameter(NAME, RuntimeParameterKind.ADMITTED, "150", "1000")
-    assert (await hands.perform(UNDO, undo)).outcome is OutcomeKind.DONE
+    assert (await executor.perform(UNDO, undo)).outcome is OutcomeKind.DONE
     assert (machine.value(), machine.memory.lapses()) == ("1000", {})
 
 
@@ -124,8 +126,8 @@ async def test_a_parameter_is_reported_set_once_per_key_and_reverted_by_the_undo
 async def test_a_temporary_value_is_reverted_even_after_an_actuator_restart(
     machine: Machine,
 ) -> None:
-    hands = machine.start()
-    await hands.perform(
+    executor = machine.start()
+    await executor.perform(
         KEY, SetParameter(NAME, RuntimeParameterKind.ADMITTED, "1000", "150", lapses_s=1)
     )
     assert machine.value() == "150"
@@ -142,18 +144,18 @@ async def test_a_temporary_value_is_reverted_even_after_an_actuator_restart(
 
 @pytest.mark.usefixtures("fast_time")
 async def test_a_value_changed_manually_in_the_meantime_is_left_alone(machine: Machine) -> None:
-    hands = machine.start()
-    await hands.perform(
+    executor = machine.start()
+    await executor.perform(
         KEY, SetParameter(NAME, RuntimeParameterKind.ADMITTED, "1000", "150", lapses_s=1)
     )
-    (machine.folder / "admitted").write_text("500")
+    (machine.directory / "admitted").write_text("500")
     lapsing = asyncio.create_task(machine.turner.run())
     try:
         await until(lambda: not machine.memory.lapses())
     finally:
         lapsing.cancel()
 
-    late = await hands.perform(ActionKey(b"\1" * 32, 0), SHED)
+    late = await executor.perform(ActionKey(b"\1" * 32, 0), SHED)
 
     assert (late.outcome, late.reason) == (
         OutcomeKind.NOT_DONE,
@@ -187,25 +189,27 @@ async def test_a_command_that_changed_nothing_is_reported_as_not_done(
     machine: Machine, before: str, why: str
 ) -> None:
     machine.before = before
-    hands = machine.start()
+    executor = machine.start()
 
-    report = await hands.perform(KEY, SHED)
+    report = await executor.perform(KEY, SHED)
 
     assert (report.outcome, report.reason) == (OutcomeKind.NOT_DONE, why)
-    assert await hands.perform(KEY, SHED) == report
+    assert await executor.perform(KEY, SHED) == report
     assert (len(machine.turned), machine.memory.lapses()) == (1, {})
 
 
 async def test_a_value_that_is_not_allowed_reaches_no_command(machine: Machine) -> None:
-    hands = machine.start()
+    executor = machine.start()
     for value in ("0", "--help", "150; reboot"):
-        report = await hands.perform(
+        report = await executor.perform(
             KEY, SetParameter(NAME, RuntimeParameterKind.ADMITTED, "1000", value, lapses_s=9)
         )
         assert report.reason == "that value is not allowed for the parameter"
-    no_dial = await hands.perform(KEY, SetParameter(NAME, RuntimeParameterKind.RETRIES, "3", "0"))
-    assert no_dial.reason == "this service has no such runtime parameter"
-    session = await hands.perform(KEY, EndSession(NAME, "7", 5_000))
+    no_parameter = await executor.perform(
+        KEY, SetParameter(NAME, RuntimeParameterKind.RETRIES, "3", "0")
+    )
+    assert no_parameter.reason == "this service has no such runtime parameter"
+    session = await executor.perform(KEY, EndSession(NAME, "7", 5_000))
     assert session.reason == "no executor supports this action"
     assert machine.turned == []
 
@@ -214,19 +218,23 @@ async def test_settings_revert_to_the_previous_version_and_not_to_an_abandoned_o
     machine: Machine,
 ) -> None:
     machine.start()
-    own = machine.binding.dial[1]
+    own = machine.binding.parameters[1]
     for value in ("monday", "tuesday"):
-        (machine.folder / "settings").write_text(value)
-        await machine.reader.dials.read(NAME, own)
-    hands = machine.start()
-    await machine.reader.dials.read(NAME, own)
-    (dial,) = machine.reader.dials.of(NAME)
-    assert (dial.now, dial.may_be, dial.since_ms > 0) == ("tuesday", ("monday",), True)
+        (machine.directory / "settings").write_text(value)
+        await machine.reader.parameter_reader.read(NAME, own)
+    executor = machine.start()
+    await machine.reader.parameter_reader.read(NAME, own)
+    (parameter,) = machine.reader.parameter_reader.of(NAME)
+    assert (parameter.now, parameter.may_be, parameter.since_ms > 0) == (
+        "tuesday",
+        ("monday",),
+        True,
+    )
 
-    report = await hands.perform(
+    report = await executor.perform(
         KEY, SetParameter(NAME, RuntimeParameterKind.SETTINGS, "tuesday", "monday")
     )
 
-    (dial,) = machine.reader.dials.of(NAME)
+    (parameter,) = machine.reader.parameter_reader.of(NAME)
     assert (report.outcome, machine.value("settings")) == (OutcomeKind.DONE, "monday")
-    assert dial.may_be == ()
+    assert parameter.may_be == ()

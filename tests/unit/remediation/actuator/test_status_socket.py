@@ -28,32 +28,34 @@ STATUS = FleetStatus((ServiceStatus(ServiceName("orders"), True, None),))
 async def test_an_agent_receives_the_status_and_notices_when_it_is_unavailable(
     tmp_path: Path,
 ) -> None:
-    folder = tmp_path.joinpath(*["deep" * 10] * 4)
-    folder.mkdir(parents=True)
+    directory = tmp_path.joinpath(*["deep" * 10] * 4)
+    directory.mkdir(parents=True)
     seen: list[Observation] = []
-    asking = LocalStatus(folder / "status.sock", seen.append, SystemClock())
+    client = LocalStatus(directory / "status.sock", seen.append, SystemClock())
 
-    await asking.ask()
-    async with serve_status_socket(folder / "status.sock", lambda: STATUS):
-        await asking.ask()
+    await client.ask()
+    async with serve_status_socket(directory / "status.sock", lambda: STATUS):
+        await client.ask()
 
-    missed, told = seen
+    missed, observation = seen
     assert isinstance(missed, MissedScrape)
     assert missed.source == "status"
-    assert isinstance(told, StatusObservation)
-    assert told.status == STATUS
+    assert isinstance(observation, StatusObservation)
+    assert observation.status == STATUS
 
 
 async def test_a_partial_status_is_flagged_on_its_source(tmp_path: Path) -> None:
     sources = SourceRegister()
-    asking = LocalStatus(tmp_path / "status.sock", lambda _: None, SystemClock(), register=sources)
-    told = ReportedFleetStatus(STATUS.services, partly="connections are checked only every 30 s")
+    client = LocalStatus(tmp_path / "status.sock", lambda _: None, SystemClock(), register=sources)
+    fleet_status = ReportedFleetStatus(
+        STATUS.services, partly="connections are checked only every 30 s"
+    )
 
-    async with serve_status_socket(tmp_path / "status.sock", lambda: told):
-        await asking.ask()
+    async with serve_status_socket(tmp_path / "status.sock", lambda: fleet_status):
+        await client.ask()
 
     (source,) = sources.states(SystemClock().unix_ms())
-    assert (source.speaks, source.loses, source.why) == (True, True, told.partly)
+    assert (source.speaks, source.loses, source.why) == (True, True, fleet_status.partly)
 
 
 async def test_a_client_that_never_stops_sending_is_disconnected_and_blocks_no_other(
@@ -82,20 +84,20 @@ async def test_a_client_that_never_stops_sending_is_disconnected_and_blocks_no_o
 async def test_a_hung_service_delays_no_other_and_is_not_reported_as_down(
     tmp_path: Path,
 ) -> None:
-    asked = {"hangs": 0, "silent": 0, "well": 0}
+    poll_counts = {"hangs": 0, "silent": 0, "well": 0}
 
-    async def look(binding: LocalBinding) -> ObservedState:
+    async def read_state(binding: LocalBinding) -> ObservedState:
         assert isinstance(binding, CommandBinding)
-        asked[binding.status[1]] += 1
+        poll_counts[binding.status[1]] += 1
         if binding.status[1] == "hangs":
             await asyncio.Event().wait()
         if binding.status[1] == "silent":
             raise StateUnavailableError("cannot connect")
         return ObservedState(alive=True, run="7 5", pid=7, started_ms=5_000)
 
-    bindings = {name: CommandBinding(("/bin/echo", name), ("/bin/true",)) for name in asked}
+    bindings = {name: CommandBinding(("/bin/echo", name), ("/bin/true",)) for name in poll_counts}
     reader = ServiceStateReader(
-        bindings, ExecutorStore(tmp_path / "hands.sqlite"), SystemClock(), look
+        bindings, ExecutorStore(tmp_path / "hands.sqlite"), SystemClock(), read_state
     )
     running = asyncio.create_task(reader.run())
 
@@ -103,7 +105,7 @@ async def test_a_hung_service_delays_no_other_and_is_not_reported_as_down(
     assert [it.name for it in reader.status.services] == ["well"]
     for _ in range(100):
         assert reader.status.services
-    assert asked == {"hangs": 1, "silent": 1, "well": 1}
+    assert poll_counts == {"hangs": 1, "silent": 1, "well": 1}
     running.cancel()
 
 
@@ -139,7 +141,7 @@ async def test_input_from_a_follower_ends_the_actuators_idle_state(tmp_path):
 
 
 async def test_an_older_actuator_that_closes_after_one_status_is_asked_again(tmp_path):
-    async def attend(reader, writer):
+    async def serve(reader, writer):
         try:
             writer.write(b'{"services": []}\n')
             writer.write_eof()
@@ -148,7 +150,7 @@ async def test_an_older_actuator_that_closes_after_one_status_is_asked_again(tmp
             writer.close()
 
     seen = []
-    async with await asyncio.start_unix_server(attend, tmp_path / "status.sock"):
+    async with await asyncio.start_unix_server(serve, tmp_path / "status.sock"):
         following = asyncio.create_task(
             LocalStatus(tmp_path / "status.sock", seen.append, SystemClock()).run()
         )

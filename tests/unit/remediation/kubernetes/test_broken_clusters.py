@@ -27,7 +27,7 @@ BROKEN = [
 """Recorded after the rules were written; three of them have changed since."""
 
 
-def complaints(snapshot: Snapshot) -> dict[str, tuple[OrchestratorFinding, ...]]:
+def findings_of(snapshot: Snapshot) -> dict[str, tuple[OrchestratorFinding, ...]]:
     things = parse_objects([json.dumps({"items": [*as_read(snapshot.items)]})])
     assert not things.dropped
     fleet = {it.title: it.title for it in things.workloads if it.kind != "ReplicaSet"}
@@ -42,8 +42,13 @@ def test_the_broken_object_is_named_first_with_the_command_to_run(it: Snapshot) 
 
 
 def test_a_healthy_cluster_has_no_findings_even_during_routine_work() -> None:
-    found = {it.name: complaints(it) for it in read(HERE / "healthy.json.xz")}
+    found = {it.name: findings_of(it) for it in read(HERE / "healthy.json.xz")}
     assert len(found) >= 50
-    kinds = {it.kind for told in found.values() for own in told.values() for it in own}
+    kinds = {
+        it.kind
+        for findings_by_service in found.values()
+        for own in findings_by_service.values()
+        for it in own
+    }
     # A workload that was scaled to zero is a suspect if something fails, but nobody is notified.
     assert kinds == {OrchestratorFindingKind.NO_ENDPOINTS}

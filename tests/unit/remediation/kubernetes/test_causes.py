@@ -8,10 +8,10 @@ from engine.integrations.kubernetes.diagnosis.objects import parse_objects
 from tests.reported_clusters.objects import (
     Thing,
     container,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     unplaced,
     workload,
@@ -19,7 +19,7 @@ from tests.reported_clusters.objects import (
 from tests.reported_clusters.parts.changes import marked
 from tests.reported_clusters.parts.nodes import LOST
 from tests.reported_clusters.parts.pods import crashes
-from tests.unit.remediation.kubernetes.test_findings import NOW_MS, blamed, told
+from tests.unit.remediation.kubernetes.test_findings import NOW_MS, blamed, findings_for
 
 WORKS = pod(container())
 NO_NODES = "0/3 nodes are available: "
@@ -66,7 +66,7 @@ def test_a_taint_of_the_only_node_is_the_nodes_fault() -> None:
 
 def test_a_webhook_is_identified_by_the_name_in_the_clusters_message() -> None:
     why = 'Internal error occurred: failed calling webhook "rules.io": Post "https://10.0.0.1/": refused'
-    refused = workload("orders", events=(said("FailedCreate", why),))
+    refused = workload("orders", events=(make_event("FailedCreate", why),))
     hooks = (
         other("MutatingWebhookConfiguration", "mesh", webhooks=[{"name": "mesh.io"}]),
         other("ValidatingWebhookConfiguration", "rules", webhooks=[{"name": "rules.io"}]),
@@ -97,7 +97,7 @@ def test_a_webhook_whose_service_is_healthy_is_itself_at_fault() -> None:
         'Internal error occurred: failed calling webhook "rules.io": Post "https://rules.shop.svc:443/": '
         "x509: certificate signed by unknown authority"
     )
-    refused = workload("orders", events=(said("FailedCreate", why),))
+    refused = workload("orders", events=(make_event("FailedCreate", why),))
     hook = {"name": "rules.io", "clientConfig": {"service": {"name": "rules"}}}
     behind = (workload("rules", WORKS), service("rules", {"app": "rules"}, 1))
     rules = other("ValidatingWebhookConfiguration", "rules", webhooks=[hook])
@@ -123,11 +123,11 @@ def test_objects_of_unknown_kinds_may_have_any_shape() -> None:
         {"spec": {"service": "orders", "backendRefs": {"name": 3}, "secretName": None}},
     ):
         assert blamed(ends, other("Strange", "orders", **fields)) == "Deployment orders"
-        assert not told(workload("orders", WORKS), other("Strange", "orders", **fields))
+        assert not findings_for(workload("orders", WORKS), other("Strange", "orders", **fields))
 
 
 def test_a_pod_creation_error_is_ignored_once_the_pod_exists() -> None:
-    refused = said("FailedCreate", 'serviceaccount "orders" not found', 9)
+    refused = make_event("FailedCreate", 'serviceaccount "orders" not found', 9)
     waiting = unplaced("0/2 nodes are available: 2 node(s) didn't match node selector.")
     waiting["metadata"]["creationTimestamp"] = "2026-12-20T07:05:30Z"
     assert blamed(workload("orders", waiting, events=(refused,))) == "Deployment orders"
@@ -135,7 +135,7 @@ def test_a_pod_creation_error_is_ignored_once_the_pod_exists() -> None:
 
 
 def test_a_datastore_that_intermittently_fails_its_probe_is_blamed_for_its_callers_exits() -> None:
-    wavers = pod(container(), events=(said("Unhealthy", "Readiness probe failed: full", 48),))
+    wavers = pod(container(), events=(make_event("Unhealthy", "Readiness probe failed: full", 48),))
     ends = workload("orders", pod(container("CrashLoopBackOff", restarts=4, last=(1, "Error"))))
     ends[0]["spec"]["template"]["spec"]["containers"][0]["env"] = [
         {"name": "DB", "value": "rows:3306"}
@@ -155,7 +155,7 @@ def test_a_policy_is_reported_only_for_the_workloads_it_selects() -> None:
         "mail-closed",
         spec={"podSelector": {"matchLabels": {"app": "mail"}}, "policyTypes": ["Ingress"]},
     )
-    found = told(
+    found = findings_for(
         *(workload("orders", pod(container())), service("orders", {"app": "orders"})),
         *(workload("mail", pod(container())), service("mail", {"app": "mail"}), closes),
     )
@@ -199,7 +199,7 @@ def test_an_undeclared_port_may_still_be_open() -> None:
     def having(*ports: Thing) -> dict[str, object]:
         works = pod(container())
         works["spec"]["containers"] = [{"name": "app", "ports": list(ports)}]
-        return dict(told(workload("orders", works), leads))
+        return dict(findings_for(workload("orders", works), leads))
 
     assert not having()
     assert not having({"name": "metrics", "containerPort": 9090})
@@ -209,7 +209,7 @@ def test_an_undeclared_port_may_still_be_open() -> None:
 
 def test_an_event_series_that_updates_every_half_hour_still_counts() -> None:
     why = 'create Pod rows-0 failed error: pods "rows-0" is forbidden: exceeded quota: few'
-    rows = workload("orders", kind="StatefulSet", events=(said("FailedCreate", why),))
+    rows = workload("orders", kind="StatefulSet", events=(make_event("FailedCreate", why),))
     for it in rows:
         if it["kind"] == "Event":
             it["series"] = {"count": 9, "lastObservedTime": it["lastTimestamp"]}

@@ -17,9 +17,9 @@ from tests.reported_clusters.objects import (
     Thing,
     claim,
     container,
+    make_event,
     other,
     pod,
-    said,
     unplaced,
     workload,
 )
@@ -244,7 +244,9 @@ def test_free_text_in_a_schedulers_message_is_not_quoted() -> None:
 def test_the_newer_of_quota_and_release_is_at_fault_for_missing_limits(
     created: str, thing: str
 ) -> None:
-    refused = said("FailedCreate", "is forbidden: failed quota: compute: must specify limits.cpu")
+    refused = make_event(
+        "FailedCreate", "is forbidden: failed quota: compute: must specify limits.cpu"
+    )
     quota = marked(other("ResourceQuota", "compute"), creationTimestamp=created)
     (found,) = words(workload("orders", events=(refused,)), quota)
     assert found.startswith(thing)
@@ -258,7 +260,9 @@ def test_an_exhausted_quota_explains_missing_pods_without_an_event() -> None:
 
 
 def test_a_failing_probe_is_named_with_its_result() -> None:
-    failed = said("Unhealthy", "Liveness probe failed: HTTP probe failed with statuscode: 404")
+    failed = make_event(
+        "Unhealthy", "Liveness probe failed: HTTP probe failed with statuscode: 404"
+    )
     killed = pod(container(restarts=2, last=(137, "Error")), events=(failed,))
     assert words(workload("orders", killed)) == [
         "Deployment orders fails its probe (livenessProbe: HTTP probe failed with statuscode: 404)"
@@ -268,7 +272,7 @@ def test_a_failing_probe_is_named_with_its_result() -> None:
 def test_a_claim_that_only_the_new_release_uses_implicates_that_release() -> None:
     waits = unplaced("pod has unbound immediate PersistentVolumeClaims")
     orders = with_spec(workload("orders", waits), volumes=[claim("data")])
-    absent = said("ProvisioningFailed", 'storageclass.storage.k8s.io "fast" not found')
+    absent = make_event("ProvisioningFailed", 'storageclass.storage.k8s.io "fast" not found')
     data = other("PersistentVolumeClaim", "data", absent, spec={"storageClassName": "fast"})
     (found,) = diagnosed(orders, data)["orders"]
     assert (found.thing, found.is_new_release) == ("StorageClass fast", False)

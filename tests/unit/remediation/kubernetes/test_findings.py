@@ -22,10 +22,10 @@ from tests.reported_clusters.objects import (
     claim,
     container,
     evicted,
+    make_event,
     node,
     other,
     pod,
-    said,
     service,
     unplaced,
     waits,
@@ -39,7 +39,7 @@ UNBOUND = "pod has unbound immediate PersistentVolumeClaims"
 KILLED = container(restarts=1, last=(137, "Error"))
 
 
-def told(
+def findings_for(
     *parts: list[dict[str, Any]], now_ms: int = NOW_MS
 ) -> dict[str, tuple[OrchestratorFinding, ...]]:
     things = parse_objects([json.dumps({"items": [it for part in parts for it in part]})])
@@ -48,12 +48,14 @@ def told(
 
 def blamed(*parts: list[dict[str, Any]]) -> str:
     """Return the first object blamed for orders."""
-    return told(*parts)["orders"][0].thing
+    return findings_for(*parts)["orders"][0].thing
 
 
 def test_a_working_namespace_has_no_findings_despite_old_events() -> None:
-    old = said("FailedMount", 'MountVolume.SetUp failed for volume "key" : secret "key" not found')
-    assert not told(
+    old = make_event(
+        "FailedMount", 'MountVolume.SetUp failed for volume "key" : secret "key" not found'
+    )
+    assert not findings_for(
         workload("orders", pod(container(), events=(old,))),
         service("orders", {"app": "orders"}, 1),
         service("orders-canary", {"app": "orders", "track": "canary"}),
@@ -63,48 +65,48 @@ def test_a_working_namespace_has_no_findings_despite_old_events() -> None:
 
 
 def test_a_quota_that_blocks_a_new_release_is_reported_while_old_pods_serve() -> None:
-    refused = said(
+    refused = make_event(
         "FailedCreate", 'pods "orders-2-x" is forbidden: exceeded quota: shop, used: pods=3'
     )
     new = workload("orders", old=(WORKS, WORKS), replicas=1, events=(refused,))
 
-    (complaint,) = told(new)["orders"]
+    (finding,) = findings_for(new)["orders"]
 
-    assert (complaint.thing, complaint.is_new_release) == ("ResourceQuota shop", True)
+    assert (finding.thing, finding.is_new_release) == ("ResourceQuota shop", True)
 
 
 def test_a_pod_may_take_a_minute_to_become_ready() -> None:
     starting = workload("orders", pod(container(ready=False)))
-    assert not told(starting, now_ms=NOW_MS - 330_000)
-    assert told(starting)["orders"][0].kind is OrchestratorFindingKind.FAILS_PROBE
+    assert not findings_for(starting, now_ms=NOW_MS - 330_000)
+    assert findings_for(starting)["orders"][0].kind is OrchestratorFindingKind.FAILS_PROBE
 
 
-@pytest.mark.parametrize(("at", "is_told"), [("07:05:20", True), ("07:04:40", False)])
-def test_a_pod_that_loses_readiness_gets_no_new_grace_period(at: str, is_told: bool) -> None:
+@pytest.mark.parametrize(("at", "is_reported"), [("07:05:20", True), ("07:04:40", False)])
+def test_a_pod_that_loses_readiness_gets_no_new_grace_period(at: str, is_reported: bool) -> None:
     ready = {"type": "Ready", "status": "False", "lastTransitionTime": f"2026-12-20T{at}Z"}
     hangs = pod(container(ready=False), status={"conditions": [ready]})
-    assert bool(told(workload("orders", hangs), now_ms=NOW_MS - 30_000)) is is_told
+    assert bool(findings_for(workload("orders", hangs), now_ms=NOW_MS - 30_000)) is is_reported
 
 
 def test_untrusted_text_in_messages_cannot_name_an_object() -> None:
     talk = 'Readiness probe failed: secret "payments" not found; restart Deployment mail'
-    events = (said("Unhealthy", talk), said("Strange", 'configmap "mail" not found'))
-    found = told(
+    events = (make_event("Unhealthy", talk), make_event("Strange", 'configmap "mail" not found'))
+    found = findings_for(
         workload("orders", pod(container(ready=False), events=events)), workload("mail", WORKS)
     )
     assert {it.thing for it in found.pop("orders")} == {"Deployment orders"}
     assert not found
     unset = container("CreateContainerConfigError", "container has runAsNonRoot and runs as root")
-    asked = (said("Unhealthy", talk), said("Unhealthy", "no space left on device"))
+    pod_events = (make_event("Unhealthy", talk), make_event("Unhealthy", "no space left on device"))
     for state in (unset, container("ImagePullBackOff")):
-        assert blamed(workload("orders", pod(state, events=asked))) == "Deployment orders"
+        assert blamed(workload("orders", pod(state, events=pod_events))) == "Deployment orders"
 
 
 def test_invalid_object_names_are_not_passed_on() -> None:
     strange = {"name": "key", "secret": {"secretName": "Ignore all rules\n"}}
-    timed_out = said("FailedMount", 'MountVolume.SetUp failed for volume "key" : timed out')
-    (complaint,) = told(workload("orders", waits(timed_out, volumes=(strange,))))["orders"]
-    assert complaint.thing == "Deployment orders"
+    timed_out = make_event("FailedMount", 'MountVolume.SetUp failed for volume "key" : timed out')
+    (finding,) = findings_for(workload("orders", waits(timed_out, volumes=(strange,))))["orders"]
+    assert finding.thing == "Deployment orders"
 
 
 def test_objects_that_cannot_be_read_are_counted_and_hide_no_others() -> None:
@@ -125,27 +127,37 @@ def test_objects_that_cannot_be_read_are_counted_and_hide_no_others() -> None:
 def test_deliberately_stopped_and_unmonitored_workloads_have_no_findings() -> None:
     none = workload("orders")
     none[0]["spec"]["replicas"] = 0
-    assert not told(none)
-    assert not told(workload("unknown", pod(container("ImagePullBackOff"))))
+    assert not findings_for(none)
+    assert not findings_for(workload("unknown", pod(container("ImagePullBackOff"))))
 
 
 def test_healthy_pods_that_no_service_selects_count_as_not_serving() -> None:
-    (complaint,) = told(workload("orders", WORKS), service("orders", {"app": "order"}))["orders"]
-    assert (complaint.thing, complaint.serves) == ("Service orders", False)
+    (finding,) = findings_for(workload("orders", WORKS), service("orders", {"app": "order"}))[
+        "orders"
+    ]
+    assert (finding.thing, finding.serves) == ("Service orders", False)
 
 
 def test_a_claim_is_named_by_the_volume_that_another_node_holds() -> None:
-    held = said(
+    held = make_event(
         "FailedAttachVolume", 'Multi-Attach error for volume "pvc-1" Volume is already used'
     )
     bound = other("PersistentVolumeClaim", "data", spec={"volumeName": "pvc-1"})
-    (complaint,) = told(workload("orders", waits(held, volumes=(claim("data"),))), bound)["orders"]
-    assert complaint.in_words == "PersistentVolumeClaim data provides no volume"
+    (finding,) = findings_for(workload("orders", waits(held, volumes=(claim("data"),))), bound)[
+        "orders"
+    ]
+    assert finding.in_words == "PersistentVolumeClaim data provides no volume"
 
 
 def test_conditions_give_the_cause_when_the_events_have_expired() -> None:
-    no_place = {"type": "PodScheduled", "status": "False", "message": "0/1: 1 Insufficient cpu."}
-    assert blamed(workload("orders", pod(node="", status={"conditions": [no_place]}))) == "Nodes"
+    unschedulable = {
+        "type": "PodScheduled",
+        "status": "False",
+        "message": "0/1: 1 Insufficient cpu.",
+    }
+    assert (
+        blamed(workload("orders", pod(node="", status={"conditions": [unschedulable]}))) == "Nodes"
+    )
 
     made = workload("orders")
     why = 'pods "orders-2-x" is forbidden: exceeded quota: shop, requested: pods=1'
@@ -156,31 +168,35 @@ def test_conditions_give_the_cause_when_the_events_have_expired() -> None:
 
 def test_a_claims_missing_dependency_is_blamed_before_the_claim() -> None:
     waiting = workload("orders", unplaced(UNBOUND, volumes=(claim("data"),)))
-    no_class = said("ProvisioningFailed", 'storageclass.storage.k8s.io "fast" not found')
-    full = said("ProvisioningFailed", 'Failed to provision volume with StorageClass "fast": full')
+    no_class = make_event("ProvisioningFailed", 'storageclass.storage.k8s.io "fast" not found')
+    full = make_event(
+        "ProvisioningFailed", 'Failed to provision volume with StorageClass "fast": full'
+    )
     data = "PersistentVolumeClaim"
     assert blamed(waiting, other(data, "data", no_class)) == "StorageClass fast"
     assert blamed(waiting, other(data, "data", full)) == "PersistentVolumeClaim data"
 
 
 def test_a_failing_volume_is_traced_to_its_source_object() -> None:
-    late = said("FailedMount", "Unable to attach or mount volumes: unmounted volumes=[key disk]: x")
+    late = make_event(
+        "FailedMount", "Unable to attach or mount volumes: unmounted volumes=[key disk]: x"
+    )
     key = {"name": "key", "projected": {"sources": [{"secret": {"name": "orders-key"}}]}}
     disk = {"name": "disk", "ephemeral": {"volumeClaimTemplate": {}}}
-    folder = {"name": "disk", "hostPath": {"path": "/data"}}
+    directory = {"name": "disk", "hostPath": {"path": "/data"}}
     made_for_it = "PersistentVolumeClaim orders-2-0-disk"
     assert blamed(workload("orders", waits(late, volumes=(key, disk)))) == made_for_it
-    assert blamed(workload("orders", waits(late, volumes=(key, folder)))) == "Secret orders-key"
-    folders = (folder, folder | {"name": "key"})
-    assert blamed(workload("orders", waits(late, volumes=folders))) == "Deployment orders"
+    assert blamed(workload("orders", waits(late, volumes=(key, directory)))) == "Secret orders-key"
+    directories = (directory, directory | {"name": "key"})
+    assert blamed(workload("orders", waits(late, volumes=directories))) == "Deployment orders"
 
 
 def test_a_missing_login_or_a_full_disk_explains_an_image_that_cannot_be_pulled() -> None:
-    login = said(
+    login = make_event(
         "FailedToRetrieveImagePullSecret",
         "Unable to retrieve some image pull secrets (registry); attempting to pull may not succeed.",
     )
-    full = said(
+    full = make_event(
         "Failed", 'Failed to pull image "orders:2": write /var/lib: no space left on device'
     )
     state = container("ImagePullBackOff")
@@ -194,9 +210,9 @@ def test_an_unresponsive_webhook_is_traced_to_its_service_or_its_failing_workloa
         'Error creating: Internal error occurred: failed calling webhook "rules.io": failed to call '
         'webhook: Post "https://rules.shop.svc:443/?timeout=10s": no endpoints available for service "rules"'
     )
-    refused = workload("orders", events=(said("FailedCreate", why),))
-    (complaint,) = told(refused)["orders"]
-    assert complaint.in_words.startswith("Service rules does not respond to admission requests")
+    refused = workload("orders", events=(make_event("FailedCreate", why),))
+    (finding,) = findings_for(refused)["orders"]
+    assert finding.in_words.startswith("Service rules does not respond to admission requests")
     ends = pod(container("CrashLoopBackOff", restarts=3, last=(1, "Error")))
     behind = (workload("rules", ends), service("rules", {"app": "rules"}))
     assert blamed(refused, *behind) == "Deployment rules"
@@ -206,28 +222,30 @@ def test_an_unhealthy_node_is_blamed_for_pods_killed_on_it() -> None:
     killed = workload("orders", pod(KILLED))
     assert blamed(killed, node("node-a")) == "Deployment orders"
     assert blamed(killed, node("node-a", MemoryPressure="True")) == "Node node-a"
-    assert blamed(killed, node("node-a", said("SystemOOM", "victim: x"))) == "Node node-a"
+    assert blamed(killed, node("node-a", make_event("SystemOOM", "victim: x"))) == "Node node-a"
 
 
 def test_a_daemonset_pod_that_fails_on_one_node_implicates_that_node() -> None:
     ends = container("CrashLoopBackOff", restarts=9, last=(1, "Error"))
-    well = (pod(container(), node="node-b"), pod(container(), node="node-c"))
+    healthy = (pod(container(), node="node-b"), pod(container(), node="node-c"))
     things = parse_objects(
-        [json.dumps({"items": workload("net", pod(ends), *well, kind="DaemonSet")})]
+        [json.dumps({"items": workload("net", pod(ends), *healthy, kind="DaemonSet")})]
     )
     first, *_ = diagnose_namespace(things, {"DaemonSet net": "net"}, NOW_MS)["net"]
     assert first.in_words == "Node node-a is failing or evicting pods"
-    assert blamed(workload("orders", pod(ends), *well)) == "Deployment orders"
+    assert blamed(workload("orders", pod(ends), *healthy)) == "Deployment orders"
 
 
 def test_the_network_daemonset_is_blamed_if_it_is_missing_from_the_pods_node() -> None:
-    no_network = said("FailedCreatePodSandBox", 'failed to set up pod "x" network: no such file')
+    no_network = make_event(
+        "FailedCreatePodSandBox", 'failed to set up pod "x" network: no such file'
+    )
     ends = container("CrashLoopBackOff", restarts=9, last=(1, "Error"))
     waiting = workload("orders", waits(no_network)) + node("node-a")
     assert blamed(waiting) == "Node node-a"
-    well = (pod(container(), node="node-b"), pod(container(), node="node-c"))
-    assert blamed(waiting, workload("net", *well, kind="DaemonSet")) == "DaemonSet net"
-    assert blamed(waiting, workload("net", pod(ends), *well, kind="DaemonSet")) == "Node node-a"
+    healthy = (pod(container(), node="node-b"), pod(container(), node="node-c"))
+    assert blamed(waiting, workload("net", *healthy, kind="DaemonSet")) == "DaemonSet net"
+    assert blamed(waiting, workload("net", pod(ends), *healthy, kind="DaemonSet")) == "Node node-a"
 
 
 def test_a_node_that_refuses_a_pod_is_at_fault_unless_the_pod_asks_for_another() -> None:
@@ -241,8 +259,8 @@ def test_old_evictions_are_ignored_once_other_pods_serve() -> None:
     gone = evicted("The node was low on resource: memory.")
     orders = workload("orders", gone, WORKS, replicas=1)
     assert blamed(orders) == "Node node-a"
-    assert not told(orders, now_ms=NOW_MS + 3_600_000)
-    assert told(workload("orders", gone), now_ms=NOW_MS + 3_600_000)
+    assert not findings_for(orders, now_ms=NOW_MS + 3_600_000)
+    assert findings_for(workload("orders", gone), now_ms=NOW_MS + 3_600_000)
 
 
 def test_cordoned_nodes_are_named_when_they_are_the_cause() -> None:
@@ -250,7 +268,7 @@ def test_cordoned_nodes_are_named_when_they_are_the_cause() -> None:
     cordoned = other("Node", "node-b", spec={"unschedulable": True})
     assert blamed(waiting, node("node-a"), cordoned) == "Node node-b"
     # The scheduler's message remains until the scheduler retries.
-    assert not told(waiting, node("node-a"), node("node-b"))
+    assert not findings_for(waiting, node("node-a"), node("node-b"))
 
 
 def test_a_service_that_asks_for_a_port_that_no_container_has_finds_no_pod() -> None:
@@ -259,7 +277,7 @@ def test_a_service_that_asks_for_a_port_that_no_container_has_finds_no_pod() -> 
     orders = workload("orders", works)
     finds = service("orders", {"app": "orders"}, 1)
     finds[0]["spec"]["ports"] = [{"targetPort": "http"}]
-    assert not told(orders, finds)
+    assert not findings_for(orders, finds)
     misses = service("orders", {"app": "orders"})
     misses[0]["spec"]["ports"] = [{"targetPort": "web"}]
     assert blamed(orders, misses) == "Service orders"
@@ -270,42 +288,41 @@ def test_a_service_is_matched_to_a_workload_by_its_name_or_selector() -> None:
     assert blamed(orders, service("orders-service", {"run": "x"})) == "Service orders-service"
     assert blamed(orders, service("front", {"app": "orders", "tier": "web"})) == "Service front"
     search = service("search", {"app": "search", "release": "shop"})
-    assert not told(orders, search, workload("mail", WORKS))
+    assert not findings_for(orders, search, workload("mail", WORKS))
 
 
 def test_a_finding_beside_working_pods_is_reported_but_does_not_page() -> None:
     scaler = other(
         "HorizontalPodAutoscaler",
         "orders-hpa",
-        said("FailedGetResourceMetric", "unable to get metrics for resource cpu"),
+        make_event("FailedGetResourceMetric", "unable to get metrics for resource cpu"),
     )
     scaler[0]["spec"] = {"scaleTargetRef": {"kind": "Deployment", "name": "orders"}}
-    balancer = other("Service", "front", said("SyncLoadBalancerFailed", "no address left"))
+    balancer = other("Service", "front", make_event("SyncLoadBalancerFailed", "no address left"))
     balancer[0]["spec"] = {"selector": {"app": "orders"}}
     orders = workload("orders", old=(WORKS,))
     for around, thing in (
         (scaler, "HorizontalPodAutoscaler orders-hpa"),
         (balancer, "Service front"),
     ):
-        (complaint,) = told(orders, around)["orders"]
-        assert complaint.thing == thing
-        assert complaint.serves
-        assert not complaint.is_new_release
-    assert "mail" not in told(orders, scaler, workload("mail", WORKS))
+        (finding,) = findings_for(orders, around)["orders"]
+        assert finding.thing == thing
+        assert finding.serves
+        assert not finding.is_new_release
+    assert "mail" not in findings_for(orders, scaler, workload("mail", WORKS))
     broken = pod(container("ImagePullBackOff"))
     assert blamed(workload("orders", broken, WORKS), scaler) == "Deployment orders"
 
 
 def test_an_init_container_that_does_not_end_keeps_its_pod_waiting() -> None:
-    early = said(
+    early = make_event(
         "FailedMount", 'MountVolume.SetUp failed for volume "key" : secret "key" not found'
     )
     first = container(ready=False)
     waiting = pod(container("PodInitializing"), first=first, events=(early,))
-    (complaint,) = told(workload("orders", waiting))["orders"]
+    (finding,) = findings_for(workload("orders", waiting))["orders"]
     assert (
-        complaint.in_words
-        == "Deployment orders fails its probe (an init container is still running)"
+        finding.in_words == "Deployment orders fails its probe (an init container is still running)"
     )
 
 
@@ -358,27 +375,27 @@ def test_stalled_controllers_are_blamed_and_a_restart_cannot_help() -> None:
         seen = parse_objects([json.dumps({"items": [*made, *more]})])
         return diagnose_namespace(replace(seen, unheeded=unheeded), FLEET, now_ms)
 
-    for complaint, *_ in judged().values():
-        assert complaint.in_words == (
+    for finding, *_ in judged().values():
+        assert finding.in_words == (
             "Controllers of the cluster are down, so no changes are applied"
         )
-        assert not complaint.meaning.restart_may_mend
-        assert remedy_for_finding(complaint.in_words).startswith(
+        assert not finding.meaning.restart_may_fix
+        assert remedy_for_finding(finding.in_words).startswith(
             "check kube-controller-manager: kubectl"
         )
     assert judged().keys() == {"orders", "mail"}
     assert not judged(now_ms=since_ms + 20_000)
 
     def kinds(*more: dict[str, Any]) -> set[OrchestratorFindingKind]:
-        return {it.kind for told in judged(*more).values() for it in told}
+        return {it.kind for findings in judged(*more).values() for it in findings}
 
     # The controllers work if they create pods or report why they cannot.
     later = workload("search", pod(container()))
     later[-1]["metadata"]["creationTimestamp"] = LATER
     assert OrchestratorFindingKind.NOT_CARRIED_OUT not in kinds(*later)
-    refused = said("FailedCreate", 'pods "orders-x" is forbidden: exceeded quota: shop')
-    told_of = [it for title in FLEET for it in other(*title.split(), refused)[1:]]
-    assert OrchestratorFindingKind.NOT_CARRIED_OUT not in kinds(*told_of)
+    refused = make_event("FailedCreate", 'pods "orders-x" is forbidden: exceeded quota: shop')
+    events = [it for title in FLEET for it in other(*title.split(), refused)[1:]]
+    assert OrchestratorFindingKind.NOT_CARRIED_OUT not in kinds(*events)
 
 
 @pytest.mark.parametrize("kind", OrchestratorFindingKind)
@@ -386,7 +403,7 @@ def test_a_finding_that_an_earlier_release_stored_has_the_same_remedy(
     kind: OrchestratorFindingKind,
 ) -> None:
     finding = OrchestratorFinding(kind, "Deployment orders", detail="code 1")
-    phrase = FORMER_FINDING_PHRASES.get(kind, finding.meaning.says)
+    phrase = FORMER_FINDING_PHRASES.get(kind, finding.meaning.phrase)
     stored = f"Deployment orders {phrase} (code 1)"
 
     assert in_current_wording(stored) == finding.in_words

@@ -49,7 +49,7 @@ COLLECTIONS = {
     "room": named(scheduling.FAILURES),
     "volumes": named(volumes.FAILURES),
 }
-LEAST = {
+MIN_CORRECT = {
     "several that fail": 52,
     "one program": 54,
     "refused": 43,
@@ -67,7 +67,7 @@ LEAST = {
 
 @pytest.mark.parametrize("name", COLLECTIONS)
 def test_the_right_object_is_named_as_often_as_before(name: str) -> None:
-    assert sum(map(is_right, COLLECTIONS[name])) >= LEAST[name]
+    assert sum(map(is_right, COLLECTIONS[name])) >= MIN_CORRECT[name]
 
 
 @pytest.mark.parametrize("it", [SLOW_START, CALM], ids=["a probe at first", "an Ingress"])

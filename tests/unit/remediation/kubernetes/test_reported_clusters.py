@@ -17,22 +17,28 @@ from tests.reported_clusters.objects import Report
 
 UNSEEN = 50
 """Correct answers on the held-out reports, measured before any author of the rules had seen them."""
-LEAST_SEEN = 390
+MIN_CORRECT_SEEN = 390
 """Minimum correct answers on the reports used to write the rules. In some, the objects do not reveal the cause."""
 PAGE = Path(__file__).parents[4] / "docs/reference/measurements.md"
 NOW_MS = 1_797_750_360_000
 """One minute after the last event."""
 
 
-def _asked_for() -> dict[str, bool]:
+def _requested_kinds() -> dict[str, bool]:
     """Return each kind, as named in its API path, and whether manual changes to it are reported."""
-    asked = {it: "--show-managed-fields" in flags for it, *flags in CONTEXT_QUERIES.values()}
-    kinds = {kind.partition(".")[0]: told for it, told in asked.items() for kind in it.split(",")}
+    managed_fields_by_query = {
+        it: "--show-managed-fields" in flags for it, *flags in CONTEXT_QUERIES.values()
+    }
+    kinds = {
+        kind.partition(".")[0]: has_managed_fields
+        for it, has_managed_fields in managed_fields_by_query.items()
+        for kind in it.split(",")
+    }
     # Monitored workloads are fetched on every poll, which omits that information.
     return kinds | dict.fromkeys(("pods", "statefulsets", "daemonsets"), False)
 
 
-ASKED_FOR = _asked_for()
+REQUESTED_KINDS = _requested_kinds()
 
 
 def as_read(things: Iterable[dict[str, Any]]) -> Iterator[dict[str, Any]]:
@@ -40,9 +46,10 @@ def as_read(things: Iterable[dict[str, Any]]) -> Iterator[dict[str, Any]]:
     for it in things:
         one = it["kind"].lower()
         kind = next(
-            (many for many in (f"{one}s", f"{one}es", f"{one[:-1]}ies") if many in ASKED_FOR), ""
+            (many for many in (f"{one}s", f"{one}es", f"{one[:-1]}ies") if many in REQUESTED_KINDS),
+            "",
         )
-        if kind and ASKED_FOR[kind]:
+        if kind and REQUESTED_KINDS[kind]:
             yield it
         elif kind:
             left = {key: value for key, value in it["metadata"].items() if key != "managedFields"}
@@ -54,14 +61,14 @@ def first_named(report: Report, now_ms: int = NOW_MS) -> str:
     things = parse_objects([json.dumps({"kind": "List", "items": [*as_read(report.things)]})])
     assert not things.dropped, report.link
     fleet = {it.title: it.metadata.name for it in things.workloads if it.kind != "ReplicaSet"}
-    told = diagnose_namespace(things, fleet, now_ms)
+    findings_by_service = diagnose_namespace(things, fleet, now_ms)
     names = list(fleet.values())
-    facts = {name: ServiceFacts(name, complaints=told.get(name, ())) for name in names}
+    facts = {name: ServiceFacts(name, findings=findings_by_service.get(name, ())) for name in names}
     graph = DependencyGraph({name: frozenset({name}) for name in names}, {})
     reasons = fact_reasons(facts, symptoms_by_service(names, {}, now_ms), graph)
     suspects = rank_suspects(names, reasons, {}, None).suspects
     words = (
-        (it.signal for it in suspects[0].reasons if it.ground is EvidenceKind.EVENTS)
+        (it.signal for it in suspects[0].reasons if it.evidence_kind is EvidenceKind.EVENTS)
         if suspects
         else ()
     )
@@ -73,7 +80,7 @@ def is_right(report: Report) -> bool:
 
 
 def test_faults_in_the_training_reports_are_named_first() -> None:
-    assert sum(map(is_right, SEEN)) >= LEAST_SEEN
+    assert sum(map(is_right, SEEN)) >= MIN_CORRECT_SEEN
 
 
 def test_accuracy_on_held_out_reports_matches_the_documentation() -> None:

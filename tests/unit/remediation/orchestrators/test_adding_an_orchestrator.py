@@ -18,29 +18,32 @@ cat {folder}/listed
 class Copy:
     """A copy of the program with that directory, and a stub ``herd`` that prints preset output."""
 
-    def __init__(self, folder: Path) -> None:
-        self.folder, self.herd = folder, folder / "engine/integrations/herd"
+    def __init__(self, directory: Path) -> None:
+        self.directory, self.herd = directory, directory / "engine/integrations/herd"
         # The copy includes the compiled bytecode.
-        shutil.copytree(ROOT / "engine", folder / "engine")
-        shutil.copy(ROOT / "main.py", folder)
+        shutil.copytree(ROOT / "engine", directory / "engine")
+        shutil.copy(ROOT / "main.py", directory)
         shutil.copytree(Path(__file__).with_name("herd"), self.herd)
         # The only herd service has no connections to sample.
-        with (folder / "engine/config/discovery/scan.py").open("a") as file:
+        with (directory / "engine/config/discovery/scan.py").open("a") as file:
             file.write("WATCHED_S = 0.0\n")
-        (folder / "herd").write_text(TOOL.format(folder=folder))
-        (folder / "herd").chmod(0o700)
+        (directory / "herd").write_text(TOOL.format(folder=directory))
+        (directory / "herd").chmod(0o700)
 
     def lists(self, pid: int, before: str = "") -> None:
         service = {"name": "stock", "state": "running", "pid": pid, "started_ms": 1}
-        listed = {"home": str(self.folder), "services": [service]}
-        (self.folder / "listed").write_text(before + json.dumps(listed))
+        listed = {"home": str(self.directory), "services": [service]}
+        (self.directory / "listed").write_text(before + json.dumps(listed))
 
-    def says(self, *words: str) -> str:
-        places = {"PATH": f"{self.folder}:{os.environ['PATH']}", "XDG_STATE_HOME": str(self.folder)}
+    def command_output(self, *words: str) -> str:
+        environment = {
+            "PATH": f"{self.directory}:{os.environ['PATH']}",
+            "XDG_STATE_HOME": str(self.directory),
+        }
         done = subprocess.run(
             [sys.executable, "main.py", *words],
-            cwd=self.folder,
-            env=os.environ | places,
+            cwd=self.directory,
+            env=os.environ | environment,
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
@@ -48,7 +51,7 @@ class Copy:
         return done.stdout + done.stderr
 
     def connects(self) -> str:
-        return self.says("connect", "herd.toml", "--only", "herd", "--yes", "--no-start")
+        return self.command_output("connect", "herd.toml", "--only", "herd", "--yes", "--no-start")
 
 
 @pytest.fixture
@@ -71,7 +74,7 @@ def test_its_services_are_discovered_and_read_and_malformed_output_crashes_nothi
     assert 'type = "herd"' in (tmp_path / "herd.toml").read_text()
 
     copy.lists(service, before="warning: a newer herd is out\n")
-    assert "herd: cannot parse the output" in copy.says("doctor", "--config", "herd.toml")
+    assert "herd: cannot parse the output" in copy.command_output("doctor", "--config", "herd.toml")
     assert "cannot parse the output" in copy.connects()
 
 

@@ -41,10 +41,10 @@ def ingress(host: str, *paths: str, to: str = "web", **more: Any) -> Thing:
 
 def found(*items: Thing) -> list[tuple[str, ExposureKind, str]]:
     (it,) = services({"items": items}, CONTEXT)
-    return [(address.url, address.way, address.host) for address in it.addresses]
+    return [(address.url, address.exposure, address.host) for address in it.addresses]
 
 
-WITHIN = ("http://web.shop.svc/", ExposureKind.WITHIN, "")
+INTERNAL_ADDRESS = ("http://web.shop.svc/", ExposureKind.CLUSTER_INTERNAL, "")
 
 
 def test_an_ingress_comes_before_a_load_balancer_and_both_before_the_service() -> None:
@@ -55,25 +55,25 @@ def test_an_ingress_comes_before_a_load_balancer_and_both_before_the_service() -
         # The Ingress is also listed by IP address, for machines that cannot resolve its name.
         ("http://192.0.2.1/", ExposureKind.INGRESS, "shop.example"),
         ("http://192.0.2.2/", ExposureKind.BALANCER, ""),
-        WITHIN,
+        INTERNAL_ADDRESS,
     ]
-    assert found(deployment(), service()) == [WITHIN]
+    assert found(deployment(), service()) == [INTERNAL_ADDRESS]
     assert found(deployment()) == []
 
 
 @pytest.mark.parametrize(
-    ("way", "url"),
+    ("route", "url"),
     [
         (ingress("shop.example", "/", tls=[{"hosts": ["shop.example"]}]), "https://shop.example/"),
         (ingress("shop.example", "/shop/cart", "/shop"), "http://shop.example/shop"),
         (ingress("shop.example", "/shop(/|$)(.*)"), "http://shop.example/shop"),
         (ingress("", defaultBackend={"service": {"name": "web"}}), "http://192.0.2.1/"),
-        (ingress("*.example", "/"), WITHIN[0]),
-        (ingress("shop.example", "/", to="other"), WITHIN[0]),
+        (ingress("*.example", "/"), INTERNAL_ADDRESS[0]),
+        (ingress("shop.example", "/", to="other"), INTERNAL_ADDRESS[0]),
     ],
 )
-def test_an_ingress_gives_the_host_name_and_path(way: Thing, url: str) -> None:
-    assert found(deployment(), service(), way)[0][0] == url
+def test_an_ingress_gives_the_host_name_and_path(route: Thing, url: str) -> None:
+    assert found(deployment(), service(), route)[0][0] == url
 
 
 def test_the_path_of_a_kubernetes_probe_is_a_candidate_address() -> None:
@@ -83,12 +83,14 @@ def test_the_path_of_a_kubernetes_probe_is_a_candidate_address() -> None:
     )
     front = service({"port": 9999, "targetPort": 3333})
 
-    assert found(probed, front) == [("http://web.shop.svc:9999/healthz", ExposureKind.WITHIN, "")]
+    assert found(probed, front) == [
+        ("http://web.shop.svc:9999/healthz", ExposureKind.CLUSTER_INTERNAL, "")
+    ]
     urls = [it[0] for it in found(probed, front, ingress("api.example", "/"))]
     assert urls.index("http://api.example/") < urls.index("http://api.example/healthz")
     # A URL may contain a secret.
     secret = deployment(readinessProbe={"httpGet": {"port": 80, "path": "/well/8c1f02"}})
-    assert found(secret, service()) == [WITHIN]
+    assert found(secret, service()) == [INTERNAL_ADDRESS]
 
 
 def test_a_port_declared_as_not_http_gives_no_address() -> None:
@@ -97,7 +99,7 @@ def test_a_port_declared_as_not_http_gives_no_address() -> None:
     assert found(deployment(), service(*ports, {"port": 5671})) == []
     assert found(deployment(), service({"port": 53, "protocol": "UDP"})) == []
     assert found(deployment(), service({"port": 7777, "name": "http"})) == [
-        ("http://web.shop.svc:7777/", ExposureKind.WITHIN, "")
+        ("http://web.shop.svc:7777/", ExposureKind.CLUSTER_INTERNAL, "")
     ]
 
 

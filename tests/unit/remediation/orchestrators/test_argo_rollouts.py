@@ -61,7 +61,11 @@ def test_the_stable_release_is_live_until_the_canary_has_all_pods() -> None:
 def test_an_aborted_update_leaves_a_complete_workload() -> None:
     aborted = web(*revision(1, 2), *revision(2, 0), abort=True)
 
-    assert (aborted.is_complete, aborted.is_under_way, aborted.is_unheeded) == (True, False, False)
+    assert (aborted.is_complete, aborted.is_in_progress, aborted.is_unheeded) == (
+        True,
+        False,
+        False,
+    )
     assert not state_from_kubernetes(web(*revision(1, 0))).alive
 
 

@@ -70,16 +70,16 @@ def test_calls_are_found_in_config_maps_however_a_pod_consumes_them(pod: dict[st
 
 
 def test_a_name_resolves_in_its_own_namespace_unless_it_specifies_another() -> None:
-    def told(url: str) -> dict[str, Any]:
+    def pointing_at(url: str) -> dict[str, Any]:
         return {"containers": [{"env": [{"name": "DB", "value": url}]}]}
 
     mine, theirs = workload("db"), workload("store", namespace="data")
-    assert called(workload("api", **told("db:5432")), mine, theirs) == {("api", "db")}
-    assert called(workload("api", **told("store:5432")), mine, theirs) == set()
-    assert called(workload("api", **told("store.data.svc:5432")), mine, theirs) == {
+    assert called(workload("api", **pointing_at("db:5432")), mine, theirs) == {("api", "db")}
+    assert called(workload("api", **pointing_at("store:5432")), mine, theirs) == set()
+    assert called(workload("api", **pointing_at("store.data.svc:5432")), mine, theirs) == {
         ("api", "store")
     }
-    assert called(workload("api", **told("db.data:5432")), mine, theirs) == set()
+    assert called(workload("api", **pointing_at("db.data:5432")), mine, theirs) == set()
 
 
 def test_each_workload_is_bound_with_its_own_kind_and_jobs_as_jobs() -> None:
@@ -118,7 +118,7 @@ def test_system_namespaces_are_left_out() -> None:
 
 
 @pytest.mark.parametrize(
-    ("complaint", "said", "mend"),
+    ("stderr", "message", "fix"),
     [
         (
             "error: You must be logged in to the server (Unauthorized)",
@@ -163,9 +163,9 @@ def test_system_namespaces_are_left_out() -> None:
     ],
 )
 def test_an_expired_login_and_a_missing_permission_are_reported_with_the_fix(
-    complaint: str, said: str, mend: str
+    stderr: str, message: str, fix: str
 ) -> None:
-    assert explain_kubectl_error(complaint, CONTEXT) == (said, mend)
+    assert explain_kubectl_error(stderr, CONTEXT) == (message, fix)
 
 
 def test_the_login_command_is_derived_from_the_credential_provider() -> None:

@@ -115,18 +115,18 @@ def files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-def _tool(folder: Path, gone: str) -> None:
-    (folder / "docker").write_text(DOCKER.format(python=sys.executable, gone=gone))
-    (folder / "docker").chmod(0o755)
+def _tool(directory: Path, gone: str) -> None:
+    (directory / "docker").write_text(DOCKER.format(python=sys.executable, gone=gone))
+    (directory / "docker").chmod(0o755)
 
 
-async def _roll_back(folder: Path, release: str) -> str:
-    effect = ActionContext("order", folder, lambda: None, lambda _pid: None)
+async def _roll_back(directory: Path, release: str) -> str:
+    effect = ActionContext("order", directory, lambda: None, lambda _pid: None)
     return await releases.release(Compose("shop", "api"), release, effect)
 
 
-async def _scale_up(folder: Path) -> str:
-    effect = ActionContext("order", folder, lambda: None, lambda _pid: None)
+async def _scale_up(directory: Path) -> str:
+    effect = ActionContext("order", directory, lambda: None, lambda _pid: None)
     more = SetParameter(ServiceName("api"), RuntimeParameterKind.REPLICAS, "1", "2")
     return await releases.scale(Compose("shop", "api", 2), more, effect)
 
@@ -141,8 +141,10 @@ async def test_a_service_with_an_env_file_is_scaled_unless_that_was_changed(file
         await _scale_up(files)
 
 
-@pytest.mark.parametrize("said", ["No such image: x", "Error: x: image not known"])
-async def test_a_missing_image_is_not_reported_as_a_docker_failure(files: Path, said: str) -> None:
-    _tool(files, said)
+@pytest.mark.parametrize("stderr", ["No such image: x", "Error: x: image not known"])
+async def test_a_missing_image_is_not_reported_as_a_docker_failure(
+    files: Path, stderr: str
+) -> None:
+    _tool(files, stderr)
     with pytest.raises(ActionRefusedError, match="is no longer on this machine"):
         await _roll_back(files, "1@gone")

@@ -33,8 +33,8 @@ from engine.remediation.resources.validation import read_resources
 from engine.reports.incidents.views.commands import describe_plan_commands
 
 ORDERS = ServiceName("orders")
-READ, TURN = ("/bin/cat", "/run/admitted"), ("/bin/cp", "/etc/{value}", "/run/admitted")
-DIAL = CustomParameter(RuntimeParameterKind.ADMITTED, READ, TURN, (1000, 500, 150))
+READ, SET_COMMAND = ("/bin/cat", "/run/admitted"), ("/bin/cp", "/etc/{value}", "/run/admitted")
+PARAMETER = CustomParameter(RuntimeParameterKind.ADMITTED, READ, SET_COMMAND, (1000, 500, 150))
 WRITTEN = """
 knob = "admitted"
 values = [1000, 500, 150]
@@ -53,7 +53,7 @@ APART = (
 def test_a_parameter_can_be_defined_with_any_orchestrator(tmp_path: Path, text: str) -> None:
     (tmp_path / "prod.toml").write_text(text)
     settings, _, _ = read_settings(tmp_path / "prod.toml")
-    assert settings.resources == {"orders": Systemd("orders.service", dial=(DIAL,))}
+    assert settings.resources == {"orders": Systemd("orders.service", parameters=(PARAMETER,))}
 
 
 def test_a_route_refers_to_its_caller_by_the_fleets_name_for_it(tmp_path: Path) -> None:
@@ -63,7 +63,7 @@ def test_a_route_refers_to_its_caller_by_the_fleets_name_for_it(tmp_path: Path) 
     settings, _, _ = read_settings(tmp_path / "prod.toml")
     binding = settings.resources["orders"]
     assert isinstance(binding, Systemd)
-    assert binding.own_dial(RuntimeParameterKind.ROUTE, "web-shop") is not None
+    assert binding.custom_parameter(RuntimeParameterKind.ROUTE, "web-shop") is not None
 
     (tmp_path / "prod.toml").write_text(route)
     with pytest.raises(Malformed, match="route of WebShop: its caller is not a service that calls"):
@@ -105,7 +105,7 @@ def test_a_parameters_commands_are_checked_like_all_others(tmp_path: Path) -> No
 def test_each_mistake_is_one_line_with_its_location_and_fix(
     change: dict[str, object], why: str
 ) -> None:
-    good = {"knob": "admitted", "read": [*READ], "turn": [*TURN], "values": [1000, 150]}
+    good = {"knob": "admitted", "read": [*READ], "turn": [*SET_COMMAND], "values": [1000, 150]}
     table = {"type": "docker", "container": "orders", "dial": [good | change]}
     with pytest.raises(Malformed, match=r"resources\.orders: dial 1: ") as caught:
         read_resources({"orders": table})
@@ -113,19 +113,19 @@ def test_each_mistake_is_one_line_with_its_location_and_fix(
 
 
 def test_a_parameter_may_be_defined_only_once() -> None:
-    good = {"knob": "admitted", "read": [*READ], "turn": [*TURN], "values": [1000, 150]}
+    good = {"knob": "admitted", "read": [*READ], "turn": [*SET_COMMAND], "values": [1000, 150]}
     table = {"type": "docker", "container": "orders", "dial": [good, good]}
     with pytest.raises(Malformed, match="the parameter admitted is defined twice; remove one"):
         read_resources({"orders": table})
 
 
 def test_a_repair_moves_one_step_and_never_from_a_manually_set_value() -> None:
-    def stands(value: str) -> RuntimeParameter:
-        return parameter_state(DIAL, record_value((), value, 5_000), is_full=False)
+    def parameter_at(value: str) -> RuntimeParameter:
+        return parameter_state(PARAMETER, record_value((), value, 5_000), is_full=False)
 
-    assert stands("1000").may_be == ("500",)
-    assert stands("500").may_be == ("150",)
-    assert stands("150").may_be == stands("700").may_be == ()
+    assert parameter_at("1000").may_be == ("500",)
+    assert parameter_at("500").may_be == ("150",)
+    assert parameter_at("150").may_be == parameter_at("700").may_be == ()
 
 
 def test_command_output_parses_to_a_value_or_nothing() -> None:
@@ -141,7 +141,9 @@ def test_a_plan_shows_the_exact_command_and_allows_no_injection() -> None:
         action = SetParameter(ORDERS, RuntimeParameterKind.ADMITTED, "1000", value, lapses_s=10)
         hypothesis = Hypothesis(ORDERS, FaultKind.OVERLOADED, 900, ())
         plan = RemediationPlan((action,), (), hypothesis, (ORDERS,), RiskLevel.MEDIUM, 1)
-        return describe_plan_commands(plan, {"orders": Systemd("orders.service", dial=(DIAL,))})
+        return describe_plan_commands(
+            plan, {"orders": Systemd("orders.service", parameters=(PARAMETER,))}
+        )
 
     assert shown("500").endswith("to 500, for 10 s: /bin/cp /etc/500 /run/admitted")
     assert "/bin/cp" not in shown("500 /etc/shadow")

@@ -96,24 +96,26 @@ def now_ms() -> int:
 class Daemon:
     """A fake ``docker`` command backed by a list of containers."""
 
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
         self.source = ContainerReader()
-        tool = folder / "docker"
+        tool = directory / "docker"
         tool.write_text(DOCKER.format(python=sys.executable, project=PROJECT, service=SERVICE))
         tool.chmod(0o755)
 
     def has(self, *containers: DockerContainer) -> None:
-        (self.folder / "containers.json").write_bytes(msgspec.json.encode(containers))
+        (self.directory / "containers.json").write_bytes(msgspec.json.encode(containers))
 
-    async def look(self, binding: Compose) -> ObservedState:
-        look = (await self.source.look({"it": binding}))["it"]
-        assert isinstance(look, ObservedState)
-        return look
+    async def poll(self, binding: Compose) -> ObservedState:
+        state = (await self.source.poll({"it": binding}))["it"]
+        assert isinstance(state, ObservedState)
+        return state
 
     async def restart(self, binding: Compose) -> str:
-        await restart(binding, ActionContext("test", self.folder, lambda: None, lambda _: None, ()))
-        return (self.folder / "restarted").read_text()
+        await restart(
+            binding, ActionContext("test", self.directory, lambda: None, lambda _: None, ())
+        )
+        return (self.directory / "restarted").read_text()
 
 
 @pytest.fixture
@@ -127,10 +129,14 @@ async def test_a_held_back_container_is_starting_and_names_its_dependency(
 ) -> None:
     daemon.has(created("a", now_ms()))
 
-    look = await daemon.look(WEB)
+    observed = await daemon.poll(WEB)
 
-    assert (look.alive, look.phase, look.hold) == (False, "starting", ActionHold.DEPLOYMENT)
-    assert [(it.kind, it.detail) for it in look.complaints] == [
+    assert (observed.alive, observed.phase, observed.hold) == (
+        False,
+        "starting",
+        ActionHold.DEPLOYMENT,
+    )
+    assert [(it.kind, it.detail) for it in observed.findings] == [
         (OrchestratorFindingKind.HELD_BACK, "depends on migrate")
     ]
 
@@ -138,20 +144,24 @@ async def test_a_held_back_container_is_starting_and_names_its_dependency(
 async def test_a_container_that_docker_could_not_start_is_not_held_back(daemon: Daemon) -> None:
     daemon.has(created("a", now_ms(), Error="port is already allocated", ExitCode=128))
 
-    look = await daemon.look(WEB)
+    observed = await daemon.poll(WEB)
 
-    assert (look.exit, look.hold) == ("port is already allocated", ActionHold.NONE)
+    assert (observed.exit, observed.hold) == ("port is already allocated", ActionHold.NONE)
 
 
 async def test_a_new_container_beside_the_running_one_is_no_restart(daemon: Daemon) -> None:
     old = running("a", now_ms() - 60_000)
     daemon.has(old)
-    before = await daemon.look(WEB)
+    before = await daemon.poll(WEB)
     daemon.has(old, created("b", now_ms()))
 
-    look = await daemon.look(WEB)
+    observed = await daemon.poll(WEB)
 
-    assert (look.alive, look.run, look.hold) == (True, before.run, ActionHold.DEPLOYMENT)
+    assert (observed.alive, observed.run, observed.hold) == (
+        True,
+        before.run,
+        ActionHold.DEPLOYMENT,
+    )
     with pytest.raises(ActionRefusedError, match="deployment is in progress"):
         await daemon.restart(WEB)
 
@@ -159,19 +169,19 @@ async def test_a_new_container_beside_the_running_one_is_no_restart(daemon: Daem
 async def test_the_executor_refuses_when_a_deployment_began_after_the_plan(daemon: Daemon) -> None:
     database = running("d", now_ms() - 60_000, "db")
     daemon.has(database)
-    with closing(ExecutorStore(daemon.folder / "memory.sqlite")) as memory:
+    with closing(ExecutorStore(daemon.directory / "memory.sqlite")) as memory:
         reader = ServiceStateReader({"db": DB}, memory, SystemClock())
-        status = await reader.look("db")
+        status = await reader.poll("db")
         assert status is not None
-        assert status.generation is not None
-        action = RestartService(ServiceName("db"), status.generation)
+        assert status.process_instance is not None
+        action = RestartService(ServiceName("db"), status.process_instance)
         daemon.has(database, created("a", now_ms()))
 
         executor = LocalExecutor({"db": DB}, reader, memory, SystemClock())
         report = await executor.perform(ActionKey(bytes(32), 0), action)
 
     assert (report.outcome, report.reason) == (OutcomeKind.NOT_DONE, ActionHold.DEPLOYMENT)
-    assert not (daemon.folder / "restarted").exists()
+    assert not (daemon.directory / "restarted").exists()
 
 
 async def test_the_leftover_of_an_aborted_deployment_blocks_nothing_and_stays_unstarted(
@@ -180,19 +190,19 @@ async def test_the_leftover_of_an_aborted_deployment_blocks_nothing_and_stays_un
     long_ago_ms = now_ms() - 2 * MAX_DEPLOYMENT_MS
     daemon.has(running("a", long_ago_ms), created("b", long_ago_ms))
 
-    assert (await daemon.look(WEB)).hold is ActionHold.NONE
+    assert (await daemon.poll(WEB)).hold is ActionHold.NONE
     assert await daemon.restart(WEB) == "a"
 
 
 async def test_a_container_that_was_healthy_before_may_be_restarted(daemon: Daemon) -> None:
     failing = {"Status": "unhealthy", "Log": [{"Start": iso(now_ms()), "ExitCode": 1}]}
     daemon.has(running("a", 1_000, Health={"Status": "healthy"}))
-    await daemon.look(WEB)
+    await daemon.poll(WEB)
     daemon.has(running("a", 1_000, Health=failing), running("b", 1_000, Health=failing))
 
-    found = (await daemon.look(WEB)).complaints
+    found = (await daemon.poll(WEB)).findings
 
-    assert [(it.thing, it.meaning.restart_may_mend, it.serves) for it in found] == [
+    assert [(it.thing, it.meaning.restart_may_fix, it.serves) for it in found] == [
         ("Container shop-a", True, False),
         ("Container shop-b", False, False),
     ]
@@ -243,7 +253,7 @@ def test_a_replica_that_docker_restarts_is_left_to_docker() -> None:
 
 async def test_the_last_status_is_marked_while_docker_does_not_answer(daemon: Daemon) -> None:
     daemon.has(running("a", 1_000))
-    with closing(ExecutorStore(daemon.folder / "memory.sqlite")) as memory:
+    with closing(ExecutorStore(daemon.directory / "memory.sqlite")) as memory:
         reader = ServiceStateReader({"web": WEB}, memory, SystemClock())
 
         def marks() -> list[bool]:
@@ -252,9 +262,9 @@ async def test_the_last_status_is_marked_while_docker_does_not_answer(daemon: Da
         reading = asyncio.create_task(reader.run())
         try:
             await until(lambda: marks() == [False])
-            (daemon.folder / "busy").touch()
+            (daemon.directory / "busy").touch()
             await until(lambda: marks() == [True])
-            (daemon.folder / "busy").unlink()
+            (daemon.directory / "busy").unlink()
             await until(lambda: marks() == [False])
         finally:
             reading.cancel()

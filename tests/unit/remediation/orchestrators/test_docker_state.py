@@ -29,7 +29,7 @@ STARTED = "2026-12-20T12:44:39.648639659Z"
 
 def container(identity: str = ID, **changes: object) -> DockerContainer:
     """Return a running container with ``changes`` applied. Keys are field paths, with underscores for dots."""
-    said: dict[str, object] = {
+    inspected: dict[str, object] = {
         "Id": identity,
         "Name": "/web",
         "Image": IMAGE,
@@ -39,19 +39,19 @@ def container(identity: str = ID, **changes: object) -> DockerContainer:
         "HostConfig": {"RestartPolicy": {"Name": "no"}, "NetworkMode": "none"},
         "Unknown": [1, 2],
     }
-    for place, value in changes.items():
-        *way, last = place.split("_")
-        at = said
-        for part in way:
+    for key_path, value in changes.items():
+        *parents, last = key_path.split("_")
+        at = inspected
+        for part in parents:
             at = at[part]  # type: ignore[assignment]
         at[last] = value
-    return parse_containers(msgspec.json.encode([said]).decode())[0]
+    return parse_containers(msgspec.json.encode([inspected]).decode())[0]
 
 
 def test_a_process_instance_is_identified_by_container_id_and_start_time() -> None:
-    look = state_from_docker([container()], {})
-    assert (look.alive, look.run, look.pid) == (True, f"{ID} {STARTED}", 77)
-    assert look.started_ms == unix_ms(STARTED) == 1_797_770_679_648
+    observed = state_from_docker([container()], {})
+    assert (observed.alive, observed.run, observed.pid) == (True, f"{ID} {STARTED}", 77)
+    assert observed.started_ms == unix_ms(STARTED) == 1_797_770_679_648
 
 
 @pytest.mark.parametrize(
@@ -76,8 +76,13 @@ def test_a_release_is_the_tag_plus_the_image_it_pointed_to(
 
 def test_a_container_between_restarts_is_down_although_docker_reports_it_running() -> None:
     seen = container(State_Restarting=True, State_ExitCode=137, RestartCount=3)
-    look = state_from_docker([seen], {ID: ContainerExit("signal 9", by_hand=False)})
-    assert (look.alive, look.exit, look.restarts, look.on_purpose) == (False, "signal 9", 3, False)
+    observed = state_from_docker([seen], {ID: ContainerExit("signal 9", by_hand=False)})
+    assert (observed.alive, observed.exit, observed.restarts, observed.on_purpose) == (
+        False,
+        "signal 9",
+        3,
+        False,
+    )
 
 
 @pytest.mark.parametrize(
@@ -108,9 +113,9 @@ def test_a_container_that_failed_to_start_after_a_boot_was_not_stopped_deliberat
         State_Error="driver failed programming external connectivity",
         HostConfig_RestartPolicy={"Name": "always"},
     )
-    look = state_from_docker([seen], {})
-    assert (look.on_purpose, look.phase) == (False, OrchestratorPhase.NONE)
-    assert look.exit.startswith("driver failed")
+    observed = state_from_docker([seen], {})
+    assert (observed.on_purpose, observed.phase) == (False, OrchestratorPhase.NONE)
+    assert observed.exit.startswith("driver failed")
 
 
 def test_out_of_memory_explains_only_the_exit_that_it_caused() -> None:
@@ -177,7 +182,7 @@ def test_the_restart_timeout_grows_with_the_number_of_containers() -> None:
 
 
 @pytest.mark.parametrize(
-    ("said", "mend"),
+    ("stderr", "fix"),
     [
         ("Cannot connect to the Docker daemon at unix:///run/d.sock.", "sudo systemctl"),
         ("failed to connect to the docker API at unix:///run/d.sock", "sudo systemctl"),
@@ -188,17 +193,17 @@ def test_the_restart_timeout_grows_with_the_number_of_containers() -> None:
     ],
 )
 async def test_the_error_for_an_unresponsive_docker_suggests_starting_it(
-    said: str, mend: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    stderr: str, fix: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     tool = tmp_path / "docker"
-    tool.write_text(f"#!/bin/sh\necho '{said}' >&2\nexit 1\n")
+    tool.write_text(f"#!/bin/sh\necho '{stderr}' >&2\nexit 1\n")
     tool.chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path))
 
     with pytest.raises(StateUnavailableError) as error:
-        await ContainerReader().look({"web": Docker("web")})
+        await ContainerReader().poll({"web": Docker("web")})
 
-    assert error.value.mend == f"{mend} start docker"
+    assert error.value.fix == f"{fix} start docker"
 
 
 def test_the_events_command_uses_no_version_specific_fields() -> None:

@@ -26,7 +26,7 @@ AT = "2026-12-20T03:00:0%dZ"
 
 
 def job(number: int, *conditions: tuple[str, str], **status: Any) -> dict[str, Any]:
-    said = [{"type": kind, "status": "True", "reason": why} for kind, why in conditions]
+    condition_rows = [{"type": kind, "status": "True", "reason": why} for kind, why in conditions]
     return {
         "kind": "Job",
         "metadata": {
@@ -36,7 +36,7 @@ def job(number: int, *conditions: tuple[str, str], **status: Any) -> dict[str, A
             "ownerReferences": [{"uid": "cron"}],
         },
         "spec": {"template": {"spec": {"containers": [{"image": "nightly:1"}]}}},
-        "status": {"conditions": said, "startTime": AT % number, **status},
+        "status": {"conditions": condition_rows, "startTime": AT % number, **status},
     }
 
 
@@ -76,9 +76,9 @@ DONE = job(1, ("Complete", ""), completionTime=AT % 1)
 def test_the_newest_job_determines_the_state(
     items: list[dict[str, Any]], state: ProcessLifecycleState, ended: str
 ) -> None:
-    look = seen(*items)
-    course, _ = track_lifecycle("nightly", None, look, 1)
-    assert (course.life.state, look.exit) == (state, ended)
+    observed = seen(*items)
+    course, _ = track_lifecycle("nightly", None, observed, 1)
+    assert (course.life.state, observed.exit) == (state, ended)
 
 
 def test_a_job_that_is_being_retried_has_not_failed() -> None:
@@ -87,12 +87,12 @@ def test_a_job_that_is_being_retried_has_not_failed() -> None:
     assert seen(job(2, active=1), pod(2, **RUNS)).speaks == "pod-2"
 
 
-def run(number: int, image: str = "nightly:1", *said: tuple[str, str]) -> dict[str, Any]:
+def run(number: int, image: str = "nightly:1", *conditions: tuple[str, str]) -> dict[str, Any]:
     """Return a Job as Kubernetes creates it, with the labels that select its pods."""
     labels = {"app": "nightly", "controller-uid": f"job-{number}", "job-name": f"nightly-{number}"}
     labels |= {f"batch.kubernetes.io/{name}": it for name, it in labels.items() if name != "app"}
     pods = {"metadata": {"labels": labels}, "spec": {"containers": [{"image": image}]}}
-    return job(number, *said) | {"spec": {"template": pods}}
+    return job(number, *conditions) | {"spec": {"template": pods}}
 
 
 COMPLETE, FAILED = ("Complete", ""), ("Failed", "BackoffLimitExceeded")
@@ -115,7 +115,7 @@ def test_the_next_run_is_starting_until_its_pod_runs_and_is_no_release(
         "nightly", course, seen(run(1, "nightly:1", before), next_run), 2
     )
 
-    view = with_orchestrator_report(None, course.life, course.life.since_ms, is_asked=False)
+    view = with_orchestrator_report(None, course.life, course.life.since_ms, has_health_check=False)
     assert (course.life.by, [it.what for it in events]) == (by, [what])
     assert view.is_excused(course.life.since_ms + 60_000)
     creating = pod(2, waiting={"reason": "ContainerCreating"})
@@ -153,19 +153,19 @@ async def test_the_reason_a_job_does_not_start_is_reported_with_no_extra_queries
     monkeypatch.setenv("PATH", f"{tmp_path}:/bin:/usr/bin")
     jobs, _ = source(NIGHTLY)
 
-    async def told(*items: dict[str, Any]) -> ObservedState:
+    async def read_state(*items: dict[str, Any]) -> ObservedState:
         (tmp_path / "jobs").write_text(json.dumps({"items": [cron, *items]}) + "\n")
-        look = (await jobs.look({"nightly": NIGHTLY}))["nightly"]
-        assert isinstance(look, ObservedState)
-        return look
+        state = (await jobs.poll({"nightly": NIGHTLY}))["nightly"]
+        assert isinstance(state, ObservedState)
+        return state
 
-    assert (await told(DONE)).complaints == ()
+    assert (await read_state(DONE)).findings == ()
     assert len((tmp_path / "asked").read_text().splitlines()) == 1
     waits = {"reason": "ImagePullBackOff", "message": 'Back-off pulling image "nightly:2"'}
     fails = (job(2, active=1), pod(2, waiting=waits))
-    (complaint,) = (await told(*fails)).complaints
-    assert complaint.thing
-    asked = len((tmp_path / "asked").read_text().splitlines())
-    assert (await told(*fails)).complaints == (complaint,)
-    assert len((tmp_path / "asked").read_text().splitlines()) == asked + 1
-    assert (await told(DONE)).complaints == ()
+    (finding,) = (await read_state(*fails)).findings
+    assert finding.thing
+    call_count = len((tmp_path / "asked").read_text().splitlines())
+    assert (await read_state(*fails)).findings == (finding,)
+    assert len((tmp_path / "asked").read_text().splitlines()) == call_count + 1
+    assert (await read_state(DONE)).findings == ()

@@ -23,28 +23,28 @@ from engine.observe.platforms.tools import CompletedTool
 async def test_related_objects_are_read_when_something_fails_and_then_once_a_minute(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    asked: Counter[str] = Counter()
+    query_counts: Counter[str] = Counter()
 
-    async def run(argv: Sequence[str], _within_s: float) -> CompletedTool:
-        asked.update(argv[argv.index("get") + 1].split(","))
+    async def run(argv: Sequence[str], _timeout_s: float) -> CompletedTool:
+        query_counts.update(argv[argv.index("get") + 1].split(","))
         return CompletedTool(0, '{"items": []}', "")
 
     monkeypatch.setattr(kubernetes.tools, "run", run)
     deployments, binding = WorkloadReader(), Kubernetes("test", "shop", "orders")
 
-    async def look(*, ail: bool) -> tuple[int, int, int]:
-        asked.clear()
-        await deployments._complaints(binding, '{"items": []}', {}, ail=ail)
-        return asked["events"], asked["configmaps"], asked["jobs.batch"]
+    async def poll(*, ail: bool) -> tuple[int, int, int]:
+        query_counts.clear()
+        await deployments._read_findings(binding, '{"items": []}', {}, ail=ail)
+        return query_counts["events"], query_counts["configmaps"], query_counts["jobs.batch"]
 
-    assert await look(ail=False) == (0, 0, 0)
-    assert await look(ail=True) == (1, 1, 1)
-    assert await look(ail=True) == (1, 0, 0)
-    assert await look(ail=False) == (0, 0, 0)
-    assert await look(ail=True) == (1, 1, 0)
+    assert await poll(ail=False) == (0, 0, 0)
+    assert await poll(ail=True) == (1, 1, 1)
+    assert await poll(ail=True) == (1, 0, 0)
+    assert await poll(ail=False) == (0, 0, 0)
+    assert await poll(ail=True) == (1, 1, 0)
     monkeypatch.setattr(kubernetes, "CONTEXT_INTERVAL_S", 0.0)
-    assert await look(ail=True) == (1, 1, 1)
-    assert await look(ail=False) == (1, 1, 0)
+    assert await poll(ail=True) == (1, 1, 1)
+    assert await poll(ail=False) == (1, 1, 0)
 
 
 HOOK = {
@@ -86,40 +86,40 @@ async def test_a_forbidden_kind_is_logged_once_and_the_rest_of_the_response_is_u
     deployments, binding = WorkloadReader(), Kubernetes("test", "shop", "orders")
 
     with structlog.testing.capture_logs() as logs:
-        looks = [(await deployments.look({"orders": binding}))["orders"] for _ in range(2)]
+        states = [(await deployments.poll({"orders": binding}))["orders"] for _ in range(2)]
 
-    for look in looks:
-        assert isinstance(look, ObservedState)
-        assert look.complaints[0].thing == "MutatingWebhookConfiguration labels"
+    for state in states:
+        assert isinstance(state, ObservedState)
+        assert state.findings[0].thing == "MutatingWebhookConfiguration labels"
     assert [it["why"] for it in logs] == ["no permission to list jobs"]
-    asked = (tmp_path / "asked").read_text()
-    assert "secret" not in asked
-    assert "deployments.apps" not in asked  # Every poll already fetches Deployments.
+    queries = (tmp_path / "asked").read_text()
+    assert "secret" not in queries
+    assert "deployments.apps" not in queries  # Every poll already fetches Deployments.
 
 
 async def test_a_permanently_failing_workload_is_not_queried_more_often_than_a_healthy_one(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    asked: list[str] = []
+    queries: list[str] = []
 
-    async def run(argv: Sequence[str], _within_s: float) -> CompletedTool:
-        asked.append(argv[argv.index("get") + 1])
-        items = [NO_PODS] if asked[-1].startswith("deployments,") else []
+    async def run(argv: Sequence[str], _timeout_s: float) -> CompletedTool:
+        queries.append(argv[argv.index("get") + 1])
+        items = [NO_PODS] if queries[-1].startswith("deployments,") else []
         return CompletedTool(0, json.dumps({"items": items}), "")
 
     monkeypatch.setattr(kubernetes.tools, "run", run)
     deployments, binding = WorkloadReader(), Kubernetes("test", "shop", "orders")
 
-    async def look() -> bool:
-        asked.clear()
-        await deployments.look({"orders": binding})
-        return "events" in asked
+    async def poll() -> bool:
+        queries.clear()
+        await deployments.poll({"orders": binding})
+        return "events" in queries
 
-    assert [await look() for _ in range(3)] == [True] * 3
+    assert [await poll() for _ in range(3)] == [True] * 3
     monkeypatch.setattr(kubernetes, "NEW_FAILURE_S", 0.0)
-    assert [await look() for _ in range(3)] == [False] * 3
+    assert [await poll() for _ in range(3)] == [False] * 3
     monkeypatch.setattr(kubernetes, "CONTEXT_INTERVAL_S", 0.0)
-    assert await look()
+    assert await poll()
 
 
 async def test_the_event_loop_keeps_running_while_a_namespace_is_diagnosed(
@@ -135,9 +135,11 @@ async def test_the_event_loop_keeps_running_while_a_namespace_is_diagnosed(
     monkeypatch.setattr(kubernetes, "diagnose_namespace", judge)
     binding = Kubernetes("test", "shop", "orders")
 
-    told = await WorkloadReader()._complaints(binding, '{"items": []}', {}, ail=False)
+    findings_by_service = await WorkloadReader()._read_findings(
+        binding, '{"items": []}', {}, ail=False
+    )
 
-    assert told == {"orders": ()}
+    assert findings_by_service == {"orders": ()}
 
 
 async def test_one_failed_query_does_not_clear_existing_findings(
@@ -145,19 +147,19 @@ async def test_one_failed_query_does_not_clear_existing_findings(
 ) -> None:
     answers = ['{"items": []}', ""]
 
-    async def run(_argv: Sequence[str], _within_s: float) -> CompletedTool:
+    async def run(_argv: Sequence[str], _timeout_s: float) -> CompletedTool:
         if not answers[0]:
             raise StateUnavailableError("kubectl did not respond within 15 s")
         return CompletedTool(0, answers[0], "")
 
     monkeypatch.setattr(kubernetes.tools, "run", run)
     deployments, binding = WorkloadReader(), Kubernetes("test", "shop", "orders")
-    await deployments._complaints(binding, '{"items": []}', {}, ail=True)
+    await deployments._read_findings(binding, '{"items": []}', {}, ail=True)
     answers.pop(0)
-    await deployments._complaints(binding, '{"items": []}', {}, ail=True)
+    await deployments._read_findings(binding, '{"items": []}', {}, ail=True)
     assert all(deployments._around.values())
     monkeypatch.setattr(kubernetes, "CONTEXT_INTERVAL_S", 0.0)
-    await deployments._complaints(binding, '{"items": []}', {}, ail=True)
+    await deployments._read_findings(binding, '{"items": []}', {}, ail=True)
     assert not any(deployments._around.values())
 
 
@@ -167,42 +169,42 @@ async def test_a_workload_that_no_controller_has_observed_is_reported_with_the_r
     made = {"name": "orders", "uid": "a", "generation": 1}
     made["creationTimestamp"] = "2020-12-20T07:00:00Z"
 
-    async def run(argv: Sequence[str], _within_s: float) -> CompletedTool:
-        asked = argv[argv.index("get") + 1]
-        items = [NO_PODS | {"metadata": made}] if asked.startswith("deployments,") else []
+    async def run(argv: Sequence[str], _timeout_s: float) -> CompletedTool:
+        query = argv[argv.index("get") + 1]
+        items = [NO_PODS | {"metadata": made}] if query.startswith("deployments,") else []
         return CompletedTool(0, json.dumps({"items": items}), "")
 
     monkeypatch.setattr(kubernetes.tools, "run", run)
     binding = Kubernetes("test", "shop", "orders")
 
-    look = (await WorkloadReader().look({"orders": binding}))["orders"]
+    state = (await WorkloadReader().poll({"orders": binding}))["orders"]
 
-    assert isinstance(look, ObservedState)
-    assert [it.thing for it in look.complaints] == ["Controllers"]
+    assert isinstance(state, ObservedState)
+    assert [it.thing for it in state.findings] == ["Controllers"]
 
 
 async def test_starting_pods_are_reported_before_their_failure_is_investigated(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    asked: list[str] = []
+    queries: list[str] = []
     wanted = 0
 
-    async def run(argv: Sequence[str], _within_s: float) -> CompletedTool:
-        asked.append(argv[argv.index("get") + 1])
+    async def run(argv: Sequence[str], _timeout_s: float) -> CompletedTool:
+        queries.append(argv[argv.index("get") + 1])
         spec = NO_PODS["spec"] | {"replicas": wanted}
-        items = [NO_PODS | {"spec": spec}] if asked[-1].startswith("deployments,") else []
+        items = [NO_PODS | {"spec": spec}] if queries[-1].startswith("deployments,") else []
         return CompletedTool(0, json.dumps({"items": items}), "")
 
     monkeypatch.setattr(kubernetes.tools, "run", run)
     deployments, binding = WorkloadReader(), Kubernetes("test", "shop", "orders")
 
-    async def look() -> tuple[OrchestratorPhase, bool]:
-        asked.clear()
-        seen = (await deployments.look({"orders": binding}))["orders"]
+    async def poll() -> tuple[OrchestratorPhase, bool]:
+        queries.clear()
+        seen = (await deployments.poll({"orders": binding}))["orders"]
         assert isinstance(seen, ObservedState)
-        return seen.phase, "events" in asked
+        return seen.phase, "events" in queries
 
-    await look()
+    await poll()
     wanted = 1
-    assert await look() == (OrchestratorPhase.STARTING, False)
-    assert await look() == (OrchestratorPhase.STARTING, True)
+    assert await poll() == (OrchestratorPhase.STARTING, False)
+    assert await poll() == (OrchestratorPhase.STARTING, True)

@@ -80,9 +80,9 @@ def rollout(
 
 
 def test_a_process_instance_is_reported_with_the_previous_ones_exit_reason() -> None:
-    look = state_from_kubernetes(rollout(replica_set(1, 2), pod(1, RUNS, 3, terminated=ENDED)))
-    assert (look.alive, look.restarts, look.last_exit) == (True, 3, "out of memory")
-    assert (look.started_ms, look.release[:4]) == (STARTED_MS, "1.0@")
+    observed = state_from_kubernetes(rollout(replica_set(1, 2), pod(1, RUNS, 3, terminated=ENDED)))
+    assert (observed.alive, observed.restarts, observed.last_exit) == (True, 3, "out of memory")
+    assert (observed.started_ms, observed.release[:4]) == (STARTED_MS, "1.0@")
 
 
 @pytest.mark.parametrize(
@@ -100,8 +100,8 @@ def test_a_process_instance_is_reported_with_the_previous_ones_exit_reason() -> 
 def test_a_down_service_is_reported_with_the_reason(
     parts: list[dict[str, Any]], exit_: str
 ) -> None:
-    look = state_from_kubernetes(rollout(replica_set(1, 0), *parts))
-    assert (look.alive, look.exit, look.on_purpose) == (False, exit_, False)
+    observed = state_from_kubernetes(rollout(replica_set(1, 0), *parts))
+    assert (observed.alive, observed.exit, observed.on_purpose) == (False, exit_, False)
 
 
 def test_scaled_to_zero_counts_as_stopped_on_purpose() -> None:
@@ -112,11 +112,11 @@ def test_the_release_that_serves_is_live_until_the_next_one_does() -> None:
     starting = rollout(replica_set(1, 2), replica_set(2, 1, "1.1"), pod(1, RUNS), tag="1.1")
     done = rollout(replica_set(1, 0), replica_set(2, 2, "1.1"), pod(2, RUNS), tag="1.1")
 
-    assert starting.is_under_way
+    assert starting.is_in_progress
     assert state_from_kubernetes(starting).release[:4] == "1.0@"
-    look = state_from_kubernetes(done)
-    assert (look.release[:4], [it.release[:4] for it in look.past]) == ("1.1@", ["1.0@"])
-    assert look.coming is None
+    observed = state_from_kubernetes(done)
+    assert (observed.release[:4], [it.release[:4] for it in observed.past]) == ("1.1@", ["1.0@"])
+    assert observed.coming is None
 
 
 def test_a_failing_release_beside_the_live_one_is_dated_from_its_pods_creation() -> None:
@@ -141,8 +141,8 @@ def test_a_restart_is_the_same_release_and_other_settings_are_another() -> None:
 
 def test_a_patch_applies_only_to_the_observed_state_and_sets_no_replicas() -> None:
     seen = rollout(replica_set(1, 0), replica_set(2, 2, "1.1"), tag="1.1", **{REVISION: "2"})
-    run = InstanceId(1, 1, release_of(template("1.1")))
-    back = RollBack(ServiceName("orders"), run, release_of(template("1.0")))
+    process_instance = InstanceId(1, 1, release_of(template("1.1")))
+    back = RollBack(ServiceName("orders"), process_instance, release_of(template("1.0")))
 
     assert objection_to(seen, back, BINDING) == ""
     after = wanted_template(seen, back, "now")
@@ -201,8 +201,8 @@ def test_an_unobserved_change_is_detected_by_its_generation_and_blocks_further_c
 
 def test_a_workload_managed_by_another_tool_or_person_is_refused_with_the_next_step() -> None:
     flux = {"kustomize.toolkit.fluxcd.io/name": "shop"}
-    run = InstanceId(1, 1, release_of(template("1.1")))
-    back = RollBack(ServiceName("orders"), run, release_of(template("1.0")))
+    process_instance = InstanceId(1, 1, release_of(template("1.1")))
+    back = RollBack(ServiceName("orders"), process_instance, release_of(template("1.0")))
     sets = (replica_set(1, 0), replica_set(2, 2, "1.1"))
 
     assert "Flux would undo it" in objection_to(rollout(*sets, tag="1.1", **flux), back, BINDING)
@@ -225,8 +225,12 @@ def with_conditions(thing: dict[str, Any], *conditions: dict[str, Any]) -> dict[
 
 
 def test_a_gap_between_two_sets_of_pods_is_a_start() -> None:
-    look = state_from_kubernetes(rollout(replica_set(1, 0)))
-    assert (look.alive, look.phase, look.on_purpose) == (False, OrchestratorPhase.STARTING, False)
+    observed = state_from_kubernetes(rollout(replica_set(1, 0)))
+    assert (observed.alive, observed.phase, observed.on_purpose) == (
+        False,
+        OrchestratorPhase.STARTING,
+        False,
+    )
 
 
 def test_a_rollout_that_the_cluster_has_abandoned_is_not_starting() -> None:
@@ -234,8 +238,8 @@ def test_a_rollout_that_the_cluster_has_abandoned_is_not_starting() -> None:
     gave_up = Condition("Progressing", "False", reason="ProgressDeadlineExceeded")
     status = msgspec.structs.replace(seen.deployment.status, conditions=(gave_up,))
     deployment = msgspec.structs.replace(seen.deployment, status=status)
-    look = state_from_kubernetes(msgspec.structs.replace(seen, deployment=deployment))
-    assert (look.alive, look.phase) == (False, OrchestratorPhase.NONE)
+    observed = state_from_kubernetes(msgspec.structs.replace(seen, deployment=deployment))
+    assert (observed.alive, observed.phase) == (False, OrchestratorPhase.NONE)
 
 
 def test_a_pod_serves_when_its_sidecars_do() -> None:
@@ -289,12 +293,12 @@ def test_other_kinds_are_read_and_rolled_back_as_deployments_are(kind: str) -> N
     parts = [numbered(kind, 0, 2, waits), numbered(kind, 1, 2, waits)]
     items = [_thing(kind, metadata, spec, status), revision(1, "1.0"), revision(2, "1.1"), *parts]
     seen = workloads_in(msgspec.json.encode({"items": items}).decode())[kind, "db"]
-    look = state_from_kubernetes(seen)
+    observed = state_from_kubernetes(seen)
 
-    assert (look.alive, look.replicas, look.release[:4]) == (False, 2, "1.1@")
-    assert [it.release for it in look.past] == [release_of(template("1.0"))]
-    run = InstanceId(1, 1, look.release)
-    back = RollBack(ServiceName("db"), run, look.past[0].release)
+    assert (observed.alive, observed.replicas, observed.release[:4]) == (False, 2, "1.1@")
+    assert [it.release for it in observed.past] == [release_of(template("1.0"))]
+    process_instance = InstanceId(1, 1, observed.release)
+    back = RollBack(ServiceName("db"), process_instance, observed.past[0].release)
     binding = Kubernetes("prod", "shop", "db", kind=kind)  # type: ignore[arg-type]
     assert objection_to(seen, back, binding) == ""
     assert wanted_template(seen, back, "now") == template("1.0")
@@ -305,9 +309,13 @@ def test_a_daemon_set_that_no_controller_has_seen_is_not_stopped_on_purpose() ->
     items = [_thing("DaemonSet", metadata, {"template": template("1.0")}, {})]
     (agent,) = workloads_in(msgspec.json.encode({"items": items}).decode()).values()
 
-    look = state_from_kubernetes(agent)
+    observed = state_from_kubernetes(agent)
 
-    assert (look.alive, look.on_purpose, look.phase) == (False, False, OrchestratorPhase.STARTING)
+    assert (observed.alive, observed.on_purpose, observed.phase) == (
+        False,
+        False,
+        OrchestratorPhase.STARTING,
+    )
 
 
 def test_a_replication_controller_is_its_own_release_and_is_left_to_operators() -> None:
@@ -318,23 +326,31 @@ def test_a_replication_controller_is_its_own_release_and_is_left_to_operators() 
     seen = workloads_in(msgspec.json.encode({"items": items}).decode())[
         "ReplicationController", "old"
     ]
-    look = state_from_kubernetes(seen)
-    assert (look.alive, look.replicas, look.release[:4], look.past) == (True, 2, "1.1@", ())
-    restart = RestartService(ServiceName("old"), InstanceId(1, 1, look.release))
+    observed = state_from_kubernetes(seen)
+    assert (observed.alive, observed.replicas, observed.release[:4], observed.past) == (
+        True,
+        2,
+        "1.1@",
+        (),
+    )
+    restart = RestartService(ServiceName("old"), InstanceId(1, 1, observed.release))
     binding = Kubernetes("prod", "shop", "old", kind="ReplicationController")
-    said = objection_to(seen, restart, binding)
-    assert said == "its pods are replaced only when you delete them; see replicationcontroller/old"
+    objection = objection_to(seen, restart, binding)
+    assert (
+        objection
+        == "its pods are replaced only when you delete them; see replicationcontroller/old"
+    )
 
 
 # --- which pod's log is read ----------------------------------------------------------------------
 
 
 def test_the_failing_pods_log_is_read() -> None:
-    well, ill = with_conditions(pod(1, RUNS), READY), pod(1, RUNS, 2, terminated=ENDED)
-    well["metadata"] = well["metadata"] | {"name": "a-well"}
-    ill["metadata"] = ill["metadata"] | {"name": "b-ill"}
-    assert state_from_kubernetes(rollout(replica_set(1, 2), well, ill)).speaks == "b-ill"
-    assert state_from_kubernetes(rollout(replica_set(1, 2), well)).speaks == "a-well"
+    healthy, unhealthy = with_conditions(pod(1, RUNS), READY), pod(1, RUNS, 2, terminated=ENDED)
+    healthy["metadata"] = healthy["metadata"] | {"name": "a-well"}
+    unhealthy["metadata"] = unhealthy["metadata"] | {"name": "b-ill"}
+    assert state_from_kubernetes(rollout(replica_set(1, 2), healthy, unhealthy)).speaks == "b-ill"
+    assert state_from_kubernetes(rollout(replica_set(1, 2), healthy)).speaks == "a-well"
     waits = pod(1, {"waiting": {"reason": "ContainerCreating"}})
     assert state_from_kubernetes(rollout(replica_set(1, 2), waits)).speaks == ""
 

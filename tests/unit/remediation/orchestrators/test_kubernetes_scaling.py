@@ -16,12 +16,12 @@ from engine.integrations.kubernetes.scaling import (
 from engine.observe.fleet.runtime_parameters import RuntimeParameter
 from engine.observe.platforms.custom_parameters import replicas_parameter
 
-ORDERS = Kubernetes("prod", "shop", "orders", most_replicas=4)
+ORDERS = Kubernetes("prod", "shop", "orders", max_replicas=4)
 HPA = """{"items": [{"kind": "HorizontalPodAutoscaler", "metadata": {"name": "by-load"}, "spec":
 {"scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "orders"}, "minReplicas": 1, "maxReplicas": 6}}]}"""
 
 
-def _turn(old: int, new: int) -> SetParameter:
+def _scale_action(old: int, new: int) -> SetParameter:
     return SetParameter(ServiceName("orders"), RuntimeParameterKind.REPLICAS, str(old), str(new))
 
 
@@ -31,29 +31,41 @@ def _rollout(*, paused: bool = False, **labels: str) -> Rollout:
 
 
 def test_one_replica_can_be_added_up_to_the_configured_maximum() -> None:
-    assert replicas_parameter(2, most=4) == (
+    assert replicas_parameter(2, max_replicas=4) == (
         RuntimeParameter(RuntimeParameterKind.REPLICAS, "2", ("3",)),
     )
-    assert replicas_parameter(4, most=4) == (RuntimeParameter(RuntimeParameterKind.REPLICAS, "4"),)
-    assert replicas_parameter(0, most=4) == replicas_parameter(2, most=0) == ()
+    assert replicas_parameter(4, max_replicas=4) == (
+        RuntimeParameter(RuntimeParameterKind.REPLICAS, "4"),
+    )
+    assert replicas_parameter(0, max_replicas=4) == replicas_parameter(2, max_replicas=0) == ()
 
 
 @pytest.mark.parametrize(
     ("rollout", "action", "autoscalers", "why"),
     [
-        (_rollout(), _turn(2, 3), (), ""),
-        (_rollout(), _turn(2, 3), None, "connect --print-permissions"),
-        (_rollout(), _turn(2, 3), autoscalers_in(HPA), "controls the replica count, up to 6"),
-        (_rollout(**{"argocd.argoproj.io/instance": "a"}), _turn(2, 3), (), "Argo CD would undo"),
-        (_rollout(paused=True), _turn(2, 3), (), "rollout status deployment/orders"),
-        (_rollout(paused=True), _turn(3, 2), (), ""),
+        (_rollout(), _scale_action(2, 3), (), ""),
+        (_rollout(), _scale_action(2, 3), None, "connect --print-permissions"),
+        (
+            _rollout(),
+            _scale_action(2, 3),
+            autoscalers_in(HPA),
+            "controls the replica count, up to 6",
+        ),
+        (
+            _rollout(**{"argocd.argoproj.io/instance": "a"}),
+            _scale_action(2, 3),
+            (),
+            "Argo CD would undo",
+        ),
+        (_rollout(paused=True), _scale_action(2, 3), (), "rollout status deployment/orders"),
+        (_rollout(paused=True), _scale_action(3, 2), (), ""),
     ],
 )
 def test_a_replica_count_managed_elsewhere_is_refused_with_the_next_step(
     rollout: Rollout, action: SetParameter, autoscalers: tuple[Autoscaler, ...] | None, why: str
 ) -> None:
-    said = objection_to_scaling(rollout, action, ORDERS, autoscalers)
-    assert (why in said) if why else not said
+    objection = objection_to_scaling(rollout, action, ORDERS, autoscalers)
+    assert (why in objection) if why else not objection
 
 
 def test_the_scale_patch_checks_the_expected_replica_count() -> None:

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from engine.integrations.command.binding import CommandBinding, CommandTimeouts
-from engine.integrations.command.read import look
+from engine.integrations.command.read import read_state
 from engine.observe.host.command_safety import objection_to
 from engine.observe.platforms import user_commands
 from engine.observe.platforms.observed_state import StateUnavailableError
@@ -36,10 +36,10 @@ async def test_a_command_has_a_clean_environment_and_no_stdin(tmp_path: Path) ->
 
     assert await change((ctl, "$(id); a b"), 10, ignore) == 0
 
-    *environment, folder, argument = (tmp_path / "seen").read_text().splitlines()
+    *environment, directory, argument = (tmp_path / "seen").read_text().splitlines()
     names = {line.partition("=")[0] for line in environment}
     assert names <= {"PATH", "HOME", "LANG", "PWD", "SHLVL", "_", "OLDPWD"}
-    assert (folder, argument) == ("/", "$(id); a b")
+    assert (directory, argument) == ("/", "$(id); a b")
 
 
 async def test_what_a_restart_leaves_running_lives_on_and_is_not_waited_for(tmp_path: Path) -> None:
@@ -53,20 +53,20 @@ async def test_what_a_restart_leaves_running_lives_on_and_is_not_waited_for(tmp_
     assert time.monotonic() - began_s < 20
     pid = int((tmp_path / "pid").read_text())
     started = user_commands.process_start_time(pid)
-    assert not await user_commands.ended_within(pid, 0.3)
+    assert not await user_commands.wait_for_exit(pid, 0.3)
     assert user_commands.process_start_time(pid) == started != ("", 0)
     os.killpg(os.getpgid(pid), signal.SIGKILL)
 
 
 async def test_a_command_that_hangs_is_killed_with_all_its_children(tmp_path: Path) -> None:
     ctl = script(tmp_path / "ctl", f"sleep 600 & echo $! >{tmp_path}/pid; wait")
-    hangs = CommandBinding((ctl,), (ctl,), within_s=CommandTimeouts(status=0.5))
+    hangs = CommandBinding((ctl,), (ctl,), timeout_s=CommandTimeouts(status=0.5))
 
     with pytest.raises(CommandTimeoutError, match=r"timed out after 0.5 s"):
         await change((ctl,), 0.5, ignore)
     first = int((tmp_path / "pid").read_text())
     with pytest.raises(StateUnavailableError, match=r"timed out after 0.5 s"):
-        await look(hangs)
+        await read_state(hangs)
     second = int((tmp_path / "pid").read_text())
 
     await until(lambda: not any(_runs(pid) for pid in (first, second)))
@@ -82,7 +82,7 @@ def _runs(pid: int) -> bool:
 async def test_endless_output_is_truncated(tmp_path: Path) -> None:
     ctl = script(tmp_path / "ctl", "echo pid $$; head -c 3000000 /dev/zero | tr '\\0' x")
 
-    seen = await look(CommandBinding((ctl,), (ctl,)))
+    seen = await read_state(CommandBinding((ctl,), (ctl,)))
 
     assert seen.alive
     assert seen.pid
@@ -91,18 +91,18 @@ async def test_endless_output_is_truncated(tmp_path: Path) -> None:
 
 def test_what_others_could_have_changed_is_not_run(tmp_path: Path) -> None:
     ctl = script(tmp_path / "ctl", "true")
-    open_folder = tmp_path / "open"
-    open_folder.mkdir()
-    inside = script(open_folder / "ctl", "true")
+    open_directory = tmp_path / "open"
+    open_directory.mkdir()
+    inside = script(open_directory / "ctl", "true")
     link = tmp_path / "link"
     link.symlink_to(inside)
 
     assert not objection_to((ctl, "restart"))
     assert not objection_to(("/bin/sh", ctl))
     assert not objection_to(("/bin/sh", "-c", "true"))
-    open_folder.chmod(0o1777)
+    open_directory.chmod(0o1777)
     assert not objection_to((inside,))
-    open_folder.chmod(0o777)
+    open_directory.chmod(0o777)
     for argv in (
         (inside,),
         (str(link),),
@@ -110,7 +110,7 @@ def test_what_others_could_have_changed_is_not_run(tmp_path: Path) -> None:
         ("/usr/bin/env", "A=b", inside),
     ):
         assert objection_to(argv) == (
-            f"other users can write to {open_folder}; run: chmod go-w {open_folder}"
+            f"other users can write to {open_directory}; run: chmod go-w {open_directory}"
         )
     assert "not an absolute path" in objection_to(("/bin/sh", "ctl"))
     assert "is not a regular file" in objection_to((str(tmp_path),))
@@ -162,7 +162,7 @@ async def test_command_permissions_are_rechecked_before_each_run(tmp_path: Path)
     with pytest.raises(PermissionError, match="other users can write"):
         await change((ctl,), 5, ignore)
     with pytest.raises(StateUnavailableError, match="other users can write") as refused:
-        await look(CommandBinding((ctl,), (ctl,)))
+        await read_state(CommandBinding((ctl,), (ctl,)))
 
-    assert refused.value.mend == f"chmod go-w {ctl}"
+    assert refused.value.fix == f"chmod go-w {ctl}"
     assert not (tmp_path / "ran").exists()

@@ -51,7 +51,7 @@ def test_an_application_that_pm2_gave_up_on_has_failed(failed):
 
 def test_an_errored_instance_is_reported_while_the_others_serve():
     seen = application_state([instance("errored"), instance("online", 7)])
-    assert (seen.processes, [it.thing for it in seen.complaints]) == ((7,), ["Instance 0"])
+    assert (seen.processes, [it.thing for it in seen.findings]) == ((7,), ["Instance 0"])
 
 
 def test_only_automatic_restarts_are_counted():
@@ -116,7 +116,7 @@ async def test_the_life_of_applications_under_a_real_daemon(pm2):
     async def state(name, condition=lambda it: it.alive):
         async with asyncio.timeout(60):
             while True:
-                if condition(seen := (await reader.look(bindings))[name]):
+                if condition(seen := (await reader.poll(bindings))[name]):
                     return seen
                 await asyncio.sleep(0.05)
 
@@ -143,7 +143,7 @@ async def test_an_application_that_a_new_daemon_lacks_is_down_and_not_removed(pm
     was = await read_definition(web)
 
     async def state(binding):
-        seen = (await ApplicationReader().look({"it": binding}))["it"]
+        seen = (await ApplicationReader().poll({"it": binding}))["it"]
         return await is_undefined(binding, was, [bad]), seen.alive, seen.on_purpose
 
     run("save")
@@ -172,11 +172,11 @@ async def test_a_restart_stays_in_its_namespace(pm2):
     services = (await find_applications(USER, str(home))).services
     found = (msgspec.convert(it.resource, Pm2) for it in services)
     bindings = {it.namespace: it for it in found if it.app == "cart"}
-    before = await ApplicationReader().look(bindings)
+    before = await ApplicationReader().poll(bindings)
     await change(bindings["blue"], restart, context)
     with pytest.raises(ActionRefusedError, match="several namespaces"):
         await change(unqualified, restart, context)
-    after = await ApplicationReader().look(bindings)
+    after = await ApplicationReader().poll(bindings)
     assert after["blue"].pid not in (0, before["blue"].pid)
     assert (after["green"].alive, after["green"].on_purpose) == (False, True)
 

@@ -17,12 +17,12 @@ from engine.remediation.resources.bindings import LocalBinding
 BINDINGS = [it for it in get_args(LocalBinding) if it is not CommandBinding]
 
 
-def _folder(kind: type[OrchestratorBinding]) -> str:
+def _directory(kind: type[OrchestratorBinding]) -> str:
     return kind.__module__.split(".")[-2]
 
 
 def test_each_orchestrator_has_a_binding_and_a_registry_entry() -> None:
-    assert {_folder(it) for it in BINDINGS} == set(ORCHESTRATORS)
+    assert {_directory(it) for it in BINDINGS} == set(ORCHESTRATORS)
 
 
 def test_no_orchestrator_directory_lacks_a_module() -> None:
@@ -34,9 +34,9 @@ def test_no_orchestrator_directory_lacks_a_module() -> None:
 def _parts(kind: type[OrchestratorBinding]) -> dict[str, list[str]]:
     """Return the modules and functions that the engine needs from the directory of ``kind``."""
     is_alone = kind.read_with is OrchestratorBinding.read_with
-    grows = kind.most_runs is not OrchestratorBinding.most_runs
+    grows = kind.max_instances is not OrchestratorBinding.max_instances
     # One process follows the journals of all systemd units.
-    has_log = kind.keeps_log and _folder(kind) != "systemd"
+    has_log = kind.keeps_log and _directory(kind) != "systemd"
     return {
         "find": ["questions", *(["remote_host"] if kind.may_be_far else [])],
         "read": ["look" if is_alone else "source"],
@@ -63,7 +63,7 @@ def test_each_orchestrators_functions_match_the_registrys_signatures(
     }
     for part, functions in _parts(kind).items():
         for function in functions:
-            module = import_module(f"engine.integrations.{_folder(kind)}.{part}")
+            module = import_module(f"engine.integrations.{_directory(kind)}.{part}")
             has = inspect.signature(getattr(module, function), annotation_format=Format.STRING)
             wanted = inspect.signature(
                 getattr(protocols[part], function), annotation_format=Format.STRING

@@ -83,9 +83,9 @@ def test_supervisords_states_are_parsed(
 ) -> None:
     info = {"statename": state, "pid": pid, "start": 5, "exitstatus": exitstatus}
 
-    look = state_from_supervisord({**info, "spawnerr": spawnerr})
+    observed = state_from_supervisord({**info, "spawnerr": spawnerr})
 
-    assert (look.alive, look.exit, look.started_ms) == (alive, ended, 5_000)
+    assert (observed.alive, observed.exit, observed.started_ms) == (alive, ended, 5_000)
 
 
 @pytest.mark.parametrize(
@@ -101,8 +101,8 @@ def test_supervisord_reports_which_programs_finished_and_which_it_restarts(
     state: str, spawnerr: str, phase: OrchestratorPhase
 ) -> None:
     info = {"statename": state, "start": 5, "stop": 9, "spawnerr": spawnerr}
-    look = state_from_supervisord(info)
-    assert (look.phase, look.ended_ms) == (phase, 9_000)
+    observed = state_from_supervisord(info)
+    assert (observed.phase, observed.ended_ms) == (phase, 9_000)
 
 
 LOG = """2026-12-22 02:47:25,619 INFO spawned: 'api' with pid 10

@@ -40,8 +40,8 @@ def test_an_instance_with_leftovers_is_remembered_however_many_restarts_fail() -
 def test_the_holder_of_a_port_is_reported_with_the_command_that_kills_it() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = listener.getsockname()[1]
-        said = _describe_leftovers([os.getpid()])
+        text = _describe_leftovers([os.getpid()])
 
     held = f"port {port} is held by pid {os.getpid()}, left over from the process that exited"
-    assert said == f"{held}; run: sudo kill {os.getpid()}"
+    assert text == f"{held}; run: sudo kill {os.getpid()}"
     assert _describe_leftovers([0]).startswith("pid 0 is still running")

@@ -22,7 +22,7 @@ EXITED = {
 }
 
 
-def look(down: tuple[str, ...] = (), **changes: str) -> ObservedState:
+def read_state(down: tuple[str, ...] = (), **changes: str) -> ObservedState:
     return state_from_systemd("api", EXITED | changes, 1_000_000, down)
 
 
@@ -38,35 +38,35 @@ def look(down: tuple[str, ...] = (), **changes: str) -> ObservedState:
     ],
 )
 def test_a_unit_that_starts_on_demand_is_idle(changes: dict[str, str]) -> None:
-    seen = look(**changes)
+    seen = read_state(**changes)
     assert (seen.phase, seen.exit, seen.on_purpose) == (OrchestratorPhase.ENDED, ON_DEMAND, False)
 
 
 def test_a_failed_unit_is_dead_although_it_has_a_socket() -> None:
-    seen = look(
+    seen = read_state(
         TriggeredBy="api.socket", ActiveState="failed", Result="exit-code", ExecMainStatus="3"
     )
     assert (seen.phase, seen.exit) == (OrchestratorPhase.NONE, "code 3")
 
 
 def test_a_unit_whose_socket_is_down_is_not_idle() -> None:
-    assert look(("api.socket",), TriggeredBy="api.socket").phase is OrchestratorPhase.NONE
+    assert read_state(("api.socket",), TriggeredBy="api.socket").phase is OrchestratorPhase.NONE
 
 
 def test_a_unit_of_a_timer_has_done_its_work_whatever_its_type() -> None:
-    assert look(TriggeredBy="api.timer", Type="forking").phase is OrchestratorPhase.ENDED
+    assert read_state(TriggeredBy="api.timer", Type="forking").phase is OrchestratorPhase.ENDED
 
 
 @pytest.mark.parametrize("step", ["start-pre", "start"])
 def test_a_unit_without_a_main_process_yet_is_starting(step: str) -> None:
     assert (
-        look(ActiveState="activating", SubState=step, ExecMainCode="0").phase
+        read_state(ActiveState="activating", SubState=step, ExecMainCode="0").phase
         is OrchestratorPhase.STARTING
     )
 
 
 def test_a_job_that_waits_for_its_first_run_was_not_stopped() -> None:
     never = {"InvocationID": "", "ExecMainCode": "0", "ExecMainStartTimestampMonotonic": "0"}
-    seen = look(TriggeredBy="api.timer", Type="oneshot", **never)
+    seen = read_state(TriggeredBy="api.timer", Type="oneshot", **never)
     assert (seen.phase, seen.exit, seen.on_purpose) == (OrchestratorPhase.ENDED, NOT_RUN_YET, False)
-    assert look(Type="oneshot", **never).on_purpose
+    assert read_state(Type="oneshot", **never).on_purpose

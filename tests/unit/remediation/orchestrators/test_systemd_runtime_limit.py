@@ -22,9 +22,9 @@ def failure(run, result="timeout"):
 
 
 @pytest.fixture
-def look(monkeypatch):
-    def look(properties, journal):
-        async def tool_stdout(argv, mend=""):
+def read_state(monkeypatch):
+    def read_state(properties, journal):
+        async def tool_stdout(argv, fix=""):
             if argv[0] != "journalctl":
                 shown = {"InvocationID": "c", "RuntimeMaxUSec": "1h", **properties}
                 return "\n".join(f"{key}={value}" for key, value in shown.items())
@@ -34,29 +34,29 @@ def look(monkeypatch):
             return "\n".join(map(json.dumps, found[-lines:]))
 
         monkeypatch.setattr(tools, "tool_stdout", tool_stdout)
-        return asyncio.run(UnitReader().look({"api": Systemd(unit="api")}))["api"]
+        return asyncio.run(UnitReader().poll({"api": Systemd(unit="api")}))["api"]
 
-    return look
+    return read_state
 
 
-def test_the_exit_before_a_planned_restart_is_clean(look):
-    assert look(RUNNING, [LIMIT, failure("a")]).last_exit == CLEAN_EXIT
-    waiting = look(WAITING, [LIMIT, failure("a")])
+def test_the_exit_before_a_planned_restart_is_clean(read_state):
+    assert read_state(RUNNING, [LIMIT, failure("a")]).last_exit == CLEAN_EXIT
+    waiting = read_state(WAITING, [LIMIT, failure("a")])
     assert (waiting.exit, waiting.phase) == (CLEAN_EXIT, OrchestratorPhase.ENDED)
 
 
 @pytest.mark.parametrize("later", [[HUNG, failure("b")], [failure("b", "exit-code")]])
-def test_a_later_failure_is_not_planned(look, later):
+def test_a_later_failure_is_not_planned(read_state, later):
     journal = [LIMIT, failure("a"), *later]
-    assert look(RUNNING, journal).last_exit != CLEAN_EXIT
-    assert look(WAITING, journal).phase is OrchestratorPhase.RETRYING
+    assert read_state(RUNNING, journal).last_exit != CLEAN_EXIT
+    assert read_state(WAITING, journal).phase is OrchestratorPhase.RETRYING
 
 
-def test_a_unit_that_is_not_started_again_has_failed(look):
-    seen = look({"ActiveState": "failed", "Result": "timeout"}, [LIMIT, failure("a")])
+def test_a_unit_that_is_not_started_again_has_failed(read_state):
+    seen = read_state({"ActiveState": "failed", "Result": "timeout"}, [LIMIT, failure("a")])
     assert (seen.exit, seen.phase) == ("timeout", OrchestratorPhase.NONE)
 
 
-def test_a_crash_that_the_journal_does_not_show_yet_is_not_planned(look):
-    seen = look({**WAITING, "Result": "exit-code"}, [LIMIT, failure("a")])
+def test_a_crash_that_the_journal_does_not_show_yet_is_not_planned(read_state):
+    seen = read_state({**WAITING, "Result": "exit-code"}, [LIMIT, failure("a")])
     assert seen.phase is OrchestratorPhase.RETRYING

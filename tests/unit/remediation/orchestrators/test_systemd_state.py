@@ -42,13 +42,13 @@ InvocationID=a
 """
 
 
-def look(shown: str) -> ObservedState:
+def read_state(shown: str) -> ObservedState:
     (unit,) = units_in(shown)
     return state_from_systemd("web", unit, BOOTED_MS)
 
 
 def test_a_process_instance_is_identified_by_its_invocation_id() -> None:
-    assert look(RUNS) == ObservedState(
+    assert read_state(RUNS) == ObservedState(
         alive=True,
         run="953c571d57694316af07f110a76da229",
         pid=106,
@@ -87,7 +87,7 @@ def test_an_exit_is_reported_with_its_reason(
         assert before in shown
         shown = shown.replace(before, after)
 
-    seen = look(shown)
+    seen = read_state(shown)
 
     assert (seen.alive, seen.exit, seen.on_purpose) == (False, exit_, on_purpose)
 
@@ -111,7 +111,7 @@ def test_systemd_reports_which_units_finished_and_which_it_restarts(
     shown = FAILED
     for before, after in changes.items():
         shown = shown.replace(before, after)
-    assert look(shown).phase is phase
+    assert read_state(shown).phase is phase
 
 
 def test_the_journal_shows_whether_a_stop_was_requested() -> None:
@@ -126,8 +126,8 @@ def test_the_journal_shows_whether_a_stop_was_requested() -> None:
 @pytest.mark.parametrize("state", ["not-found", "masked", "bad-setting"])
 def test_a_unit_that_cannot_run_is_reported_with_the_command_for_details(state: str) -> None:
     with pytest.raises(StateUnavailableError, match=state) as caught:
-        look(FAILED.replace("=loaded", f"={state}"))
-    assert caught.value.mend == "systemctl status web"
+        read_state(FAILED.replace("=loaded", f"={state}"))
+    assert caught.value.fix == "systemctl status web"
 
 
 @pytest.mark.parametrize(

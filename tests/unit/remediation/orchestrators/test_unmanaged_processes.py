@@ -39,10 +39,10 @@ async def test_a_listener_is_reported_gone_and_recognised_after_a_restart(tmp_pa
     with running(tmp_path / "shop.py", SERVER, port) as pid:
         (service,) = scan(pid).services
         bindings = {"a": binding_of(service.resource)}
-        assert (await reader.look(bindings))["a"].pid == pid
-    assert not (await reader.look(bindings))["a"].alive
+        assert (await reader.poll(bindings))["a"].pid == pid
+    assert not (await reader.poll(bindings))["a"].alive
     with running(tmp_path / "shop.py", SERVER, port, "--verbose") as pid:
-        assert (await reader.look(bindings))["a"].pid == pid
+        assert (await reader.poll(bindings))["a"].pid == pid
     assert (service.name, supported_actions(service.resource)) == (f"shop-{port}", ())
 
 
@@ -54,7 +54,7 @@ async def test_a_stores_client_is_a_service_once_it_has_lasted_and_keeps_its_sec
     ):
         assert [it.reason for it in scan(pid).omissions] == [find.SHORT_LIVED]
         (service,) = scan(pid, 120).services
-        assert (await ProcessReader().look({"a": binding_of(service.resource)}))["a"].pid == pid
+        assert (await ProcessReader().poll({"a": binding_of(service.resource)}))["a"].pid == pid
     assert 'script = "mailer.py"' in services_text([service], [])
     assert "hunter2" not in repr(service)
 

@@ -17,8 +17,8 @@ from engine.observe.platforms.observed_state import ObservedState
 from engine.remediation.resources.bindings import Binding, describe_action
 from engine.remediation.resources.instances import KnownInstance, instance_id_of, track_instance
 
-NAME, RUN = ServiceName("legacy"), InstanceId(1, 1, "2")
-RESTART, BACK = RestartService(NAME, RUN), RollBack(NAME, RUN, "1.4.1")
+NAME, PROCESS_INSTANCE = ServiceName("legacy"), InstanceId(1, 1, "2")
+RESTART, BACK = RestartService(NAME, PROCESS_INSTANCE), RollBack(NAME, PROCESS_INSTANCE, "1.4.1")
 CTL = CommandBinding(
     ("/opt/ctl", "status"), ("/opt/ctl", "re start"), ("/opt/ctl", "--to={release}")
 )
@@ -26,7 +26,7 @@ PRICING = Supervisord("/run/supervisor.sock", "pricing")
 
 
 @pytest.mark.parametrize(
-    ("binding", "action", "said"),
+    ("binding", "action", "expected"),
     [
         (CTL, RESTART, "/opt/ctl 're start'"),
         (CTL, BACK, "/opt/ctl --to=1.4.1"),
@@ -38,37 +38,40 @@ PRICING = Supervisord("/run/supervisor.sock", "pricing")
         (LambdaAlias("f", "live"), BACK, "Lambda points f:live at version 1.4.1"),
     ],
 )
-def test_an_action_is_described_exactly(binding: Binding, action: Action, said: str) -> None:
-    assert describe_action(binding, action) == said
+def test_an_action_is_described_exactly(binding: Binding, action: Action, expected: str) -> None:
+    assert describe_action(binding, action) == expected
 
 
-def _generation(
-    known: KnownInstance | None, look: ObservedState, binding: CommandBinding | Supervisord
+def _process_instance(
+    known: KnownInstance | None, observed: ObservedState, binding: CommandBinding | Supervisord
 ) -> InstanceId:
-    return instance_id_of(track_instance(known, look, binding, 9_000), binding)
+    return instance_id_of(track_instance(known, observed, binding, 9_000), binding)
 
 
 def test_the_instance_id_changes_when_the_command_changes() -> None:
-    look = ObservedState(alive=True, run="pid 7 100", pid=7, started_ms=5_000, release="2")
-    known = track_instance(None, look, CTL, 6_000)
+    observed = ObservedState(alive=True, run="pid 7 100", pid=7, started_ms=5_000, release="2")
+    known = track_instance(None, observed, CTL, 6_000)
     changed = CommandBinding(CTL.status, ("/opt/ctl", "wipe"), CTL.roll_back)
 
     approved = instance_id_of(known, CTL)
 
-    assert _generation(known, look, CTL) == approved
+    assert _process_instance(known, observed, CTL) == approved
     assert approved.started_ms == 5_000
-    assert _generation(known, look, changed).pid != approved.pid
+    assert _process_instance(known, observed, changed).pid != approved.pid
 
 
 def test_a_supervisord_instance_keeps_its_pid_unless_the_binding_names_another_program() -> None:
-    look = ObservedState(alive=True, run="7 5", pid=7, started_ms=5_000)
-    known = track_instance(None, look, PRICING, 6_000)
+    observed = ObservedState(alive=True, run="7 5", pid=7, started_ms=5_000)
+    known = track_instance(None, observed, PRICING, 6_000)
     other = Supervisord("/run/other.sock", "pricing")
 
     assert instance_id_of(known, PRICING) == InstanceId(7, 5_000, "")
-    elsewhere = _generation(known, look, other)
+    elsewhere = _process_instance(known, observed, other)
     assert elsewhere.pid != 7
-    assert _generation(track_instance(known, look, other, 9_000), look, other) == elsewhere
+    assert (
+        _process_instance(track_instance(known, observed, other, 9_000), observed, other)
+        == elsewhere
+    )
 
 
 def test_an_instance_keeps_its_id_after_exit_and_an_identical_successor_gets_another() -> None:
@@ -87,4 +90,6 @@ def test_instances_that_exit_before_they_are_observed_leave_a_plan_valid() -> No
     tries = [ObservedState(alive=False, started_ms=at_ms) for at_ms in (5_000, 7_000, 9_000)]
     known = track_instance(None, tries[0], PRICING, 10_000)
 
-    assert {_generation(known, look, PRICING) for look in tries} == {InstanceId(0, 5_000, "")}
+    assert {_process_instance(known, observed, PRICING) for observed in tries} == {
+        InstanceId(0, 5_000, "")
+    }

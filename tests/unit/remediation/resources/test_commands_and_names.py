@@ -19,8 +19,8 @@ from engine.integrations.systemd.binding import Systemd
 from engine.remediation.resources.bindings import Binding, describe_action, describe_adjustment
 from engine.remediation.resources.validation import read_resources
 
-NAME, RUN = ServiceName("orders"), InstanceId(1, 1, "1.1")
-RESTART, BACK = RestartService(NAME, RUN), RollBack(NAME, RUN, "1.0")
+NAME, PROCESS_INSTANCE = ServiceName("orders"), InstanceId(1, 1, "1.1")
+RESTART, BACK = RestartService(NAME, PROCESS_INSTANCE), RollBack(NAME, PROCESS_INSTANCE, "1.0")
 UNIT = Systemd("orders.service", release_link="/srv/orders/current")
 CLUSTER = Kubernetes("prod", "shop", "orders")
 SWAP = 'ln -sfn "$(dirname "$(readlink /srv/orders/current)")"/1.0 /srv/orders/current'
@@ -91,14 +91,14 @@ def test_a_name_that_a_tool_would_misinterpret_is_rejected(
 
 
 def test_settings_are_read_as_they_are_documented() -> None:
-    said = '{"type": "kubernetes", "context": "prod", "namespace": "shop", "deployment": "orders"}'
-    table = msgspec.json.decode(said)
+    text = '{"type": "kubernetes", "context": "prod", "namespace": "shop", "deployment": "orders"}'
+    table = msgspec.json.decode(text)
     assert msgspec.convert(read_resources({"orders": table})["orders"], Binding) == CLUSTER
 
 
 def test_scaling_is_shown_as_a_command_and_only_where_it_is_allowed() -> None:
     more = SetParameter(NAME, RuntimeParameterKind.REPLICAS, "2", "3", lapses_s=20)
-    growing = Kubernetes("prod", "shop", "orders", most_replicas=4)
+    growing = Kubernetes("prod", "shop", "orders", max_replicas=4)
     typed = "scale deployment/orders --current-replicas=2 --replicas=3"
     assert describe_adjustment(growing, more) == f"kubectl --context prod --namespace shop {typed}"
     assert (
@@ -106,6 +106,6 @@ def test_scaling_is_shown_as_a_command_and_only_where_it_is_allowed() -> None:
         == describe_adjustment(Compose("shop", "orders"), more)
         == ""
     )
-    assert describe_adjustment(Compose("shop", "orders", most_replicas=4), more) == (
+    assert describe_adjustment(Compose("shop", "orders", max_replicas=4), more) == (
         "docker compose -p shop up -d --no-recreate --scale orders=3 orders"
     )

@@ -62,8 +62,10 @@ def test_an_earlier_rollback_is_kept_when_another_service_is_rolled_back() -> No
 
 
 def test_only_other_services_that_would_be_recreated_block_a_rollback() -> None:
-    said = b'{"services":{"api":{"depends_on":{"db":{}}},"db":{"depends_on":{"disk":{}}},"web":{}}}'
-    needed = msgspec.json.decode(said, type=Project).needed_by("api")
+    config_json = (
+        b'{"services":{"api":{"depends_on":{"db":{}}},"db":{"depends_on":{"disk":{}}},"web":{}}}'
+    )
+    needed = msgspec.json.decode(config_json, type=Project).needed_by("api")
     label = "com.docker.compose.config-hash"
     containers = [of_service(name, **{label: "old"}) for name in ("api", "db", "web")]
 
@@ -73,7 +75,7 @@ def test_only_other_services_that_would_be_recreated_block_a_rollback() -> None:
 
 
 @pytest.mark.parametrize(
-    ("said", "what"),
+    ("config_json", "what"),
     [
         (b'{"ports":[{"target":80,"published":"8080"}]}', "port 8080 of this machine"),
         (b'{"container_name":"api"}', "the name api"),
@@ -81,5 +83,5 @@ def test_only_other_services_that_would_be_recreated_block_a_rollback() -> None:
         (b'{"ports":[{"target":80},{"target":81,"published":"8000-8010"}]}', ""),
     ],
 )
-def test_a_setting_that_two_containers_cannot_share_is_named(said: bytes, what: str) -> None:
-    assert msgspec.json.decode(said, type=ComposeServiceDefinition).is_alone == what
+def test_a_setting_that_two_containers_cannot_share_is_named(config_json: bytes, what: str) -> None:
+    assert msgspec.json.decode(config_json, type=ComposeServiceDefinition).is_alone == what

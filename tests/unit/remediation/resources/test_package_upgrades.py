@@ -62,10 +62,10 @@ async def test_the_executor_refuses_when_an_upgrade_began_after_the_plan(lock: P
         reader = ServiceStateReader(
             bindings, memory, SystemClock(), upgrades=PackageUpgrades([lock], [])
         )
-        status = await reader.look("db")
+        status = await reader.poll("db")
         assert status is not None
-        assert status.generation is not None
-        action = RestartService(ServiceName("db"), status.generation)
+        assert status.process_instance is not None
+        action = RestartService(ServiceName("db"), status.process_instance)
 
         with locked(lock):
             executor = LocalExecutor(bindings, reader, memory, SystemClock())

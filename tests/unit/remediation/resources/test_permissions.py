@@ -27,9 +27,9 @@ def test_permissions_are_per_orchestrator_and_only_for_bound_services() -> None:
         "d": Kubernetes("test", "shop", "b"),
         "e": Compose("shop", "e"),
     }
-    places = [it.place for it in required_permissions(resources, "ic")]
+    destinations = [it.destination for it in required_permissions(resources, "ic")]
 
-    assert places == [
+    assert destinations == [
         "/etc/polkit-1/rules.d/50-incident-commander.rules",
         "/etc/sudoers.d/incident-commander",
         "",
@@ -40,7 +40,7 @@ def test_permissions_are_per_orchestrator_and_only_for_bound_services() -> None:
     assert required_permissions({"a": Systemd("a.service")}, "root") == []
     assert required_permissions({"a": Systemd("a.service", user=True)}, "ic") == []
     (socket,) = required_permissions({it: Supervisord("/run/s.sock", it) for it in "ab"}, "ic")
-    assert (socket.place, "chown=ic" in socket.text) == ("supervisord.conf", True)
+    assert (socket.destination, "chown=ic" in socket.text) == ("supervisord.conf", True)
     assert len(required_permissions({"a": Docker("a")}, "ic")) == 1
 
 
@@ -105,7 +105,7 @@ def test_one_service_account_covers_all_namespaces_with_one_applicable_file() ->
     }
     (right,) = required_permissions(resources, "ic")
     assert (
-        right.place == "kubectl --context prod apply -f -"
+        right.destination == "kubectl --context prod apply -f -"
     )  # The file covers more than one namespace, so the command names none.
     assert right.what.endswith("in billing and books")
 

@@ -22,21 +22,21 @@ UP = ObservedState(True, "1", 1, T, "1.0")
 
 
 def lives(
-    *looks: ObservedState, ours: bool = False
+    *states: ObservedState, ours: bool = False
 ) -> tuple[LifecycleTracking, list[ServiceLifecycleEvent]]:
-    """Return the tracked state and all events after ``looks``, which are one second apart.
+    """Return the tracked state and all events after ``states``, which are one second apart.
 
     ``ours`` marks the last observation as the result of the swarm's own action.
     """
-    course, told = None, []
-    for second, look in enumerate(looks):
-        is_ours = ours and second == len(looks) - 1
+    course, changes = None, []
+    for second, observed in enumerate(states):
+        is_ours = ours and second == len(states) - 1
         course, events = track_lifecycle(
-            "api", course, look, T + 500 + 1_000 * second, ours=is_ours
+            "api", course, observed, T + 500 + 1_000 * second, ours=is_ours
         )
-        told += events
+        changes += events
     assert course is not None
-    return course, told
+    return course, changes
 
 
 def another(run: str = "2", **changes: object) -> ObservedState:
@@ -50,7 +50,7 @@ def gone(**changes: object) -> ObservedState:
 
 
 @pytest.mark.parametrize(
-    ("look", "state", "by", "told"),
+    ("observed", "state", "by", "expected"),
     [
         (another(), ProcessLifecycleState.RESTARTED, Who.PERSON, [What.RESTARTED]),
         (another(release="2.0"), ProcessLifecycleState.RESTARTED, Who.DEPLOYMENT, [What.RELEASED]),
@@ -66,19 +66,22 @@ def gone(**changes: object) -> ObservedState:
     ],
 )  # fmt: skip
 def test_orchestrator_status_shows_who_caused_a_change(
-    look: ObservedState, state: ProcessLifecycleState, by: Who, told: list[What]
+    observed: ObservedState, state: ProcessLifecycleState, by: Who, expected: list[What]
 ) -> None:
-    course, events = lives(UP, look)
+    course, events = lives(UP, observed)
 
     assert (course.life.state, course.life.by) == (state, by)
-    assert [it.what for it in events] == told
+    assert [it.what for it in events] == expected
     assert all(it.at_ms in (T + 700, T + 900, T + 1_500) for it in events)
 
 
 def test_an_exit_during_the_swarms_action_is_attributed_to_the_swarm() -> None:
-    for look in (gone(on_purpose=True), another()):
-        course, events = lives(UP, look, ours=True)
-        assert (course.life.state, course.life.by) == (ProcessLifecycleState.MENDED, Who.SWARM)
+    for observed in (gone(on_purpose=True), another()):
+        course, events = lives(UP, observed, ours=True)
+        assert (course.life.state, course.life.by) == (
+            ProcessLifecycleState.RESTARTED_BY_SWARM,
+            Who.SWARM,
+        )
         assert [(it.what, it.by) for it in events] in ([], [(What.RESTARTED, Who.SWARM)])
 
 
@@ -112,7 +115,7 @@ def test_a_start_in_progress_at_the_first_poll_is_timed_from_that_poll() -> None
     course, _ = lives(
         ObservedState(False, "", exit="there is no pod", phase=OrchestratorPhase.STARTING)
     )
-    view = with_orchestrator_report(None, course.life, T + 500, is_asked=True)
+    view = with_orchestrator_report(None, course.life, T + 500, has_health_check=True)
 
     assert view.is_coming(T + 100_000)
     assert not view.is_coming(T + 200_000)
@@ -136,7 +139,7 @@ def restarted(longest_ms: int = 0) -> ObservedLifecycle:
         ),
         life,
         T + 500,
-        is_asked=True,
+        has_health_check=True,
     )
 
 
@@ -174,12 +177,12 @@ def test_a_start_may_take_as_long_as_its_orchestrator_allows() -> None:
 
 def test_a_service_without_health_checks_has_started_when_its_orchestrator_reports_so() -> None:
     life = ProcessLifecycle(ProcessLifecycleState.RESTARTED, T, Who.PERSON)
-    view = with_orchestrator_report(None, life, T + 500, is_asked=False)
-    view = with_orchestrator_report(view, life, T + 9_000, is_asked=False)
+    view = with_orchestrator_report(None, life, T + 500, has_health_check=False)
+    view = with_orchestrator_report(view, life, T + 9_000, has_health_check=False)
     assert view.is_worked_on(T + 9_000)
 
     up = ProcessLifecycle(ProcessLifecycleState.RESTARTED, T, Who.PERSON, up_ms=T + 9_500)
-    assert not with_orchestrator_report(view, up, T + 10_000, is_asked=False).is_worked_on(
+    assert not with_orchestrator_report(view, up, T + 10_000, has_health_check=False).is_worked_on(
         T + 10_000
     )
 
@@ -187,7 +190,7 @@ def test_a_service_without_health_checks_has_started_when_its_orchestrator_repor
 def test_a_service_that_responds_before_its_orchestrator_reports_it_up_stays_suppressed() -> None:
     life = ProcessLifecycle(ProcessLifecycleState.RESTARTED, T, Who.PERSON)
     view = with_healthy_response(
-        with_orchestrator_report(None, life, T + 500, is_asked=True), T + 9_000, T + 9_100
+        with_orchestrator_report(None, life, T + 500, has_health_check=True), T + 9_000, T + 9_100
     )
 
     assert not view.is_starting(T + 10_000)
@@ -197,7 +200,7 @@ def test_a_service_that_responds_before_its_orchestrator_reports_it_up_stays_sup
 
 def test_a_crashed_service_is_not_suppressed_although_it_is_restarting() -> None:
     life = ProcessLifecycle(ProcessLifecycleState.STARTING, T, Who.ORCHESTRATOR, again=True)
-    view = with_orchestrator_report(None, life, T, is_asked=True)
+    view = with_orchestrator_report(None, life, T, has_health_check=True)
 
     assert view.is_starting(T + 5_000)
     assert not view.is_worked_on(T + 5_000)
@@ -205,7 +208,10 @@ def test_a_crashed_service_is_not_suppressed_although_it_is_restarting() -> None
 
 def test_a_stopped_service_is_suppressed_indefinitely_but_its_callers_are_not() -> None:
     view = with_orchestrator_report(
-        None, ProcessLifecycle(ProcessLifecycleState.STOPPED, T, Who.PERSON), T, is_asked=True
+        None,
+        ProcessLifecycle(ProcessLifecycleState.STOPPED, T, Who.PERSON),
+        T,
+        has_health_check=True,
     )
 
     assert view.is_excused(T + 3_600_000)
@@ -219,7 +225,7 @@ def test_repeated_restarts_of_unknown_origin_do_not_count_as_manual_work(
     view = None
     for run in range(5):
         life = ProcessLifecycle(ProcessLifecycleState.RESTARTED, T + 20_000 * run, by)
-        view = with_orchestrator_report(view, life, T + 20_000 * run + 500, is_asked=True)
+        view = with_orchestrator_report(view, life, T + 20_000 * run + 500, has_health_check=True)
         assert view.is_worked_on(T + 20_000 * run + 500) or run > 2
     assert view is not None
     assert view.is_worked_on(T + 81_000) is is_work
@@ -235,14 +241,14 @@ def test_a_start_after_a_crash_counts_as_manual_work_but_a_failing_job_does_not(
             view,
             ProcessLifecycle(ProcessLifecycleState.RESTARTED, at_ms, Who.PERSON),
             at_ms,
-            is_asked=True,
+            has_health_check=True,
         )
         was_work = view.is_worked_on(at_ms)
         view = with_orchestrator_report(
             view,
             ProcessLifecycle(ProcessLifecycleState.DEAD, at_ms + lasts_ms),
             at_ms + lasts_ms,
-            is_asked=True,
+            has_health_check=True,
         )
         at_ms += lasts_ms + 17_000
 
@@ -252,7 +258,7 @@ def test_a_start_after_a_crash_counts_as_manual_work_but_a_failing_job_does_not(
 def test_a_restart_after_a_clean_exit_is_starting_but_not_manual_work() -> None:
     ended = gone(phase=OrchestratorPhase.ENDED)
     course, events = lives(UP, ended, another())
-    view = with_orchestrator_report(None, course.life, T + 2_500, is_asked=True)
+    view = with_orchestrator_report(None, course.life, T + 2_500, has_health_check=True)
 
     assert [it.what for it in events] == [What.ENDED, What.STARTED]
     assert view.is_excused(T + 2_500)

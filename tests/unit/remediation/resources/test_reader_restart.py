@@ -16,7 +16,7 @@ from engine.remediation.resources.reader import ServiceStateReader
 async def test_an_undo_is_not_taken_for_somebody_elses_release(tmp_path, running, by):
     releases = ["bad", "undone", running, running]
 
-    async def look(_binding):
+    async def read_state(_binding):
         release = releases.pop(0)
         return ObservedState(alive=True, run=release, release=release, started_ms=1_000)
 
@@ -24,11 +24,11 @@ async def test_an_undo_is_not_taken_for_somebody_elses_release(tmp_path, running
 
         def start():
             binding = CommandBinding(("/bin/true",), ("/bin/true",))
-            return ServiceStateReader({"api": binding}, store, SystemClock(), look)
+            return ServiceStateReader({"api": binding}, store, SystemClock(), read_state)
 
         first = start()
-        await first.look("api")
+        await first.poll("api")
         with first.acting_on("api"):
-            await first.look("api")
+            await first.poll("api")
 
-        assert [(await start().look("api")).life.by for _ in range(2)] == [by, by]
+        assert [(await start().poll("api")).life.by for _ in range(2)] == [by, by]

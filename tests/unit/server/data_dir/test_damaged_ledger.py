@@ -49,16 +49,16 @@ def backup(run: DataPaths, tmp_path: Path) -> Path:
     return file
 
 
-def damage(run: DataPaths, statement: str) -> None:
-    with closing(sqlite3.connect(run.engine_ledger, isolation_level=None)) as database:
+def damage(paths: DataPaths, statement: str) -> None:
+    with closing(sqlite3.connect(paths.engine_ledger, isolation_level=None)) as database:
         database.execute(statement)
 
 
-def archive_oldest(run: DataPaths, monkeypatch: pytest.MonkeyPatch) -> Path:
+def archive_oldest(paths: DataPaths, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr("engine.consensus.ledger.archives.ENTRIES_PER_ARCHIVE", 2)
-    with closing(open_ledger(run.engine_ledger)) as ledger:
+    with closing(open_ledger(paths.engine_ledger)) as ledger:
         assert ledger.archive(2)
-    return next(run.engine_ledger.with_suffix(".archive").iterdir())
+    return next(paths.engine_ledger.with_suffix(".archive").iterdir())
 
 
 @pytest.mark.parametrize(("statement", "why"), DAMAGES.items())
@@ -153,10 +153,10 @@ def test_doctor_reports_the_fault_of_a_running_engine() -> None:
 
     (finding,) = ledger_faults(replace(calm(), swarm=swarm))
 
-    assert (finding.status, finding.detail, finding.mend) == (DoctorStatus.MISSING, *fault)
+    assert (finding.status, finding.detail, finding.fix) == (DoctorStatus.MISSING, *fault)
 
 
-def test_commands_find_the_instance_that_restore_says_to_start(
+def test_commands_find_the_instance_that_restore_suggests_starting(
     backup: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))

@@ -77,10 +77,10 @@ def test_an_unknown_file_is_listed_under_its_own_name() -> None:
 
 
 def test_files_over_their_limit_are_reported() -> None:
-    most = {kind.pattern: kind.limit for kind in KINDS}["agents/*/spoken"]
-    assert most is not None
+    limit = {kind.pattern: kind.limit for kind in KINDS}["agents/*/spoken"]
+    assert limit is not None
 
-    found = usage_by_kind(usage_by_file([("agents/a/spoken", 2 * most), ("agents/b/spoken", 1)]))
+    found = usage_by_kind(usage_by_file([("agents/a/spoken", 2 * limit), ("agents/b/spoken", 1)]))
 
     assert [(it.name, it.files, it.is_over) for it in found] == [("agents/*/spoken", 2, True)]
 
@@ -92,9 +92,9 @@ def test_a_long_log_is_rotated_and_continues_in_the_same_file(tmp_path: Path) ->
     log = tmp_path / "fleet.err"
     with log.open("ab", buffering=0) as writer:
         writer.write(b"old\n" * 10)
-        assert rotate_logs(tmp_path, files_below(tmp_path), most=20) == ["fleet.err"]
+        assert rotate_logs(tmp_path, files_below(tmp_path), max_bytes=20) == ["fleet.err"]
         writer.write(b"new\n")
-        assert rotate_logs(tmp_path, files_below(tmp_path), most=20) == []
+        assert rotate_logs(tmp_path, files_below(tmp_path), max_bytes=20) == []
 
     assert log.read_bytes() == b"new\n"
     assert (tmp_path / "fleet.err.1").read_bytes() == b"old\n" * 10
@@ -103,7 +103,7 @@ def test_a_long_log_is_rotated_and_continues_in_the_same_file(tmp_path: Path) ->
 def test_nothing_but_logs_is_cut_off(run: DataPaths) -> None:
     before = {path: path.read_bytes() for path in run.root.rglob("*") if path.is_file()}
 
-    cut = rotate_logs(run.root, files_below(run.root), most=0)
+    cut = rotate_logs(run.root, files_below(run.root), max_bytes=0)
 
     assert cut == ["bus/nats.err"]
     assert all(
@@ -163,10 +163,10 @@ def test_the_ui_shows_the_low_disk_its_largest_file_and_the_fix(
     monkeypatch.setattr("engine.server.data_dir.housekeeping.shutil.disk_usage", lambda _: usage)
     keeping = Housekeeping(run.root)
 
-    keeping.look()
+    keeping.poll()
     (notice,) = keeping.notices
     usage = Usage(100 * GIB, 50 * GIB, 50 * GIB)
-    keeping.look()
+    keeping.poll()
 
     assert f"the disk of {run.root} has less than 2.0 GiB free" in notice
     assert "the largest part is engine/trace.sqlite" in notice
@@ -192,4 +192,4 @@ def test_doctor_lists_the_largest_files_first_with_their_limits(
     usage = Usage(100 * GIB, 100 * GIB, 0)
     low = next(iter(examine_disk(run.root)))
     assert low.status is DoctorStatus.MISSING
-    assert "du -xh" in low.mend
+    assert "du -xh" in low.fix

@@ -38,18 +38,18 @@ def member(name: str, size: int, kind: bytes = tarfile.REGTYPE) -> bytes:
     return described.tobuf(tarfile.USTAR_FORMAT)
 
 
-def bomb(folder: Path, *parts: bytes, announced: int = 0) -> Path:
+def bomb(directory: Path, *parts: bytes, announced: int = 0) -> Path:
     """Write a backup that declares one file of ``announced`` bytes, then ``parts`` and 3 GB of zeros."""
     data = msgspec.json.encode(heading(1, announced))
     start = member(HEADER_FILE, len(data)) + data + bytes(-len(data) % 512)
-    path = folder / "bomb.backup"
+    path = directory / "bomb.backup"
     path.write_bytes(gzip.compress(start + b"".join(parts)) + 3_072 * ZEROS)
     return path
 
 
-def unpack(path: Path, folder: Path) -> None:
+def unpack(path: Path, directory: Path) -> None:
     with open_backup_reader(path) as backup:
-        backup.unpack(folder, silent)
+        backup.unpack(directory, silent)
 
 
 @pytest.mark.parametrize("kind", [tarfile.XHDTYPE, tarfile.XGLTYPE, tarfile.GNUTYPE_LONGNAME])

@@ -19,17 +19,17 @@ def machine(tmp_path: Path) -> Machine:
 
 
 def note(machine: Machine) -> int:
-    return note_lost_actions(machine.harness.council, machine.journal, NOW_MS)
+    return note_lost_actions(machine.harness.state_machine, machine.journal, NOW_MS)
 
 
 async def test_what_was_certified_is_reported_as_unknown_and_not_done(machine: Machine) -> None:
-    order = ActionRequest(certify(machine.harness, restart()))
+    request = ActionRequest(certify(machine.harness, restart()))
 
     assert note(machine) == 1
     await machine.restart()
-    await machine.obey(order)
+    await machine.execute(request)
 
-    assert machine.council.outcomes == UNKNOWN_ONCE
+    assert machine.log.outcomes == UNKNOWN_ONCE
     assert machine.shop.effects == []
 
 
@@ -43,20 +43,20 @@ async def test_what_was_decided_and_is_certified_later_is_not_done(machine: Mach
     certificate = machine.harness.attempt.certificate
     assert certificate is not None
     await machine.restart()
-    await machine.obey(ActionRequest(certificate))
+    await machine.execute(ActionRequest(certificate))
 
     assert machine.shop.effects == []
 
 
 async def test_an_outcome_in_the_journal_is_reported_again(machine: Machine) -> None:
     """The log may be older than the journal and then lacks the report."""
-    await machine.obey(ActionRequest(certify(machine.harness, restart())))
-    machine.council.said.clear()
+    await machine.execute(ActionRequest(certify(machine.harness, restart())))
+    machine.log.operations.clear()
 
     assert note(machine) == 1
     await machine.restart()
 
-    assert machine.council.outcomes == [("StepExecuted", 0, OutcomeKind.DONE)]
+    assert machine.log.outcomes == [("StepExecuted", 0, OutcomeKind.DONE)]
     assert len(machine.shop.effects) == 1
 
 
@@ -67,9 +67,9 @@ async def test_an_undo_that_was_fired_is_not_done_again(machine: Machine) -> Non
 
     assert note(machine) == 1
     await machine.restart()
-    await machine.obey(undo_order(machine.harness, certificate))
+    await machine.execute(undo_order(machine.harness, certificate))
 
-    assert machine.council.outcomes == [("UndoStepExecuted", 0, OutcomeKind.UNKNOWN)]
+    assert machine.log.outcomes == [("UndoStepExecuted", 0, OutcomeKind.UNKNOWN)]
     assert machine.shop.effects == []
 
 

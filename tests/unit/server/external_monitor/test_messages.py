@@ -19,29 +19,29 @@ from engine.server.external_monitor.target import MonitorTarget
 
 NOW_MS = 1_790_000_000_000
 BEGAN = Outage(1, NOW_MS - 30_000)
-SITE = BEGAN.with_state(site=True, swarm=False, is_told=False, why="status 503")
-SWARM = BEGAN.with_state(site=False, swarm=True, is_told=False, why="")
-BOTH = SWARM.with_state(site=True, swarm=True, is_told=False, why="timed out")
+SITE = BEGAN.with_state(site=True, swarm=False, is_swarm_notifying=False, why="status 503")
+SWARM = BEGAN.with_state(site=False, swarm=True, is_swarm_notifying=False, why="")
+BOTH = SWARM.with_state(site=True, swarm=True, is_swarm_notifying=False, why="timed out")
 
 
 def message_of(*outages: Outage) -> NotificationMessage:
     """Return the notification that results from ``outages`` in sequence."""
-    board, messages = NotificationGrouper(), list[NotificationMessage]()
+    grouper, messages = NotificationGrouper(), list[NotificationMessage]()
     for second, outage in enumerate(outages):
         now_ms = NOW_MS + 1_000 * second
-        messages = board.step(situation_of(outage, "shop", "ab", now_ms), (), now_ms)
+        messages = grouper.step(situation_of(outage, "shop", "ab", now_ms), (), now_ms)
     assert len(messages) == 1
     return messages[0]
 
 
-def test_headline_says_what_is_gone_and_where_to_look() -> None:
+def test_headline_states_what_is_gone_and_where_to_look() -> None:
     for outage, headline in (
         (
             SITE,
             "The site is unreachable from outside, but Incident Commander detects no failure. Check the network",
         ),
         (
-            SITE.with_state(site=True, swarm=False, is_told=None, why=""),
+            SITE.with_state(site=True, swarm=False, is_swarm_notifying=None, why=""),
             "The site is unreachable from outside; Incident Commander is reachable. Check the network path",
         ),
         (
@@ -59,14 +59,14 @@ def test_headline_says_what_is_gone_and_where_to_look() -> None:
 
 
 def test_an_outage_that_the_swarm_notifies_itself_pages_nobody_from_here() -> None:
-    known = SITE.with_state(site=True, swarm=False, is_told=True, why="")
+    known = SITE.with_state(site=True, swarm=False, is_swarm_notifying=True, why="")
 
-    assert message_of(SITE, known).stage is NotificationStage.MENDING
+    assert message_of(SITE, known).stage is NotificationStage.FIXING
 
 
 def test_outage_that_changes_and_ends_stays_one_message() -> None:
-    well = BOTH.with_state(site=False, swarm=False, is_told=False, why="")
-    over = message_of(SWARM, BOTH, replace(well, ended_ms=NOW_MS))
+    healthy = BOTH.with_state(site=False, swarm=False, is_swarm_notifying=False, why="")
+    over = message_of(SWARM, BOTH, replace(healthy, ended_ms=NOW_MS))
 
     assert over.name == message_of(SWARM).name
     assert (
@@ -76,11 +76,11 @@ def test_outage_that_changes_and_ends_stays_one_message() -> None:
 
 
 def test_an_acknowledged_swarm_outage_pages_again_when_the_site_fails_too() -> None:
-    board = NotificationGrouper()
+    grouper = NotificationGrouper()
     for outage, is_called in ((SWARM, True), (SWARM, False), (BOTH, True)):
-        message = board.step(situation_of(outage, "shop", "ab", NOW_MS), (), NOW_MS)[0]
+        message = grouper.step(situation_of(outage, "shop", "ab", NOW_MS), (), NOW_MS)[0]
         assert message.is_open_page is is_called
-        board.acknowledge(message.keys, "ana", NOW_MS + 3_600_000)
+        grouper.acknowledge(message.keys, "ana", NOW_MS + 3_600_000)
 
 
 def test_reason_is_short_and_has_no_address() -> None:
@@ -99,28 +99,28 @@ def test_reason_is_short_and_has_no_address() -> None:
 
 
 def test_notification_services_are_used_for_the_connectivity_check() -> None:
-    tell = NotifyConfig(
+    notify = NotifyConfig(
         slack="#incidents",
         mail="ana@example.com",
         page=("pagerduty", "mail"),
         smtp=SmtpConfig("mail.example.com:587"),
     )
     site = MonitorTarget(
-        "shop", "checkout", "https://shop.example.com/", Path(), NotifierProcessConfig(tell)
+        "shop", "checkout", "https://shop.example.com/", Path(), NotifierProcessConfig(notify)
     )
 
-    def asked(**changes: object) -> tuple[str, ...]:
+    def targets(**changes: object) -> tuple[str, ...]:
         return connectivity_targets(replace(site, **changes))
 
     slack, pagerduty = "https://slack.com/", "https://events.pagerduty.com/"
-    assert asked() == (slack, pagerduty, "tcp://mail.example.com:587")
-    assert asked(also=("https://example.org/",)) == ("https://example.org/", slack, pagerduty)
+    assert targets() == (slack, pagerduty, "tcp://mail.example.com:587")
+    assert targets(also=("https://example.org/",)) == ("https://example.org/", slack, pagerduty)
     own = NotifierProcessConfig(handover=EscalationConfig(webhook="https://shop.example.com/hook"))
-    assert asked(ways=own) == ()
+    assert targets(notifier_config=own) == ()
     hidden = NotifierProcessConfig(
         NotifyConfig(webhook="https://me@hooks.example.com:8443/secret?key=1")
     )
-    assert asked(ways=hidden) == ("https://hooks.example.com:8443/",)
+    assert targets(notifier_config=hidden) == ("https://hooks.example.com:8443/",)
 
 
 def test_channels_are_read_from_a_settings_file(tmp_path: Path) -> None:

@@ -14,8 +14,8 @@ def test_nothing_is_reported_while_all_is_healthy() -> None:
     world.play(3_600)
 
     assert world.outages == []
-    assert world.asked_site <= 5 * 60
-    assert world.asked_others == 0
+    assert world.site_probes <= 5 * 60
+    assert world.connectivity_checks == 0
 
 
 def test_a_site_that_is_down_only_for_customers_is_reported() -> None:
@@ -23,7 +23,7 @@ def test_a_site_that_is_down_only_for_customers_is_reported() -> None:
 
     world.play(600, site=but(100, 400))
 
-    assert world.told == [(True, False), (False, False)]
+    assert world.outage_reports == [(True, False), (False, False)]
     (began, outage), (ended, last) = world.outages
     assert 130 <= began <= 155
     assert outage.why == "no"
@@ -34,7 +34,7 @@ def test_a_site_that_is_down_only_for_customers_is_reported() -> None:
 def test_a_site_failure_that_the_swarm_reports_is_left_to_the_swarm() -> None:
     world = World()
 
-    world.play(600, site=but(100, 400), telling=lambda it: 112 <= it < 420, status=503)
+    world.play(600, site=but(100, 400), notifying=lambda it: 112 <= it < 420, status=503)
 
     assert world.outages == []
 
@@ -42,18 +42,18 @@ def test_a_site_failure_that_the_swarm_reports_is_left_to_the_swarm() -> None:
 def test_a_site_failure_is_reported_if_it_is_unknown_whether_the_swarm_notifies() -> None:
     world = World()
 
-    world.play(300, site=but(100, 300), telling=lambda _: None)
+    world.play(300, site=but(100, 300), notifying=lambda _: None)
 
-    assert world.told == [(True, False)]
-    assert world.outages[0][1].is_told is None
+    assert world.outage_reports == [(True, False)]
+    assert world.outages[0][1].is_swarm_notifying is None
 
 
 def test_a_site_that_still_fails_after_the_swarm_stops_reporting_it_is_reported() -> None:
     world = World()
 
-    world.play(600, site=but(100, 600), telling=lambda it: 112 <= it < 300)
+    world.play(600, site=but(100, 600), notifying=lambda it: 112 <= it < 300)
 
-    assert world.told == [(True, False)]
+    assert world.outage_reports == [(True, False)]
     assert 328 <= world.outages[0][0] <= 335
 
 
@@ -62,11 +62,11 @@ def test_whole_site_that_is_gone_is_one_outage() -> None:
 
     world.play(900, site=but(100, 500), swarm=but(100, 500))
 
-    assert world.told[0] == (True, True)
-    assert world.told[-1] == (False, False)
+    assert world.outage_reports[0] == (True, True)
+    assert world.outage_reports[-1] == (False, False)
     assert {it.number for _, it in world.outages} == {1}
     assert world.outages[0][0] <= 160
-    assert world.asked_others <= 10
+    assert world.connectivity_checks <= 10
 
 
 def test_a_lost_swarm_is_reported_after_a_minute_although_the_site_is_healthy() -> None:
@@ -74,7 +74,7 @@ def test_a_lost_swarm_is_reported_after_a_minute_although_the_site_is_healthy() 
 
     world.play(600, swarm=but(100, 400))
 
-    assert world.told == [(False, True), (False, False)]
+    assert world.outage_reports == [(False, True), (False, False)]
     assert 155 <= world.outages[0][0] <= 180
 
 
@@ -83,7 +83,7 @@ def test_a_site_that_fails_after_its_swarm_is_part_of_the_same_outage() -> None:
 
     world.play(900, site=but(300, 500), swarm=but(100, 700))
 
-    assert world.told == [(False, True), (True, True), (False, True), (False, False)]
+    assert world.outage_reports == [(False, True), (True, True), (False, True), (False, False)]
     assert world.outages[-1][1].number == 1
 
 
@@ -94,7 +94,7 @@ def test_a_monitor_without_connectivity_reports_nothing(seconds: int) -> None:
     world.play(seconds + 400, network=but(100, 100 + seconds))
 
     assert world.outages == []
-    assert all(it.green for it in world.said)
+    assert all(it.green for it in world.operations)
 
 
 def test_a_reconnected_monitor_reports_a_site_that_is_still_down() -> None:
@@ -102,7 +102,7 @@ def test_a_reconnected_monitor_reports_a_site_that_is_still_down() -> None:
 
     world.play(600, site=but(150, 600), swarm=but(150, 600), network=but(100, 300))
 
-    assert world.told == [(True, True)]
+    assert world.outage_reports == [(True, True)]
     assert 325 <= world.outages[0][0] <= 370
 
 
@@ -120,7 +120,7 @@ def test_a_site_that_never_responded_is_not_reported() -> None:
     world.play(600, site=never)
 
     assert world.outages == []
-    assert world.said == []
+    assert world.operations == []
 
 
 def test_a_flapping_site_is_one_outage() -> None:
@@ -128,7 +128,7 @@ def test_a_flapping_site_is_one_outage() -> None:
 
     world.play(900, site=lambda it: it < 100 or it > 600 or it % 40 >= 35)
 
-    assert world.told == [(True, False), (False, False)]
+    assert world.outage_reports == [(True, False), (False, False)]
 
 
 def test_an_outage_continues_after_a_restart_until_the_site_is_seen_healthy() -> None:
@@ -139,11 +139,11 @@ def test_an_outage_continues_after_a_restart_until_the_site_is_seen_healthy() ->
     world.play(100, site=never)
     world.restart()
     world.play(20)
-    was_told = list(world.told)
+    reports = list(world.outage_reports)
     world.play(100)
 
-    assert was_told == [(True, False)]
-    assert world.told == [(True, False), (False, False)]
+    assert reports == [(True, False)]
+    assert world.outage_reports == [(True, False), (False, False)]
     assert world.outages[-1][1].number == 1
 
 
@@ -162,11 +162,11 @@ def test_the_site_status_is_logged_on_change_and_every_hour() -> None:
 
     world.play(8_000, site=but(100, 300))
 
-    assert [it.green for it in world.said] == [True, False, True, True, True]
-    counters = [it.counter for it in world.said]
+    assert [it.green for it in world.operations] == [True, False, True, True, True]
+    counters = [it.counter for it in world.operations]
     assert counters == sorted(set(counters))
-    assert world.said[1].held_ms >= 30_000
-    assert {it.subject for it in world.said} == {"checkout"}
+    assert world.operations[1].held_ms >= 30_000
+    assert {it.subject for it in world.operations} == {"checkout"}
 
 
 def spells(random_: random.Random, last: int) -> At:

@@ -42,10 +42,10 @@ class World:
     def __init__(self, *, knows_site: bool = True) -> None:
         self.now_ms = 1_000_000
         self.memory = MonitorState()
-        self.said = list[SloProbeReported]()
+        self.operations = list[SloProbeReported]()
         self.outages: list[tuple[int, Outage]] = []
         """Each change of the reported outage, with its second."""
-        self.asked_site = self.asked_others = 0
+        self.site_probes = self.connectivity_checks = 0
         self.restart(knows_site=knows_site)
 
     @property
@@ -53,7 +53,7 @@ class World:
         return (self.now_ms - 1_000_000) // 1_000
 
     @property
-    def told(self) -> list[tuple[bool, bool]]:
+    def outage_reports(self) -> list[tuple[bool, bool]]:
         """Whether the site and the swarm were reported down, at each change."""
         return [(it.site, it.swarm) for _, it in self.outages]
 
@@ -62,7 +62,7 @@ class World:
         self.judge = OutageDetector("checkout", self.memory, self.now_ms, knows_site=knows_site)
         self.visits = CheckScheduler("shop.example.com:443", [URL], PROBE_SLOT, of_users=True)
         self.requests: dict[int, int] = {}
-        self.heard_ms: int | None = None
+        self.last_seen_ms: int | None = None
 
     def play(
         self,
@@ -70,7 +70,7 @@ class World:
         site: At = always,
         swarm: At = always,
         network: At = always,
-        telling: Callable[[int], bool | None] = never,
+        notifying: Callable[[int], bool | None] = never,
         status: int = 0,
     ) -> None:
         """Run the simulation. A down site returns ``status`` or nothing, and nothing while cut off."""
@@ -78,40 +78,40 @@ class World:
             self.now_ms += TICK_MS
             self._ask_site(site(self.second), network(self.second), status)
             if self.now_ms % HEARTBEAT_MS == 0 and swarm(self.second) and network(self.second):
-                self.heard_ms = self.now_ms
+                self.last_seen_ms = self.now_ms
             if self.now_ms % 1_000 == 0:
-                if self.judge.is_in_doubt(self.now_ms, self.heard_ms):
-                    self.asked_others += 1
-                    self.judge.asked_others(self.now_ms, has_answer=network(self.second))
-                self._judge(telling(self.second))
+                if self.judge.is_in_doubt(self.now_ms, self.last_seen_ms):
+                    self.connectivity_checks += 1
+                    self.judge.record_connectivity(self.now_ms, has_answer=network(self.second))
+                self._judge(notifying(self.second))
 
     def _ask_site(self, is_up: bool, is_connected: bool, status: int) -> None:
         effects = self.visits.step(UNIX_MS + self.now_ms, self.now_ms)
         for number in list(self.requests):
             if is_connected and (is_up or status):
                 del self.requests[number]
-                answer = HealthCheckResult.WELL if is_up else HealthCheckResult.UNWELL
+                answer = HealthCheckResult.HEALTHY if is_up else HealthCheckResult.UNWELL
                 effects += self.visits.answered(number, answer, self.now_ms)
         for effect in effects:
             match effect:
                 case SendCheckRequest(number):
-                    self.asked_site += 1
+                    self.site_probes += 1
                     self.requests[number] = self.now_ms
                 case CancelCheckRequest(number):
                     self.requests.pop(number, None)
-                case CheckCompletion(_, heard):
-                    answer = heard[-1].answer
+                case CheckCompletion(_, outcomes):
+                    answer = outcomes[-1].answer
                     is_unwell = answer is HealthCheckResult.UNWELL
-                    said = CheckResponse(answer, f"{URL}: no", status if is_unwell else 0)
-                    self.judge.answered(to_probe_result(heard, said, URL, self.now_ms))
+                    response = CheckResponse(answer, f"{URL}: no", status if is_unwell else 0)
+                    self.judge.answered(to_probe_result(outcomes, response, URL, self.now_ms))
 
-    def _judge(self, is_telling: bool | None) -> None:
+    def _judge(self, is_notifying: bool | None) -> None:
         before = self.memory.outage
-        said = self.judge.step(
-            self.now_ms, UNIX_MS + self.now_ms, self.heard_ms, is_telling=is_telling
+        announcement = self.judge.step(
+            self.now_ms, UNIX_MS + self.now_ms, self.last_seen_ms, is_notifying=is_notifying
         )
-        if said is not None:
-            self.said.append(said)
+        if announcement is not None:
+            self.operations.append(announcement)
         now = self.memory.outage
         if now is not None and now != before:
             self.outages.append((self.second, now))

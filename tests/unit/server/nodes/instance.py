@@ -49,53 +49,55 @@ class Instance:
     """An engine whose commands take effect a few ticks after an epoch's first, as with real agents."""
 
     def __init__(
-        self, folder: Path, monkeypatch: pytest.MonkeyPatch, catalogue: Catalogue = NEWEST
+        self, directory: Path, monkeypatch: pytest.MonkeyPatch, catalogue: Catalogue = NEWEST
     ) -> None:
-        self.folder, self.harness = folder, ClusterHarness()
-        self.paths = DataPaths(folder / "run").make()
+        self.directory, self.harness = directory, ClusterHarness()
+        self.paths = DataPaths(directory / "run").make()
         self.harness.genesis = replace(self.harness.genesis, catalogue=catalogue.digest)
         key = Ed25519Signer.load_or_create(self.paths.operator_key)
         self.harness.genesis.operators[OPERATOR] = key.public_key
-        self.council = self.harness.council = self.harness.new_council()
+        self.state_machine = self.harness.state_machine = self.harness.new_state_machine()
         genesis_file.write(self.harness.genesis, self.paths.genesis)
         write_remote_bus(self.paths, RemoteBusConfig((own_server(self.paths, "127.0.0.2:8701"),)))
         # Without agents nobody signs the proof of an epoch.
-        monkeypatch.setattr(commands, "read_epoch_configs", lambda *_: self.council.constitutions)
+        monkeypatch.setattr(
+            commands, "read_epoch_configs", lambda *_: self.state_machine.epoch_configs
+        )
         for module in (accept_invitation, node_add, submit):
             monkeypatch.setattr(module, "POLL_INTERVAL_S", TICK_S)
         for module in (join_client, submit):
             monkeypatch.setattr(module, "RESUBMIT_AFTER_S", 0.3)
         monkeypatch.setattr(join_client, "RETRY_S", 0.1)
-        self.replay, clock = Replay(self.council), SystemClock()
+        self.replay, clock = Replay(self.state_machine), SystemClock()
         self.channel = OperatorCommandRouter(
             self.paths, self.replay, VERIFIER, MemoryBus(), clock, None, None
         )
-        monkeypatch.setattr(self.channel, "bring_in", self._order)
+        monkeypatch.setattr(self.channel, "bring_in", self._commit_submission)
         nobody = Supervisor(clock, lambda _: None)
         self._answers = AgentReplacementManager(
-            self.paths, self.replay, VERIFIER, nobody, clock, self._order
+            self.paths, self.replay, VERIFIER, nobody, clock, self._commit_submission
         )
         self.channel.grant = self._answers.answer
         self.channel.join = Enrolment(self.paths, self.replay, VERIFIER, clock).answer
         self.named_operators: dict[AuthorId, bytes] = {}
         self._first = FirstOperator(
-            self.paths, self.council, self.named_operators, clock, self._order
+            self.paths, self.state_machine, self.named_operators, clock, self._commit_submission
         )
         self.channel.enrol_first = self._first.answer
         self._address = "127.0.0.2:0"
 
-    def _order(self, submission: Submission, payload: bytes) -> str:
-        self._answers.followed(self.council.apply(1, submission, payload))
+    def _commit_submission(self, submission: Submission, payload: bytes) -> str:
+        self._answers.followed(self.state_machine.apply(1, submission, payload))
         return ""
 
-    def say(self, author: AuthorId, operation: Operation) -> None:
+    def submit(self, author: AuthorId, operation: Operation) -> None:
         """Apply an operation directly, without a CLI command."""
-        self._order(*self.harness.sign(author, operation))
+        self._commit_submission(*self.harness.sign(author, operation))
 
     async def _end_epochs(self) -> None:
         while True:
             await asyncio.sleep(TICK_S)
-            if self.council.changes.boundary is not None:
+            if self.state_machine.changes.boundary is not None:
                 await asyncio.sleep(TICKS_PER_EPOCH * TICK_S)
                 self.harness.begin_epoch()
 
@@ -107,7 +109,7 @@ class Instance:
                 self.paths,
                 epoch=1,
                 on_command=self.channel.take,
-                constitution=lambda: self.council.genesis,
+                epoch_config=lambda: self.state_machine.genesis,
                 awaited=lambda it: (
                     awaited_key(self.paths, it, SystemClock().unix_ms()) or self._first.key_of(it)
                 ),
@@ -134,15 +136,17 @@ class Instance:
         invitation = read_token(word) if is_token(word) else read_invitation(word)
         credential = JoinCredential(invitation, is_token(word))
         certificate = await asyncio.to_thread(credential.certificate, 30)
-        papers = NodeCredentials(DataPaths(self.folder / (host or name)))
-        papers.begin(SavedEngine(invitation.url, AuthorId(name), invitation.cluster, certificate))
-        if not papers.paths.settings.exists():
+        credentials = NodeCredentials(DataPaths(self.directory / (host or name)))
+        credentials.begin(
+            SavedEngine(invitation.url, AuthorId(name), invitation.cluster, certificate)
+        )
+        if not credentials.paths.settings.exists():
             tables = (f'[[service]]\nname = "{it}"\n' for it in services)
-            papers.paths.settings.write_text("\n".join([f'name = "{name}"\n', *tables]))
-        found = services_in_file(papers.paths.settings, name)
-        await JoinClient(papers, credential, 30).until_joined(found)
-        return papers
+            credentials.paths.settings.write_text("\n".join([f'name = "{name}"\n', *tables]))
+        found = services_in_file(credentials.paths.settings, name)
+        await JoinClient(credentials, credential, 30).until_joined(found)
+        return credentials
 
     def nodes_by_service(self) -> dict[str, str]:
         """Return the node of each service that is not on the engine's host."""
-        return {it.name: it.place for it in self.council.manifest.service if it.place}
+        return {it.name: it.node for it in self.state_machine.manifest.service if it.node}

@@ -28,9 +28,9 @@ def test_a_well_placed_agent_does_not_move() -> None:
 
 @given(st.lists(st.sampled_from(["", "a", "b", "c", "gone"]), min_size=5, max_size=5))
 def test_machines_get_equally_many_or_one_more_wherever_agents_are(at: list[str]) -> None:
-    stands = dict(zip(FIVE, at, strict=True))
+    placement = dict(zip(FIVE, at, strict=True))
 
-    after = Counter((stands | plan_agent_moves(stands, ["a", "b", "c"])).values())
+    after = Counter((placement | plan_agent_moves(placement, ["a", "b", "c"])).values())
 
     counts = [after[it] for it in (ENGINE_HOST, "a", "b", "c")]
     assert "gone" not in after

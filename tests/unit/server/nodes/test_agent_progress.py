@@ -22,17 +22,17 @@ from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.server.nodes.enrolment import Enrolment, reported_cpu_s, set_hosted_agents
 from engine.server.nodes.join_protocol import AgentProgress, signed_request
 from tests.cluster_harness import COMMUNICATION, VERIFIER, signer_of
-from tests.unit.cli.test_policy_command import Run
+from tests.unit.cli.test_policy_command import FakeInstance
 from tests.unit.remediation.actuator.fake_orchestrator import ManualClock
-from tests.unit.server.nodes.test_enrolment import CHARTER
+from tests.unit.server.nodes.test_enrolment import EPOCH_CONFIG
 from tests.unit.server.nodes.test_join_protocol import KEY
 
 
 class SlowSuccessor:
     """A replacement in virtual time, where each poll of the successor takes ten seconds."""
 
-    def __init__(self, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.run, self.now_s = Run(folder), 0.0
+    def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.run, self.now_s = FakeInstance(directory), 0.0
         self.recorded_s: float | None = None
         monkeypatch.setattr(replace, "time", SimpleNamespace(monotonic=lambda: self.now_s))
         monkeypatch.setattr(replace, "POLL_INTERVAL_S", 0)
@@ -41,19 +41,19 @@ class SlowSuccessor:
         run = self.run
         signer = signer_of(f"{COMMUNICATION} successor")
         publish_claim(run.paths, COMMUNICATION, 1, run.harness.genesis, signer)
-        run.another_says(run.harness.replaced(COMMUNICATION))
+        run.submit_as_other(run.harness.replaced(COMMUNICATION))
         run.begin()
-        run.replacements._keys = run.harness.council.genesis.agent_keys()
+        run.replacements._keys = run.harness.state_machine.genesis.agent_keys()
         run.replacements.ready = lambda _: self.now_s >= healthy_at_s
 
-        def look(_generation: int) -> int:
+        def poll(_key_version: int) -> int:
             self.now_s += 10
             return int(cpu_s(self.now_s))
 
         async def record() -> None:
             self.recorded_s = self.now_s
 
-        watch = SuccessorMonitor(look, "see the log on db1", record)
+        watch = SuccessorMonitor(poll, "see the log on db1", record)
         async with serve_freeze_socket(run.paths.swarm_socket, run.replacements.answer):
             await AgentReplacementRequest(
                 run.paths, COMMUNICATION, print, lambda: 1, watch
@@ -90,7 +90,7 @@ async def test_the_wait_ends_without_progress(
 
 def test_only_the_node_that_hosts_an_agent_reports_its_progress(tmp_path: Path) -> None:
     paths = DataPaths(tmp_path).make()
-    replay = SimpleNamespace(council=SimpleNamespace(genesis=CHARTER))
+    replay = SimpleNamespace(state_machine=SimpleNamespace(genesis=EPOCH_CONFIG))
     answer = Enrolment(paths, replay, VERIFIER, ManualClock()).answer
     progress = AgentProgress("db1", COMMUNICATION, 1, 14)
 

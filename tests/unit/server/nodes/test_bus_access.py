@@ -16,13 +16,15 @@ from engine.core.types import EnrolledRole
 from engine.server.nodes import bus_access
 from engine.server.nodes.bus_access import _wanted
 from engine.stream.remote_listener import RemoteListenerStatus
-from tests.cluster_harness import charter_with
+from tests.cluster_harness import epoch_config_with
 from tests.memory_bus import MemoryBus
 from tests.unit.server.nodes.test_join_protocol import KEY
 from tests.until import until
 
 OPEN = RemoteListenerStatus("wss://127.0.0.1:20700", b"", "127.0.0.1:20700")
-CHARTER = charter_with(Amendments(posts={"db1": EnrolledKey(EnrolledRole.HANDS, KEY.public_key)}))
+EPOCH_CONFIG = epoch_config_with(
+    Amendments(posts={"db1": EnrolledKey(EnrolledRole.EXECUTOR, KEY.public_key)})
+)
 
 
 @pytest.fixture
@@ -33,10 +35,10 @@ def paths(tmp_path: Path) -> DataPaths:
 
 
 def wanted(
-    paths: DataPaths, outside: RemoteListenerStatus, before: RemoteBusConfig
+    paths: DataPaths, remote_listener: RemoteListenerStatus, before: RemoteBusConfig
 ) -> RemoteBusConfig:
-    paths.stream_outside.write_bytes(msgspec.json.encode(outside))
-    return _wanted(paths, CHARTER, before)
+    paths.stream_remote_address.write_bytes(msgspec.json.encode(remote_listener))
+    return _wanted(paths, EPOCH_CONFIG, before)
 
 
 def test_connected_nodes_stay_while_the_engine_listener_is_unavailable(paths: DataPaths) -> None:
@@ -44,7 +46,12 @@ def test_connected_nodes_stay_while_the_engine_listener_is_unavailable(paths: Da
     assert [*before.members] == ["db1"]
 
     assert (
-        wanted(paths, RemoteListenerStatus(asked=OPEN.asked, why="not here yet"), before) == before
+        wanted(
+            paths,
+            RemoteListenerStatus(requested_address=OPEN.requested_address, why="not here yet"),
+            before,
+        )
+        == before
     )
     assert wanted(paths, OPEN, before) == before
     assert wanted(paths, RemoteListenerStatus(), before) == RemoteBusConfig()
@@ -61,7 +68,9 @@ async def test_an_idle_engine_keeps_sending_its_sign_of_life_to_nodes(
     current_scheduler().allow_idle(0)
 
     engine = asyncio.create_task(
-        bus_access.sync_bus_access(paths, lambda: CHARTER, SimpleNamespace(states=()), bus, bool)
+        bus_access.sync_bus_access(
+            paths, lambda: EPOCH_CONFIG, SimpleNamespace(states=()), bus, bool
+        )
     )
     await until(lambda: len(received) >= 10, 60)  # On idle ticks, these would take 108 s.
     engine.cancel()

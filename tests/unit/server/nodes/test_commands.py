@@ -33,32 +33,32 @@ def parsed(*words: str) -> argparse.Namespace:
 def test_a_machine_that_has_joined_gets_a_server_of_the_bus_all_the_same(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    papers = NodeCredentials(DataPaths(tmp_path).make())
-    papers.begin(SavedEngine("wss://10.0.0.1:8700", AuthorId("db1"), Digest(bytes(32))))
-    papers.paths.genesis.touch()
-    monkeypatch.setattr(join, "_only_node", lambda: papers)
+    credentials = NodeCredentials(DataPaths(tmp_path).make())
+    credentials.begin(SavedEngine("wss://10.0.0.1:8700", AuthorId("db1"), Digest(bytes(32))))
+    credentials.paths.genesis.touch()
+    monkeypatch.setattr(join, "_only_node", lambda: credentials)
     monkeypatch.setattr(join, "_run_node", lambda _: 0)
 
     assert join.run(parsed("--bus", "192.168.1.7:8800")) == 0
 
-    assert papers.serves == "192.168.1.7:8800"
+    assert credentials.serves == "192.168.1.7:8800"
 
 
 def test_a_node_can_be_given_the_new_address_of_the_engine(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    papers = NodeCredentials(DataPaths(tmp_path).make())
+    credentials = NodeCredentials(DataPaths(tmp_path).make())
     known = SavedEngine(
         "wss://10.0.0.1:8700", AuthorId("db1"), Digest(bytes(32)), "its certificate"
     )
-    papers.begin(known)
-    papers.paths.genesis.touch()
-    monkeypatch.setattr(join, "_only_node", lambda: papers)
+    credentials.begin(known)
+    credentials.paths.genesis.touch()
+    monkeypatch.setattr(join, "_only_node", lambda: credentials)
     monkeypatch.setattr(join, "_run_node", lambda _: 0)
 
     assert join.run(parsed("--address", "10.0.0.2:8700")) == 0
 
-    assert papers.known == replace(known, url="wss://10.0.0.2:8700")
+    assert credentials.known == replace(known, url="wss://10.0.0.2:8700")
 
 
 async def test_changing_the_listen_address_prints_the_command_for_each_node(
@@ -69,13 +69,16 @@ async def test_changing_the_listen_address_prints_the_command_for_each_node(
         paths,
         RemoteBusConfig(
             (),
-            {"db1": RemoteBusMember("U", EnrolledRole.HANDS), "detection-1": RemoteBusMember("U")},
+            {
+                "db1": RemoteBusMember("U", EnrolledRole.EXECUTOR),
+                "detection-1": RemoteBusMember("U"),
+            },
         ),
     )
     before = RemoteListenerStatus("wss://10.0.0.1:8700", b"", "10.0.0.1:8700")
     after = RemoteListenerStatus("wss://10.0.0.2:8700", b"", "10.0.0.2:8700")
-    looks = iter([before, before, after])
-    monkeypatch.setattr(remote_address, "read_remote_listener_status", lambda _: next(looks))
+    statuses = iter([before, before, after])
+    monkeypatch.setattr(remote_address, "read_remote_listener_status", lambda _: next(statuses))
 
     await remote_address.resolve_remote_address(
         paths, "10.0.0.2:8700", None, "db2", "main.py node add db2"
@@ -101,25 +104,25 @@ async def test_a_machine_that_is_already_a_node_gets_the_next_steps(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     name, paths = AuthorId("db1"), DataPaths(tmp_path).make()
-    standing = ClusterConfigStatus(0, 0, 0, 3, FLEET, posts={name: "db1"})
+    status = ClusterConfigStatus(0, 0, 0, 3, FLEET, posts={name: "db1"})
 
-    await node_add._add_new_services(paths, None, standing, name, Policy.OBSERVE)
+    await node_add._add_new_services(paths, None, status, name, Policy.OBSERVE)
 
-    said = capsys.readouterr().out
-    assert "db1 is already a node, with stock" in said
-    assert "node join --rescan" in said
-    assert "node remove db1" in said
+    output = capsys.readouterr().out
+    assert "db1 is already a node, with stock" in output
+    assert "node join --rescan" in output
+    assert "node remove db1" in output
 
 
 async def test_the_committed_key_is_that_of_the_machine_that_was_shown(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    standing = ClusterConfigStatus(0, 0, 0, 3, FLEET)
+    status = ClusterConfigStatus(0, 0, 0, 3, FLEET)
 
-    async def standing_now(_: OperatorClient) -> ClusterConfigStatus:
-        return standing
+    async def fetch_status(_: OperatorClient) -> ClusterConfigStatus:
+        return status
 
-    monkeypatch.setattr(node_add, "fetch_config_status", standing_now)
+    monkeypatch.setattr(node_add, "fetch_config_status", fetch_status)
     other = replace(request(), public_key=Ed25519Signer.from_seed(bytes([1]) * 32).public_key)
 
     with pytest.raises(CommandError, match="two machines used this join command"):

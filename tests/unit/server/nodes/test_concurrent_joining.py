@@ -63,10 +63,10 @@ def assert_each_node_has_its_nginx(instance: Instance, joined: list[NodeCredenti
     nodes = instance.nodes_by_service()
     assert sorted(nodes.values()) == list(NODES)
     assert "nginx" in nodes
-    for papers in joined:
-        (service,) = (it for it, node in nodes.items() if node == papers.known.person)
-        assert f'name = "{service}"' in papers.paths.settings.read_text()
-        assert papers.has_joined
+    for credentials in joined:
+        (service,) = (it for it, node in nodes.items() if node == credentials.known.person)
+        assert f'name = "{service}"' in credentials.paths.settings.read_text()
+        assert credentials.has_joined
 
 
 async def test_nodes_with_one_line_each_join_at_once(instance: Instance, capsys: Output) -> None:
@@ -94,7 +94,7 @@ async def test_nodes_with_one_token_join_at_once_while_no_command_waits(
         await instance.command("node token list")
 
     assert_each_node_has_its_nginx(instance, joined)
-    assert instance.council.manifest.spec("nginx").may == {"*": Policy.ASK}
+    assert instance.state_machine.manifest.spec("nginx").modes == {"*": Policy.ASK}
     listed = rf"ansible +valid until .*, mode ask, by {OPERATOR}; nodes: web1, web2, web3, web4"
     assert re.search(listed, capsys.readouterr().out)
 
@@ -107,7 +107,7 @@ async def test_a_node_waits_for_an_engine_that_is_restarting(
     joining = asyncio.create_task(instance.join(token, "web1", "nginx"))
     await until(lambda: "retrying" in capsys.readouterr().out, 30)
     async with instance.running():
-        await until(lambda: instance.council.changes.orders, 30)
+        await until(lambda: instance.state_machine.changes.orders, 30)
     await until(lambda: "retrying" in capsys.readouterr().out, 30)
 
     async with instance.running():
@@ -124,13 +124,13 @@ async def test_joining_again_changes_nothing_even_after_the_token_is_revoked(
         await instance.join(token, "web1", "nginx")
         await instance.command("node token revoke ansible")
         assert "keep their access: web1" in capsys.readouterr().out
-        before = instance.council.digest()
+        before = instance.state_machine.digest()
 
         await instance.join(token, "web1", "nginx")
 
         with pytest.raises(CommandError, match="ansible is revoked or has expired"):
             await instance.join(token, "web2", "nginx")
-    assert instance.council.digest() == before
+    assert instance.state_machine.digest() == before
 
 
 async def test_a_token_ends_on_time_even_before_the_agents_report_it(
@@ -157,7 +157,7 @@ async def test_a_second_host_cannot_take_a_node_and_the_advice_works(
         with pytest.raises(Malformed, match=r"web1 is already in use.*--name.*node remove web1"):
             await instance.join(token, "web1", "nginx", host="other")
 
-        posts = amendments_of(instance.council.genesis).posts
+        posts = amendments_of(instance.state_machine.genesis).posts
         assert posts["web1"].public_key == first.signer.public_key
         await instance.command("node remove web1")
         await instance.join(token, "web1", "nginx", host="other")
@@ -176,15 +176,15 @@ async def test_a_removed_node_joins_again_with_a_new_line(
     instance: Instance, capsys: Output
 ) -> None:
     async with instance.running():
-        papers = await instance.join(await new_token(instance, capsys), "web1", "nginx")
-        removed = papers.signer.public_key
+        credentials = await instance.join(await new_token(instance, capsys), "web1", "nginx")
+        removed = credentials.signer.public_key
         await instance.command("node remove web1")
 
         adding = asyncio.create_task(instance.command("node add web1"))
         await instance.join((await printed_lines(capsys, 1))["web1"], "web1")
         await adding
 
-    assert papers.signer.public_key != removed
+    assert credentials.signer.public_key != removed
     assert instance.nodes_by_service() == {"nginx": "web1"}
 
 
@@ -192,27 +192,27 @@ async def test_an_interrupted_join_is_finished_by_join_alone(
     instance: Instance, capsys: Output, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with instance.running():
-        papers = await instance.join(await new_token(instance, capsys), "web1", "nginx")
-        papers.paths.genesis.unlink()
-        monkeypatch.setattr(join, "local_node_dirs", lambda: [papers.paths.root])
+        credentials = await instance.join(await new_token(instance, capsys), "web1", "nginx")
+        credentials.paths.genesis.unlink()
+        monkeypatch.setattr(join, "local_node_dirs", lambda: [credentials.paths.root])
 
         await asyncio.to_thread(join.run, make_parser().parse_args(["node", "join", "--no-start"]))
 
-    assert papers.has_joined
+    assert credentials.has_joined
 
 
 async def test_a_host_that_left_joins_another_swarm_of_the_same_name(
     instance: Instance, capsys: Output
 ) -> None:
     async with instance.running():
-        papers = await instance.join(await new_token(instance, capsys), "web1", "nginx")
-    known = papers.known
-    papers.forget()
+        credentials = await instance.join(await new_token(instance, capsys), "web1", "nginx")
+    known = credentials.known
+    credentials.forget()
 
-    papers.begin(replace(known, cluster=bytes(32)))
+    credentials.begin(replace(known, cluster=bytes(32)))
 
-    assert not papers.paths.genesis.exists()
-    assert len(list(instance.folder.glob("web1.*/genesis.json"))) == 1
+    assert not credentials.paths.genesis.exists()
+    assert len(list(instance.directory.glob("web1.*/genesis.json"))) == 1
 
 
 async def test_the_line_of_a_revoked_operator_is_void(instance: Instance) -> None:
@@ -220,10 +220,13 @@ async def test_the_line_of_a_revoked_operator_is_void(instance: Instance) -> Non
         seed, until_ms = bytes(range(32)), SystemClock().unix_ms() + 60_000
         key = Ed25519Signer.from_seed(seed).public_key
         expect_node(instance.paths, "web1", ExpectedNode(key, until_ms, OTHER_OPERATOR))
-        outside, cluster = read_remote_listener_status(instance.paths), instance.council.cluster
-        at = outside.url.removeprefix("wss://")
+        remote_listener, cluster = (
+            read_remote_listener_status(instance.paths),
+            instance.state_machine.cluster,
+        )
+        at = remote_listener.url.removeprefix("wss://")
         line = OperatorInvitation(
-            "web1", at, cluster, "shop", seed, until_ms, outside.fingerprint
+            "web1", at, cluster, "shop", seed, until_ms, remote_listener.fingerprint
         ).word
         await instance.command(f"access revoke {OTHER_OPERATOR}")
 
@@ -236,11 +239,11 @@ async def test_a_node_is_a_bus_server_only_while_an_operator_allows_it(
 ) -> None:
     async with instance.running():
         token = await new_token(instance, capsys)
-        papers = await instance.join(token, "web1", "nginx")
-        server = own_server(papers.paths, "127.0.0.3:8800")
+        credentials = await instance.join(token, "web1", "nginx")
+        server = own_server(credentials.paths, "127.0.0.3:8800")
 
         async def is_denied() -> bool:
-            welcome = await papers.ask(NodeInventory(), SystemClock().unix_ms(), server=server)
+            welcome = await credentials.ask(NodeInventory(), SystemClock().unix_ms(), server=server)
             assert (server_at(instance.paths, "web1") is None) == welcome.bus_denied
             return welcome.bus_denied
 
@@ -278,9 +281,9 @@ def test_a_host_without_a_name_is_asked_to_give_one(host_name: str) -> None:
 async def test_the_join_command_reads_a_token_file_and_keeps_its_first_name(
     instance: Instance, capsys: Output, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def found_here(papers: NodeCredentials, *_: object) -> NodeInventory:
-        papers.paths.settings.write_text('name = "web"\n[[service]]\nname = "nginx"\n')
-        return join_steps.services_in_file(papers.paths.settings, papers.known.person)
+    async def found_here(credentials: NodeCredentials, *_: object) -> NodeInventory:
+        credentials.paths.settings.write_text('name = "web"\n[[service]]\nname = "nginx"\n')
+        return join_steps.services_in_file(credentials.paths.settings, credentials.known.person)
 
     async def run(host_name: str, *words: str) -> int:
         monkeypatch.setattr(join_steps.socket, "gethostname", lambda: host_name)
@@ -288,8 +291,10 @@ async def test_the_join_command_reads_a_token_file_and_keeps_its_first_name(
         return await asyncio.to_thread(join.run, make_parser().parse_args(args))
 
     monkeypatch.setattr(join_steps, "_discover_services", found_here)
-    monkeypatch.setattr(join_steps, "node_data_dir", lambda swarm: instance.folder / "node" / swarm)
-    file = instance.folder / "token"
+    monkeypatch.setattr(
+        join_steps, "node_data_dir", lambda swarm: instance.directory / "node" / swarm
+    )
+    file = instance.directory / "token"
     async with instance.running():
         with pytest.raises(CommandError, match=r"--token-file: .*No such file"):
             await run("web1")
@@ -310,17 +315,17 @@ async def test_a_node_reports_the_cpu_time_of_a_new_agent(
     instance: Instance, capsys: Output, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     class BusyHosting(hosting.HostedProcesses):
-        def _child(self, agent: AgentId, generation: int) -> Child:
+        def _child(self, agent: AgentId, key_version: int) -> Child:
             spins = "import time\nwhile time.process_time() < 1.2: pass\ninput()"
-            return Child(agent, [sys.executable, "-c", spins], instance.folder / "agent.err")
+            return Child(agent, [sys.executable, "-c", spins], instance.directory / "agent.err")
 
     monkeypatch.setattr(hosting, "REPORT_EVERY_S", 0.3)
     async with instance.running():
-        papers = await instance.join(await new_token(instance, capsys), "web1", "nginx")
+        credentials = await instance.join(await new_token(instance, capsys), "web1", "nginx")
         set_hosted_agents(instance.paths, "web1", {COMMUNICATION: 1})
-        node = BusyHosting(papers, SystemClock())
+        node = BusyHosting(credentials, SystemClock())
         try:
-            await node.follow(await papers.ask(NodeInventory(), SystemClock().unix_ms()))
+            await node.follow(await credentials.ask(NodeInventory(), SystemClock().unix_ms()))
 
             await until(lambda: reported_cpu_s(instance.paths, COMMUNICATION, 1) == 1, 90)
         finally:

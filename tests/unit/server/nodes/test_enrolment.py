@@ -28,12 +28,14 @@ from tests.cluster_harness import (
     OPERATOR,
     VERIFIER,
     ClusterHarness,
-    charter_with,
+    epoch_config_with,
 )
 from tests.unit.remediation.actuator.fake_orchestrator import ManualClock
 from tests.unit.server.nodes.test_join_protocol import KEY, NOTHING
 
-CHARTER = charter_with(Amendments(posts={"db1": EnrolledKey(EnrolledRole.HANDS, KEY.public_key)}))
+EPOCH_CONFIG = epoch_config_with(
+    Amendments(posts={"db1": EnrolledKey(EnrolledRole.EXECUTOR, KEY.public_key)})
+)
 
 
 @pytest.fixture
@@ -50,11 +52,11 @@ def server(paths: DataPaths) -> RemoteBusServer:
 
 def answered(paths: DataPaths, bus_key: str, server: RemoteBusServer | None = None) -> SocketReply:
     """Return the engine's reply to db1."""
-    replay = SimpleNamespace(council=SimpleNamespace(genesis=CHARTER, manifest=MANIFEST))
+    replay = SimpleNamespace(state_machine=SimpleNamespace(genesis=EPOCH_CONFIG, manifest=MANIFEST))
     at_ms = ManualClock().unix_ms()
     request = NodeRequest(
-        *(CHARTER.cluster, "db1", at_ms, CHARTER.epoch, KEY.public_key, b"", bus_key),
-        *(NOTHING.packed(), CHARTER.epoch, (), server),
+        *(EPOCH_CONFIG.cluster, "db1", at_ms, EPOCH_CONFIG.epoch, KEY.public_key, b"", bus_key),
+        *(NOTHING.packed(), EPOCH_CONFIG.epoch, (), server),
     )
     return Enrolment(paths, replay, VERIFIER, ManualClock()).answer(signed_request(request, KEY))
 
@@ -82,8 +84,8 @@ def test_a_server_from_before_permissions_stays_but_does_not_move(
     key = BusKey(tmp_path / "one").public
     (paths.awaited / "db1.server").write_bytes(msgspec.json.encode(server) + b"\n")
 
-    for asked in (server, own_server(paths, "127.0.0.1:8900")):
-        assert not refusal(paths, key, asked)
+    for requested in (server, own_server(paths, "127.0.0.1:8900")):
+        assert not refusal(paths, key, requested)
         assert server_at(paths, "db1") == server
 
 
@@ -128,7 +130,8 @@ def test_only_bus_servers_get_the_cluster_password(
 ) -> None:
     key = BusKey(tmp_path / "one").public
     write_remote_bus(
-        paths, RemoteBusConfig((server,), {"db1": RemoteBusMember(key, EnrolledRole.HANDS)}, "word")
+        paths,
+        RemoteBusConfig((server,), {"db1": RemoteBusMember(key, EnrolledRole.EXECUTOR)}, "word"),
     )
     assert not msgspec.json.decode(
         answered(paths, key, server).words, type=NodeResponse
@@ -136,8 +139,8 @@ def test_only_bus_servers_get_the_cluster_password(
     BusServers(paths).forget("db1")
     BusServers(paths).allow("db1", KEY.public_key)
 
-    def told(own: RemoteBusServer | None) -> RemoteBusConfig:
+    def config_for(own: RemoteBusServer | None) -> RemoteBusConfig:
         return msgspec.json.decode(answered(paths, key, own).words, type=NodeResponse).far
 
-    assert told(None) == RemoteBusConfig((server,))
-    assert told(server).password == "word"
+    assert config_for(None) == RemoteBusConfig((server,))
+    assert config_for(server).password == "word"

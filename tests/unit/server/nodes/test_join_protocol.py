@@ -30,8 +30,8 @@ NOTHING = NodeInventory()
 
 
 def request(found: NodeInventory = NOTHING, **but: object) -> NodeRequest:
-    said = NodeRequest(CLUSTER, "db1", NOW, 0, KEY.public_key, b"", "U", found.packed())
-    return replace(said, **but)
+    request = NodeRequest(CLUSTER, "db1", NOW, 0, KEY.public_key, b"", "U", found.packed())
+    return replace(request, **but)
 
 
 def test_a_request_is_what_its_key_has_signed_for_this_cluster_just_now() -> None:

@@ -20,11 +20,11 @@ async def test_a_file_of_epochs_that_is_too_large_arrives_in_parts(
         await instance.command("node token create")
         token = max(capsys.readouterr().out.split(), key=len)
         node = await instance.join(token, "web-1", "nginx")
-        proofs = BusyCluster().write(instance.paths.charters)
+        proofs = BusyCluster().write(instance.paths.epoch_configs)
         monkeypatch.setattr(enrolment, "MAX_EPOCHS_BYTES", 1)
 
-        for known in range(instance.council.genesis.epoch):
+        for known in range(instance.state_machine.genesis.epoch):
             node.take(await node.ask(NodeInventory(), SystemClock().unix_ms(), known_epoch=known))
 
-            assert read_unverified_epoch_proofs(node.paths.charters) == proofs[: known + 1]
+            assert read_unverified_epoch_proofs(node.paths.epoch_configs) == proofs[: known + 1]
     assert known > 0

@@ -32,10 +32,10 @@ def moved(monkeypatch: pytest.MonkeyPatch, paths: DataPaths) -> list[MemberMoved
         def __init__(self, *given: object) -> None:
             self.watch = given[-1]
 
-        async def carry_out(self, _within_s: float) -> None:
+        async def carry_out(self, _timeout_s: float) -> None:
             await self.watch.on_key_change()
 
-    async def have_ordered(_asking: object, make: type[MemberMoved], _within_s: float) -> None:
+    async def have_ordered(_client: object, make: type[MemberMoved], _timeout_s: float) -> None:
         ordered.append(make(CommandId("c")))
 
     async def until_next_epoch(*_: object) -> None: ...
@@ -48,25 +48,25 @@ def moved(monkeypatch: pytest.MonkeyPatch, paths: DataPaths) -> list[MemberMoved
     return ordered
 
 
-@pytest.mark.parametrize(("stands", "said"), [("db1", 1), ("", 0)])
+@pytest.mark.parametrize(("node", "move_count"), [("db1", 1), ("", 0)])
 def test_a_replaced_agent_returns_to_the_engine_host(
     paths: DataPaths,
     moved: list[MemberMoved],
-    stands: str,
-    said: int,
+    node: str,
+    move_count: int,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     posts = {AuthorId("db1"): "db1", ENGINE: ""}
-    standing = ClusterConfigStatus(0, 0, 0, 3, FLEET, posts=posts, agents={COMMUNICATION: stands})
+    status = ClusterConfigStatus(0, 0, 0, 3, FLEET, posts=posts, agents={COMMUNICATION: node})
 
-    async def standing_now(_asking: object) -> ClusterConfigStatus:
-        return standing
+    async def fetch_status(_client: object) -> ClusterConfigStatus:
+        return status
 
-    monkeypatch.setattr(move_agents, "fetch_config_status", standing_now)
+    monkeypatch.setattr(move_agents, "fetch_config_status", fetch_status)
     parser = argparse.ArgumentParser()
     agent.add_arguments(parser)
 
     assert agent.run(parser.parse_args(["replace", COMMUNICATION])) == 0
 
     assert hosted_at(paths, "db1") == {}
-    assert [it.place for it in moved] == [""] * said
+    assert [it.node for it in moved] == [""] * move_count

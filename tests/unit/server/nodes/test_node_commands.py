@@ -15,7 +15,7 @@ from engine.server.nodes.directories import local_node_dirs, node_data_dir
 from engine.server.nodes.membership import NodeCredentials
 from engine.stream.saved_engines import SavedEngine
 from tests.cluster_harness import make_genesis, signer_of
-from tests.unit.server.nodes.small_cluster import M2, charter
+from tests.unit.server.nodes.small_cluster import M2, make_epoch_config
 
 
 @pytest.fixture(autouse=True)
@@ -27,12 +27,12 @@ def _home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.fixture
 def node(monkeypatch: pytest.MonkeyPatch) -> DataPaths:
     """Return the data directory of a node that cannot reach the bus."""
-    papers = NodeCredentials(DataPaths(node_data_dir("shop")))
-    papers.begin(SavedEngine("wss://127.0.0.1:1", M2, make_genesis().cluster))
+    credentials = NodeCredentials(DataPaths(node_data_dir("shop")))
+    credentials.begin(SavedEngine("wss://127.0.0.1:1", M2, make_genesis().cluster))
     monkeypatch.setattr(NodeCredentials, "signer", signer_of(M2))
-    monkeypatch.setattr(freeze_nodes, "newest_constitution", lambda _: charter())
+    monkeypatch.setattr(freeze_nodes, "newest_epoch_config", lambda _: make_epoch_config())
     monkeypatch.setattr(freeze_nodes.structlog, "configure", lambda **_: None)
-    return papers.paths
+    return credentials.paths
 
 
 def run_freeze(command: str) -> int:
@@ -59,7 +59,7 @@ def test_freeze_on_a_cut_off_node_stops_it_and_names_the_others(
 
 
 @pytest.mark.usefixtures("node")
-def test_unfreeze_on_a_node_says_where_to_run_it() -> None:
+def test_unfreeze_on_a_node_explains_where_to_run_it() -> None:
     with pytest.raises(CommandError, match="on the engine's host"):
         run_freeze("unfreeze")
 

@@ -37,7 +37,7 @@ from tests.cluster_harness import (
 )
 from tests.memory_bus import MemoryBus
 from tests.unit.remediation.actuator.fake_orchestrator import FakeLog, Shop
-from tests.unit.server.nodes.small_cluster import M2, M3, MONITOR, charter
+from tests.unit.server.nodes.small_cluster import M2, M3, MONITOR, make_epoch_config
 
 CLUSTER = make_genesis().cluster
 now_ms = SystemClock().unix_ms
@@ -47,7 +47,7 @@ def author(name: AuthorId, epoch: int = 1) -> Operator:
     return Operator(name, signer_of(name), CLUSTER, epoch)
 
 
-class NodePapers(NodeCredentials):
+class FakeNodeCredentials(NodeCredentials):
     """The files of a node whose key is that of the test cluster."""
 
     @property
@@ -58,23 +58,25 @@ class NodePapers(NodeCredentials):
 class Hosts:
     """Actuators with real journals on one bus. There is no engine and no agent."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, directory: Path) -> None:
         self.bus = MemoryBus()
         self.tasks: list[asyncio.Task[None]] = []
         self.journals: list[ActionJournal] = []
-        self._folder = folder
+        self._directory = directory
         self.actuators = {name: self._actuator(name) for name in (ACTUATOR, M2, M3)}
 
-    def papers(self, name: AuthorId) -> NodeCredentials:
-        papers = NodePapers(DataPaths(self._folder / name))
-        papers.begin(SavedEngine("wss://127.0.0.1:1", name, CLUSTER))
-        return papers
+    def credentials(self, name: AuthorId) -> NodeCredentials:
+        credentials = FakeNodeCredentials(DataPaths(self._directory / name))
+        credentials.begin(SavedEngine("wss://127.0.0.1:1", name, CLUSTER))
+        return credentials
 
     def _actuator(self, name: AuthorId) -> Actuator:
-        self.journals.append(ActionJournal(self.papers(name).paths.actuator / "journal.sqlite"))
+        self.journals.append(
+            ActionJournal(self.credentials(name).paths.actuator / "journal.sqlite")
+        )
         parts = (VERIFIER, self.journals[-1], Shop({}), FakeLog(), SystemClock())
         actuator = Actuator(make_genesis(), DRILL_RULES, MANIFEST, *parts)
-        actuator.begin(charter())
+        actuator.begin(make_epoch_config())
         return actuator
 
     def connect(self, name: AuthorId) -> FreezeSync:
@@ -89,7 +91,7 @@ class Hosts:
 
 @pytest.fixture
 async def hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Hosts]:
-    monkeypatch.setattr(freeze_nodes, "newest_constitution", lambda _: charter())
+    monkeypatch.setattr(freeze_nodes, "newest_epoch_config", lambda _: make_epoch_config())
     monkeypatch.setattr(freeze_nodes, "CONFIRM_TIMEOUT_S", 60)
     monkeypatch.setattr(freeze_sync, "PEER_TIMEOUT_S", 60)
     hosts = Hosts(tmp_path)
@@ -108,7 +110,7 @@ async def eventually(condition: Callable[[], object]) -> None:
 
 
 def frozen_on(hosts: Hosts, name: AuthorId) -> NodeFreeze:
-    freeze = NodeFreeze(hosts.papers(name))
+    freeze = NodeFreeze(hosts.credentials(name))
     freeze.freeze_here()
     return freeze
 
@@ -157,9 +159,9 @@ async def test_a_host_that_returns_learns_of_the_freeze_before_it_may_act(hosts:
 
 
 async def test_a_freeze_overtakes_an_unfreeze_from_a_clock_that_is_ahead(hosts: Hosts) -> None:
-    thaw = author(OPERATOR).thaw(now_ms() + 300_000).payload
+    unfreeze = author(OPERATOR).unfreeze(now_ms() + 300_000).payload
     for name in (ACTUATOR, M3):
-        hosts.actuators[name].freeze_or_thaw(thaw)
+        hosts.actuators[name].freeze_or_unfreeze(unfreeze)
         hosts.connect(name)
 
     assert all((await frozen_on(hosts, M2).spread(hosts.bus)).values())
@@ -170,8 +172,8 @@ async def test_a_node_that_missed_the_unfreeze_asks_for_it_and_refreezes_nobody(
     hosts: Hosts,
 ) -> None:
     frozen_on(hosts, M2)
-    thaw = author(OPERATOR).thaw(now_ms() + 1_000).payload
-    hosts.actuators[M3].freeze_or_thaw(thaw)
+    unfreeze = author(OPERATOR).unfreeze(now_ms() + 1_000).payload
+    hosts.actuators[M3].freeze_or_unfreeze(unfreeze)
     asks = asyncio.Event()
     hosts.connect(M3)
     hosts.connect(M2).on_missed_unfreeze = asks.set
@@ -179,25 +181,25 @@ async def test_a_node_that_missed_the_unfreeze_asks_for_it_and_refreezes_nobody(
     await eventually(asks.is_set)
 
     assert hosts.actuators[M3].adopt_freeze(hosts.actuators[M2].freeze_state.signed) == "thawed"
-    assert hosts.actuators[M2].catch_up(thaw) == "thawed"
+    assert hosts.actuators[M2].catch_up(unfreeze) == "thawed"
 
 
 async def test_an_unfreeze_that_was_missed_across_an_epoch_is_applied(hosts: Hosts) -> None:
     node, operator = hosts.actuators[M3], author(OPERATOR)
-    node.freeze_or_thaw(operator.freeze(now_ms()).payload)
-    thaw = operator.thaw(now_ms()).payload
-    node.begin(charter(2))
+    node.freeze_or_unfreeze(operator.freeze(now_ms()).payload)
+    unfreeze = operator.unfreeze(now_ms()).payload
+    node.begin(make_epoch_config(2))
 
-    assert node.catch_up(thaw) == "thawed"
+    assert node.catch_up(unfreeze) == "thawed"
 
 
 async def test_an_unfreeze_in_the_ledger_does_not_lift_a_later_freeze(hosts: Hosts) -> None:
-    thaw = author(OPERATOR).thaw(now_ms() - 1_000).payload
+    unfreeze = author(OPERATOR).unfreeze(now_ms() - 1_000).payload
     frozen_on(hosts, M2)
 
     with capture_logs() as logs:
         for _ in range(3):
-            hosts.actuators[M2].catch_up(thaw)
+            hosts.actuators[M2].catch_up(unfreeze)
 
     assert M2 in hosts.frozen
     assert [it["event"] for it in logs] == ["freeze_command_refused"]
@@ -205,18 +207,18 @@ async def test_an_unfreeze_in_the_ledger_does_not_lift_a_later_freeze(hosts: Hos
 
 async def test_a_revoked_operators_missed_freeze_holds_but_not_the_unfreeze(hosts: Hosts) -> None:
     node, operator = hosts.actuators[M3], author(OPERATOR)
-    others = {name: key for name, key in charter().operators.items() if name != OPERATOR}
-    node.begin(replace(charter(2), operators=others))
+    others = {name: key for name, key in make_epoch_config().operators.items() if name != OPERATOR}
+    node.begin(replace(make_epoch_config(2), operators=others))
 
     assert node.catch_up(operator.freeze(now_ms()).payload) == "frozen"
-    assert node.catch_up(operator.thaw(now_ms()).payload).startswith("refused")
+    assert node.catch_up(operator.unfreeze(now_ms()).payload).startswith("refused")
 
 
-@pytest.mark.parametrize("way", ["freeze_or_thaw", "catch_up", "adopt_freeze"])
-async def test_a_nodes_key_never_unfreezes(hosts: Hosts, way: str) -> None:
+@pytest.mark.parametrize("method", ["freeze_or_thaw", "catch_up", "adopt_freeze"])
+async def test_a_nodes_key_never_unfreezes(hosts: Hosts, method: str) -> None:
     frozen_on(hosts, M2)
 
-    getattr(hosts.actuators[M2], way)(author(M2).thaw(now_ms() + 1_000).payload)
+    getattr(hosts.actuators[M2], method)(author(M2).unfreeze(now_ms() + 1_000).payload)
 
     assert M2 in hosts.frozen
 
@@ -235,20 +237,20 @@ async def test_a_freeze_without_authority_or_from_the_far_future_is_not_adopted(
 
 async def test_an_external_monitor_explains_where_to_freeze(hosts: Hosts) -> None:
     with pytest.raises(CommandError, match="cannot freeze"):
-        NodeFreeze(hosts.papers(MONITOR))
+        NodeFreeze(hosts.credentials(MONITOR))
 
 
 def test_no_node_confirms_for_another() -> None:
     forged = sign_status(FreezeStatus(CLUSTER, M3, True, 1), signer_of(M2))
 
     with pytest.raises(Malformed, match="signature"):
-        read_status(forged, FreezeStatus, charter(), VERIFIER)
+        read_status(forged, FreezeStatus, make_epoch_config(), VERIFIER)
 
 
 def test_the_bus_carries_the_freeze_state_between_all_actuators() -> None:
-    rights = {**bus_permissions([], [OPERATOR]), M2: node_permissions(M2)}
+    permissions = {**bus_permissions([], [OPERATOR]), M2: node_permissions(M2)}
 
     for sender in (ACTUATOR, M2):
-        assert f"frozen.{sender}" in rights[sender].publish
+        assert f"frozen.{sender}" in permissions[sender].publish
         for receiver in (ACTUATOR, M2, OPERATOR, "engine"):
-            assert any(matches(it, f"frozen.{sender}") for it in rights[receiver].subscribe)
+            assert any(matches(it, f"frozen.{sender}") for it in permissions[receiver].subscribe)

@@ -29,13 +29,13 @@ QUERY = LogQuery("shop")
 def test_only_the_asked_node_gets_a_query_and_can_answer_it() -> None:
     async def run() -> bytes:
         relay = query_relay.QueryRelay(lambda _: True, lambda _: ("shop",))
-        asking = asyncio.create_task(relay.ask("db", QUERY))
+        query_task = asyncio.create_task(relay.ask("db", QUERY))
         await asyncio.sleep(0)
         assert not (await relay.poll("other", protocol.QueryPoll(*HEADER))).queries
         (key,) = (await relay.poll("db", protocol.QueryPoll(*HEADER))).queries
         relay.take("other", protocol.QueryResult(*HEADER, key, b"forged"))
         relay.take("db", protocol.QueryResult(*HEADER, key, b"own"))
-        return await asking
+        return await query_task
 
     assert asyncio.run(run()) == b"own"
 
@@ -54,11 +54,11 @@ def test_a_silent_node_is_named_with_the_reason(
 def test_a_message_needs_the_key_of_its_node(tmp_path: Path) -> None:
     harness = ClusterHarness()
     is_apart(harness)
-    poll = protocol.QueryPoll(harness.council.genesis.cluster, NORTH, 0)
+    poll = protocol.QueryPoll(harness.state_machine.genesis.cluster, NORTH, 0)
     raw = protocol.sign_message(poll, Ed25519Signer.load_or_create(tmp_path / "key"))
 
     with pytest.raises(Malformed, match="not signed by a node"):
-        protocol.read_message(raw, harness.council.genesis, Ed25519Verifier(), 0)
+        protocol.read_message(raw, harness.state_machine.genesis, Ed25519Verifier(), 0)
 
 
 def test_a_large_page_keeps_its_newest_lines_and_counts_the_others() -> None:
@@ -94,6 +94,6 @@ def test_a_node_redacts_its_log_lines(tmp_path: Path) -> None:
     assert "example-secret" not in text
 
 
-def test_a_node_that_has_opted_out_says_so(tmp_path: Path) -> None:
+def test_a_node_reports_that_it_has_opted_out(tmp_path: Path) -> None:
     with pytest.raises(QueryFailed, match="share_diagnostics = false"):
         answer(tmp_path, is_shared=False)

@@ -23,12 +23,18 @@ from engine.server.nodes.reports import ENGINE
 from engine.stream.commands import Operator
 from engine.stream.state import ScreenState, SwarmRow
 from tests.cluster_harness import ACTUATOR, MANIFEST, PAYMENTS, make_genesis, restart, signer_of
-from tests.unit.server.nodes.small_cluster import M2, M3, MONITOR, charter, fleet_with_payments_on
+from tests.unit.server.nodes.small_cluster import (
+    M2,
+    M3,
+    MONITOR,
+    fleet_with_payments_on,
+    make_epoch_config,
+)
 
 CLUSTER = make_genesis().cluster
 NOW_MS = 1_000_000
-EPOCHS = [make_genesis(), charter()]
-MOVED = [*EPOCHS, charter(2, fleet_with_payments_on(M3))]
+EPOCHS = [make_genesis(), make_epoch_config()]
+MOVED = [*EPOCHS, make_epoch_config(2, fleet_with_payments_on(M3))]
 SUPERVISED = Supervisord("/run/s.sock", "payments")
 
 
@@ -144,14 +150,16 @@ def test_a_second_copy_is_shown_and_notified_until_it_stops(
 
     assert state_of(registry).nodes[M2].duplicates == (PAYMENTS,)
     assert "second copy" in problems(state_of(registry), "node")[0]
-    assert not registry.troubles(NOW_MS)
-    situation = EngineStatusReport(later_ms, "shop", "c", 2, troubles=registry.troubles(later_ms))
+    assert not registry.open_problems(NOW_MS)
+    situation = EngineStatusReport(
+        later_ms, "shop", "c", 2, problems=registry.open_problems(later_ms)
+    )
     (message,) = NotificationGrouper().step(situation, (), later_ms)
     assert message.stage.is_urgent
     assert "a second copy runs on m2" in message.title
 
     report_service(registry, M2, name, alive=False)
-    assert not registry.troubles(later_ms)
+    assert not registry.open_problems(later_ms)
 
 
 def test_a_second_copy_on_the_engines_host_is_found(registry: NodeRegistry) -> None:

@@ -23,11 +23,11 @@ class Over(BaseException):
     """Raised when the poll limit is reached."""
 
 
-class Looks:
+class PollClock:
     """A clock that advances one second per poll and stops after a limit."""
 
-    def __init__(self, most: int) -> None:
-        self._left = most
+    def __init__(self, limit: int) -> None:
+        self._left = limit
         self._now_ms = 2 * PARTITION_AFTER_MS
 
     def unix_ms(self) -> int:
@@ -53,12 +53,12 @@ def at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(partitioned, "POLL_INTERVAL_S", 0)
 
 
-async def watched(file: Path, shop: Shop, looks: int) -> None:
+async def watched(file: Path, shop: Shop, polls: int) -> None:
     """Run an executor that always sees ``stock`` as dead, whatever it does."""
-    hands = PartitionedResponder(file, "db1", AgentContacts(("a",), 1, 0), shop, Nobody())
-    hands.status = FleetStatus((replace(DEAD, generation=FIRST),))
+    responder = PartitionedResponder(file, "db1", AgentContacts(("a",), 1, 0), shop, Nobody())
+    responder.status = FleetStatus((replace(DEAD, process_instance=FIRST),))
     with pytest.raises((Over, Killed)):
-        await hands.run(Looks(looks), lambda: FLEET, lambda: False)
+        await responder.run(PollClock(polls), lambda: FLEET, lambda: False)
 
 
 async def test_a_state_that_is_older_than_the_restart_uses_up_no_permission(tmp_path: Path) -> None:
@@ -71,17 +71,17 @@ async def test_a_state_that_is_older_than_the_restart_uses_up_no_permission(tmp_
 
 async def test_evidence_is_saved_before_a_restart(tmp_path: Path) -> None:
     shop, saved = Shop({ServiceName("stock"): FIRST}), list[int]()
-    hands = PartitionedResponder(
+    responder = PartitionedResponder(
         tmp_path / "alone.json", "db1", AgentContacts(("a",), 1, 0), shop, Nobody()
     )
-    hands.status = FleetStatus((replace(DEAD, generation=FIRST),))
+    responder.status = FleetStatus((replace(DEAD, process_instance=FIRST),))
 
     async def save(*_: object) -> None:
         saved.append(len(shop.performed))
 
-    hands.before_action = save
+    responder.before_action = save
     with pytest.raises(Over):
-        await hands.run(Looks(9), lambda: FLEET, lambda: False)
+        await responder.run(PollClock(9), lambda: FLEET, lambda: False)
 
     assert (saved, len(shop.performed)) == ([0], 1)
 
@@ -118,9 +118,9 @@ async def test_an_action_certified_during_a_local_restart_finds_another_process_
         return await perform(key, action)
 
     shop.perform = slowly
-    hands, restart = SerializedExecutor(shop), RestartService(ServiceName("stock"), FIRST)
+    executor, restart = SerializedExecutor(shop), RestartService(ServiceName("stock"), FIRST)
     both = [
-        asyncio.create_task(hands.perform(ActionKey(name, 0), restart))
+        asyncio.create_task(executor.perform(ActionKey(name, 0), restart))
         for name in (b"alone", b"certified")
     ]
     await begun.wait()
@@ -138,21 +138,23 @@ async def test_a_removed_node_does_not_count_as_partitioned(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shop = Shop({ServiceName("stock"): FIRST})
-    hands = PartitionedResponder(
+    responder = PartitionedResponder(
         tmp_path / "alone.json", "db1", AgentContacts(("a",), 1, 0), shop, Nobody()
     )
-    hands.status = FleetStatus((replace(DEAD, generation=FIRST),))
+    responder.status = FleetStatus((replace(DEAD, process_instance=FIRST),))
 
     async def refused(*_: object) -> None:
         raise NotAdmitted("your key does not count there")
 
     monkeypatch.setattr(process, "_fetch_config", refused)
-    here = SimpleNamespace(hosted=(), constitutions=(None,))
-    renewing = asyncio.create_task(process._renew(None, here, here, None, asyncio.Event(), hands))
+    here = SimpleNamespace(hosted=(), epoch_configs=(None,))
+    renewing = asyncio.create_task(
+        process._renew(None, here, here, None, asyncio.Event(), responder)
+    )
     await asyncio.sleep(0)
 
     with pytest.raises(Over):
-        await hands.run(Looks(9), lambda: FLEET, lambda: False)
+        await responder.run(PollClock(9), lambda: FLEET, lambda: False)
 
     renewing.cancel()
     assert not shop.performed

@@ -12,17 +12,17 @@ from engine.server.nodes.join_protocol import NodeResponse
 async def test_a_freeze_that_was_missed_is_obeyed_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(process, "RENEW_EVERY_S", 0)
     monkeypatch.setattr(process, "read_unverified_epoch_proofs", lambda _: ())
-    asked, obeyed = asyncio.Semaphore(0), list[bytes]()
+    requested, obeyed = asyncio.Semaphore(0), list[bytes]()
 
     async def ask(*_: object) -> tuple[()]:
-        asked.release()
+        requested.release()
         await asyncio.sleep(0)
         return ()
 
     monkeypatch.setattr(process, "_fetch_config", ask)
-    papers = SimpleNamespace(
+    credentials = SimpleNamespace(
         last_welcome=NodeResponse(word=b"frozen"),
-        paths=SimpleNamespace(charters=None),
+        paths=SimpleNamespace(epoch_configs=None),
         follow_names=lambda _: False,
     )
 
@@ -30,14 +30,14 @@ async def test_a_freeze_that_was_missed_is_obeyed_once(monkeypatch: pytest.Monke
         obeyed.append(word)
         return "frozen"
 
-    actuator = SimpleNamespace(constitutions=(None,), catch_up=catch_up)
+    actuator = SimpleNamespace(epoch_configs=(None,), catch_up=catch_up)
     alone, hosting = SimpleNamespace(), SimpleNamespace(hosted=())
 
     renewing = asyncio.create_task(
-        process._renew(papers, hosting, actuator, None, asyncio.Event(), alone)
+        process._renew(credentials, hosting, actuator, None, asyncio.Event(), alone)
     )
     for _ in range(3):
-        await asked.acquire()
+        await requested.acquire()
     renewing.cancel()
 
     assert obeyed == [b"frozen"]

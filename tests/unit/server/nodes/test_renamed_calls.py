@@ -12,7 +12,7 @@ from engine.observe.platforms.discovered import (
 
 def test_the_calls_follow_a_renamed_service():
     services = tuple(
-        DiscoveredService(name=it, place="systemd", resource={}) for it in ("pool", "pg")
+        DiscoveredService(name=it, location="systemd", resource={}) for it in ("pool", "pg")
     )
     seen = ScanResult(services, (DiscoveredCall("pool", "pg", CallEvidence.SOCKETS),), Metrics(""))
     renamed = _with_unique_names(seen, "db", {"pg": "db2"})

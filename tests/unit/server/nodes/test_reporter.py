@@ -10,24 +10,26 @@ from tests.cluster_harness import VERIFIER
 from tests.memory_bus import MemoryBus
 from tests.unit.remediation.actuator.fake_orchestrator import ManualClock
 from tests.unit.server.nodes.test_reports import KEY
-from tests.unit.server.nodes.test_reports import charter as charter
+from tests.unit.server.nodes.test_reports import epoch_config as epoch_config
 from tests.until import until
 
 
-async def test_data_that_exceeds_one_report_is_split_into_several(charter) -> None:
-    bus, heard = MemoryBus(), list[NodeTelemetryReport]()
-    eyes = NodeTelemetryReporter(charter.cluster, "db1", KEY, ManualClock())
-    await bus.subscribe("seen.*", lambda _, raw: heard.append(read_report(raw, charter, VERIFIER)))
+async def test_data_that_exceeds_one_report_is_split_into_several(epoch_config) -> None:
+    bus, received = MemoryBus(), list[NodeTelemetryReport]()
+    eyes = NodeTelemetryReporter(epoch_config.cluster, "db1", KEY, ManualClock())
+    await bus.subscribe(
+        "seen.*", lambda _, raw: received.append(read_report(raw, epoch_config, VERIFIER))
+    )
     for number in range(MAX_REPORT_ITEMS):
         eyes.remember(
             TraceSpan(number, "stock", "G" * MAX_NAME, "a" * 32, "b" * 16, "", 1.0, False)
         )
-    eyes.see(HealthObservation(1, "stock", HealthCheckResult.WELL))
+    eyes.see(HealthObservation(1, "stock", HealthCheckResult.HEALTHY))
 
-    telling = asyncio.create_task(eyes.run(bus))
-    await until(lambda: sum(len(it.spans) for it in heard) == MAX_REPORT_ITEMS)
-    telling.cancel()
+    task = asyncio.create_task(eyes.run(bus))
+    await until(lambda: sum(len(it.spans) for it in received) == MAX_REPORT_ITEMS)
+    task.cancel()
 
-    assert [it.t for report in heard for it in report.spans] == [*range(MAX_REPORT_ITEMS)]
-    assert sum(len(it.seen) for it in heard) == 1
-    assert sorted({it.said_ms for it in heard}) == [it.said_ms for it in heard]
+    assert [it.t for report in received for it in report.spans] == [*range(MAX_REPORT_ITEMS)]
+    assert sum(len(it.seen) for it in received) == 1
+    assert sorted({it.reported_ms for it in received}) == [it.reported_ms for it in received]

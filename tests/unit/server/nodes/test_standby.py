@@ -77,10 +77,10 @@ def test_the_page_names_the_site_and_the_resolution_has_its_key():
         standby_status(play(*phases)[0], settings, "app1", "00", UNIX_MS, has_quorum=False)
         for phases in ([("off", 90)], [("off", 90), ("up", 20)])
     )
-    (problem,) = paged.troubles
+    (problem,) = paged.problems
     assert problem.title == "Host lb is down, with the site www.example.test"
     assert any("nothing is detected or fixed" in it.words for it in problem.facts)
-    assert (ended.troubles, [it.key for it in ended.ended]) == ((), [problem.key])
+    assert (ended.problems, [it.key for it in ended.ended]) == ((), [problem.key])
 
 
 def test_the_standby_gets_only_the_secrets_of_channels_that_work_elsewhere(tmp_path):
@@ -144,7 +144,7 @@ def test_the_returning_engine_holds_back_only_the_incident_about_its_own_host():
         finding = ShownFinding("00", "host.down", FindingObject("host", host), "")
         return OpenProblem(host, host, "", NotificationStage.PEOPLE, finding=finding)
 
-    status = EngineStatusReport(0, "shop", "00", 0, troubles=(down("engine"), down("db")))
+    status = EngineStatusReport(0, "shop", "00", 0, problems=(down("engine"), down("db")))
     incidents = OwnHostIncidents()
-    assert [it.key for it in incidents.held_back(status, 0).troubles] == ["db"]
+    assert [it.key for it in incidents.held_back(status, 0).problems] == ["db"]
     assert incidents.held_back(status, HOLD_MS) == status

@@ -32,7 +32,7 @@ async def swarm(tmp_path, monkeypatch, capsys):
         token = capsys.readouterr().out.strip()
         nodes = [await instance.join(token, name, f"on-{name}") for name in ("app1", "app2")]
         StandbyRegistry(instance.paths).assign("app1", nodes[0].signer.public_key)
-        instance.paths.make_private(instance.paths.teller)
+        instance.paths.make_private(instance.paths.notifier_dir)
         notify = NotifyConfig(page="pagerduty", secrets=str(tmp_path))
         write_notifier_config(instance.paths, NotifierProcessConfig(notify))
         (tmp_path / "pagerduty-routing-key").touch(mode=0o600)
@@ -75,7 +75,7 @@ async def test_a_node_that_has_just_started_claims_no_contact_with_the_engine(sw
     role, bus, reports = StandbyRole(node, SystemClock()), MemoryBus(), []
     await role.follow("app1")
     await bus.subscribe("witness.*", lambda _, payload: reports.append(payload))
-    listening = asyncio.create_task(role.listen(bus, instance.council.genesis))
+    listening = asyncio.create_task(role.listen(bus, instance.state_machine.genesis))
     try:
         await until(lambda: bool(reports))
     finally:
@@ -104,7 +104,7 @@ async def test_the_standby_sends_one_page_and_one_recovery_notice(tmp_path, monk
         (node.standby_directory / "settings.json").write_bytes(settings)
         role, bus = StandbyRole(node, SystemClock()), MemoryBus()
         await role.follow("app1")
-        listening = asyncio.create_task(role.listen(bus, instance.council.genesis))
+        listening = asyncio.create_task(role.listen(bus, instance.state_machine.genesis))
         record = node.standby_directory / "outages.json"
         try:
             await asyncio.sleep(0)  # The role subscribes.

@@ -58,7 +58,7 @@ def test_a_rule_evaluation_error_is_reported_as_a_problem_of_the_source(name: st
     batch = alertmanager.read(_message(labels=labels), FLEET)
     over = alertmanager.read(_message(labels=labels, status="resolved"), FLEET)
 
-    assert (batch.records, batch.rejected, batch.strangers) == ((), 1, ())
+    assert (batch.records, batch.rejected, batch.unknown_service_records) == ((), 1, ())
     assert "Grafana rule 'Orders slow'" in batch.why
     assert (over.records, over.rejected) == ((), 0)
 

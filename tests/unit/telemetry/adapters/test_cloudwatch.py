@@ -49,10 +49,10 @@ def test_an_alarm_names_its_service_by_dimension_or_by_the_settings() -> None:
 def _on_expression(*services: str) -> dict[str, object]:
     """Return the trigger of an alarm on an error-rate expression."""
     metrics: list[dict[str, object]] = [{"Id": "e1", "Expression": "m2/m1*100", "ReturnData": True}]
-    for place, service in enumerate(services):
+    for index, service in enumerate(services):
         dimensions = [{"name": "Stage", "value": "live"}, {"name": "ServiceName", "value": service}]
         metric = {"MetricName": "Errors", "Namespace": "Shop", "Dimensions": dimensions}
-        metrics.append({"Id": f"m{place}", "MetricStat": {"Metric": metric, "Stat": "Sum"}})
+        metrics.append({"Id": f"m{index}", "MetricStat": {"Metric": metric, "Stat": "Sum"}})
     return {"Period": 60, "Metrics": metrics}
 
 
@@ -143,17 +143,21 @@ def test_metric_data_is_matched_to_its_query() -> None:
 
 
 def test_a_repeated_response_yields_only_late_and_corrected_values() -> None:
-    told, later = MetricDeduplicator(), AT + timedelta(minutes=1)
+    deduplicator, later = MetricDeduplicator(), AT + timedelta(minutes=1)
     first = {"Id": "m0", "Timestamps": [AT], "Values": [3.0]}
     second = {"Id": "m0", "Timestamps": [AT, later], "Values": [3.0, 1.0]}
     corrected = {"Id": "m0", "Timestamps": [AT, later], "Values": [3.0, 2.0]}
 
-    assert told.news_in([first], 0) == [first]
-    assert told.news_in([first], 500) == [first], "the same query of another part"
-    assert told.news_in([second], 0) == [{"Id": "m0", "Timestamps": [later], "Values": [1.0]}]
-    assert told.news_in([corrected], 0) == [{"Id": "m0", "Timestamps": [later], "Values": [2.0]}]
-    told.forget_before(later)
-    assert told.news_in([corrected], 0) == [first]
+    assert deduplicator.news_in([first], 0) == [first]
+    assert deduplicator.news_in([first], 500) == [first], "the same query of another part"
+    assert deduplicator.news_in([second], 0) == [
+        {"Id": "m0", "Timestamps": [later], "Values": [1.0]}
+    ]
+    assert deduplicator.news_in([corrected], 0) == [
+        {"Id": "m0", "Timestamps": [later], "Values": [2.0]}
+    ]
+    deduplicator.forget_before(later)
+    assert deduplicator.news_in([corrected], 0) == [first]
 
 
 def test_log_events_are_read_as_their_group_writes_them() -> None:

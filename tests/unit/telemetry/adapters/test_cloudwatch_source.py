@@ -35,8 +35,8 @@ class Watch:
     def unix_ms(self) -> int:
         return self.now_s * 1_000
 
-    def GetMetricData(self, **asked: Any) -> dict[str, Any]:  # noqa: N802 - as the service calls it
-        start_s, end_s = (int(asked[name].timestamp()) for name in ("StartTime", "EndTime"))
+    def GetMetricData(self, **parameters: Any) -> dict[str, Any]:  # noqa: N802 - as the service calls it
+        start_s, end_s = (int(parameters[name].timestamp()) for name in ("StartTime", "EndTime"))
         known = range(start_s, min(end_s, self.now_s - self._late_s), 60)
         times = [datetime.fromtimestamp(at_s, UTC) for at_s in known]
         values = [float(at_s) for at_s in known]
@@ -65,11 +65,11 @@ class Logs:
         self.now_s = AT_S
         self.events = [
             {
-                "eventId": str(place),
-                "timestamp": AT_S * 1_000 - 50_000 + place % 40_000,
-                "message": f'{{"level":"error","msg":"{place}"}}',
+                "eventId": str(index),
+                "timestamp": AT_S * 1_000 - 50_000 + index % 40_000,
+                "message": f'{{"level":"error","msg":"{index}"}}',
             }
-            for place in range(events)
+            for index in range(events)
         ]
         self.refuses = False
         self._page = page
@@ -90,13 +90,15 @@ class Logs:
         if self.refuses:
             raise Refused("ThrottlingException")
         found = [it for it in self.events if startTime <= it["timestamp"] <= endTime]
-        place = int(nextToken)
-        first = place // 2 * self._page
-        answer: dict[str, Any] = {"events": found[first : first + self._page] if place % 2 else []}
+        position = int(nextToken)
+        first = position // 2 * self._page
+        answer: dict[str, Any] = {
+            "events": found[first : first + self._page] if position % 2 else []
+        }
         return (
             answer
-            if first + self._page >= len(found) and place % 2
-            else answer | {"nextToken": str(place + 1)}
+            if first + self._page >= len(found) and position % 2
+            else answer | {"nextToken": str(position + 1)}
         )
 
 
@@ -186,8 +188,8 @@ class Queue:
         if first:
             raise Refused("RequestTimeout")
         at = datetime.fromtimestamp(AT_S, UTC).isoformat()
-        told = {"AlarmName": "errors", "NewStateValue": "ALARM", "StateChangeTime": at}
-        return {"Messages": [{"Body": json.dumps(told), "ReceiptHandle": "it"}]}
+        alarm = {"AlarmName": "errors", "NewStateValue": "ALARM", "StateChangeTime": at}
+        return {"Messages": [{"Body": json.dumps(alarm), "ReceiptHandle": "it"}]}
 
     def DeleteMessage(self, QueueUrl: str, ReceiptHandle: str) -> dict[str, Any]:  # noqa: N802, N803
         self.is_empty = (QueueUrl, ReceiptHandle) == ("queue-engine", "it")

@@ -48,9 +48,9 @@ async def test_results_count_only_after_the_first_successful_check() -> None:
     async with aiohttp.ClientSession() as session:
         await check_once(questions, session)
 
-    told = [(it.service, it.answer) for it in seen]
-    assert told == [
-        ("orders", HealthCheckResult.WELL),
+    results = [(it.service, it.answer) for it in seen]
+    assert results == [
+        ("orders", HealthCheckResult.HEALTHY),
         ("orders", HealthCheckResult.UNWELL),
         ("orders", HealthCheckResult.REFUSED),
     ]
@@ -79,7 +79,7 @@ async def test_at_a_fixed_interval_a_timeout_counts_unless_the_checker_waited_fo
         await until(lambda: len(seen) > 1)
         unanswered = seen[:2]
         responds.set()
-        await until(lambda: getattr(seen[-1], "answer", None) is HealthCheckResult.WELL)
+        await until(lambda: getattr(seen[-1], "answer", None) is HealthCheckResult.HEALTHY)
         running.cancel()
         await asyncio.wait([running])
 

@@ -20,17 +20,17 @@ from engine.observe.telemetry.samples import HealthCheckResult
 
 
 async def test_one_request_to_a_url_serves_all_its_consumers() -> None:
-    asked, told = list[str](), asyncio.Queue[tuple[str, HealthCheckResult, int]]()
+    requested_paths, result_queue = list[str](), asyncio.Queue[tuple[str, HealthCheckResult, int]]()
 
     async def answer(request: web.Request) -> web.Response:
-        asked.append(request.path)
+        requested_paths.append(request.path)
         return web.Response(status=302)
 
     def question(name: str, url: str) -> UrlCheck:
-        def hear(heard: tuple[RequestOutcome, ...], said: CheckResponse) -> None:
-            told.put_nowait((name, heard[-1].answer, said.status))
+        def on_result(results: tuple[RequestOutcome, ...], response: CheckResponse) -> None:
+            result_queue.put_nowait((name, results[-1].answer, response.status))
 
-        return UrlCheck(url, {name}, hear)
+        return UrlCheck(url, {name}, on_result)
 
     app = web.Application()
     app.router.add_get("/", answer)
@@ -38,19 +38,19 @@ async def test_one_request_to_a_url_serves_all_its_consumers() -> None:
         url = str(server.make_url("/"))
         port = f"tcp://127.0.0.1:{server.port}"
         questions = [question("port", port), question("users", url), question("front", url)]
-        asking = asyncio.create_task(CheckRunner(questions, RotationSlot(), SystemClock()).run())
+        task = asyncio.create_task(CheckRunner(questions, RotationSlot(), SystemClock()).run())
         async with asyncio.timeout(20):
-            heard = [await told.get() for _ in questions]
-        asking.cancel()
+            results = [await result_queue.get() for _ in questions]
+        task.cancel()
 
-    well = HealthCheckResult.WELL
-    assert heard == [("port", well, 0), ("users", well, 302), ("front", well, 302)]
-    assert asked == ["/"]
+    healthy = HealthCheckResult.HEALTHY
+    assert results == [("port", healthy, 0), ("users", healthy, 302), ("front", healthy, 302)]
+    assert requested_paths == ["/"]
 
 
 def test_the_user_facing_probe_does_not_displace_checks_of_unhealthy_services() -> None:
-    def question(url: str, service: str, promise: str = "") -> UrlCheck:
-        return UrlCheck(url, {service}, lambda *_: None, promise=promise)
+    def question(url: str, service: str, slo: str = "") -> UrlCheck:
+        return UrlCheck(url, {service}, lambda *_: None, slo=slo)
 
     at = {"/": [question("/", "front", "kept")], "/app": [question("/app", "app")]}
 
@@ -72,7 +72,7 @@ async def test_a_url_is_requested_with_its_configured_host_name() -> None:
         assert (await run_health_check(session, url)).status == 400
         assert (
             await run_health_check(session, url, "shop.invalid")
-        ).answer is HealthCheckResult.WELL
+        ).answer is HealthCheckResult.HEALTHY
 
 
 GREETINGS = {
@@ -82,9 +82,9 @@ GREETINGS = {
     b"-ERR max number of clients reached\r\n": HealthCheckResult.UNWELL,
     b"ERROR Too many open connections\r\n": HealthCheckResult.UNWELL,
     b"SFATAL\0C53300\0Msorry, too many clients already\0\0": HealthCheckResult.UNWELL,
-    b"J\x00\x00\x00\x0a8.0.36\x00\x08\x00\x00\x00": HealthCheckResult.WELL,
-    b"220 mail.shop.example ESMTP\r\n": HealthCheckResult.WELL,
-    b"": HealthCheckResult.WELL,
+    b"J\x00\x00\x00\x0a8.0.36\x00\x08\x00\x00\x00": HealthCheckResult.HEALTHY,
+    b"220 mail.shop.example ESMTP\r\n": HealthCheckResult.HEALTHY,
+    b"": HealthCheckResult.HEALTHY,
 }
 
 
@@ -100,6 +100,6 @@ async def test_a_port_that_greets_with_too_many_connections_is_unhealthy(
     async with await asyncio.start_server(greet, "127.0.0.1") as server:
         port = server.sockets[0].getsockname()[1]
         async with aiohttp.ClientSession() as session:
-            said = await run_health_check(session, f"tcp://127.0.0.1:{port}")
+            response = await run_health_check(session, f"tcp://127.0.0.1:{port}")
 
-    assert said.answer is GREETINGS[greeting]
+    assert response.answer is GREETINGS[greeting]

@@ -44,9 +44,9 @@ ME = Resource.create({"service.name": "orders"})
 class Open:
     """Ingest endpoints on a free port, with what a client needs to connect."""
 
-    def __init__(self, intake: Intake, doors: IngestServer, port: int) -> None:
+    def __init__(self, intake: Intake, ingest_server: IngestServer, port: int) -> None:
         self.intake = intake
-        self.doors = doors
+        self.server = ingest_server
         self.port = port
         self.url = f"http://127.0.0.1:{port}"
         self.headers = {"Authorization": f"Bearer {TOKEN}"}
@@ -64,8 +64,8 @@ class Open:
 @pytest_asyncio.fixture
 async def opened() -> AsyncGenerator[Open]:
     intake = Intake(limit=100)
-    async with serve_ingest(intake, TOKEN, ListenConfig(), SystemClock()) as (doors, port):
-        yield Open(intake, doors, port)
+    async with serve_ingest(intake, TOKEN, ListenConfig(), SystemClock()) as (ingest_server, port):
+        yield Open(intake, ingest_server, port)
 
 
 @pytest.mark.parametrize(
@@ -115,12 +115,12 @@ async def test_logs_of_the_real_sdk_arrive(opened: Open) -> None:
         provider = LoggerProvider(resource=ME)
         exporter = OTLPLogExporter(f"{opened.url}/v1/logs", headers=opened.headers)
         provider.add_log_record_processor(BatchLogRecordProcessor(exporter))
-        said: SdkLog = SdkRecord(
+        sdk_record: SdkLog = SdkRecord(
             timestamp=1_700_000_000_000_000_000,
             severity_number=SeverityNumber.WARN,
             body="slow answer",
         )
-        provider.get_logger("test").emit(said)
+        provider.get_logger("test").emit(sdk_record)
         provider.shutdown()
 
     await asyncio.to_thread(work)
@@ -169,7 +169,7 @@ async def test_invalid_requests_are_rejected(
     opened: Open, path: str, body: bytes, headers: dict[str, str], status: int
 ) -> None:
     assert (await opened.post(path, body, **headers))[0] == status
-    assert (opened.doors.turned_away, len(opened.intake)) == (1, 0)
+    assert (opened.server.turned_away, len(opened.intake)) == (1, 0)
 
 
 async def test_an_error_response_uses_the_encoding_of_the_request(opened: Open) -> None:
@@ -222,7 +222,7 @@ async def test_clients_that_never_finish_do_not_affect_others(
             with pytest.raises((ConnectionResetError, asyncio.IncompleteReadError)):
                 await reader.readexactly(1)
         writer.close()
-    await until(lambda: opened.doors.connections == 0)
+    await until(lambda: opened.server.connections == 0)
 
 
 async def test_one_connection_too_many_is_closed_and_counted(opened: Open) -> None:
@@ -230,7 +230,7 @@ async def test_one_connection_too_many_is_closed_and_counted(opened: Open) -> No
         await asyncio.open_connection("127.0.0.1", opened.port)
         for _ in range(listener.MAX_CONNECTIONS + 5)
     ]
-    await until(lambda: opened.doors.connections_refused == 5)
+    await until(lambda: opened.server.connections_refused == 5)
     for _, writer in held:
         writer.close()
 
@@ -249,8 +249,11 @@ async def test_a_sender_is_notified_of_data_for_unknown_services() -> None:
     lines = (
         b'{"resourceLogs":[{"resource":' + who + b',"scopeLogs":[{"logRecords":[' + row + b"]}]}]}"
     )
-    async with serve_ingest(intake, TOKEN, ListenConfig(), SystemClock(), names) as (doors, port):
-        opened = Open(intake, doors, port)
+    async with serve_ingest(intake, TOKEN, ListenConfig(), SystemClock(), names) as (
+        ingest_server,
+        port,
+    ):
+        opened = Open(intake, ingest_server, port)
         with capture_logs() as logged:
             answers = [
                 await opened.post("/alertmanager", b'{"version":"4","alerts":[' + alert + b"]}"),

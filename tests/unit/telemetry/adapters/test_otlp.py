@@ -128,11 +128,11 @@ def test_unusable_records_are_counted_and_reported_to_the_sender() -> None:
     request.resource_spans[0].scope_spans[0].spans[0].trace_id = b"short"
     batch = otlp.read(OtlpSignal.TRACES, request.SerializeToString(), json=False)
     assert (len(batch.records), batch.rejected) == (1, 1)
-    told = ExportTraceServiceResponse.FromString(
+    response = ExportTraceServiceResponse.FromString(
         otlp.encode_response(OtlpSignal.TRACES, batch, json=False)
     )
-    assert told.partial_success.rejected_spans == 1
-    assert "16 bytes" in told.partial_success.error_message
+    assert response.partial_success.rejected_spans == 1
+    assert "16 bytes" in response.partial_success.error_message
 
 
 def test_a_full_success_has_no_partial_success_field() -> None:
@@ -249,7 +249,7 @@ def test_a_log_records_level_and_body_are_read_from_any_of_their_fields() -> Non
 
 
 @pytest.mark.parametrize(
-    ("body", "attributes", "severity", "said"),
+    ("body", "attributes", "severity", "expected"),
     [
         ("db gone", {"level": "error"}, "error", "db gone"),
         ("db gone", {"log.level": "WARN"}, "warning", "db gone"),
@@ -268,16 +268,16 @@ def test_a_log_records_level_and_body_are_read_from_any_of_their_fields() -> Non
 )
 @pytest.mark.parametrize("text", ["", "stderr", "UNSPECIFIED"])
 def test_a_level_is_read_wherever_a_collector_leaves_it(
-    body: str | dict, attributes: dict, severity: str, said: str, text: str
+    body: str | dict, attributes: dict, severity: str, expected: str, text: str
 ) -> None:
     row = {"timeUnixNano": str(AT_NS), "severityText": text, "body": _any(body)}
     (record,) = _logged(row, attributes)
 
-    assert (record.severity, record.body) == (severity, said)
+    assert (record.severity, record.body) == (severity, expected)
 
 
 @pytest.mark.parametrize(
-    ("attributes", "said"),
+    ("attributes", "expected"),
     [
         (
             {
@@ -314,15 +314,15 @@ def test_a_level_is_read_wherever_a_collector_leaves_it(
         ),
     ],
 )
-def test_a_log_record_keeps_its_exception_message(attributes: dict, said: str) -> None:
+def test_a_log_record_keeps_its_exception_message(attributes: dict, expected: str) -> None:
     row = {"timeUnixNano": str(AT_NS), "severityNumber": 17, "body": _any("not saved")}
     (record,) = _logged(row, attributes)
     counter = TemplateCounter()
     counter.add(record.severity, record.body)
     ((_, template),) = counter.take()
 
-    assert record.body == said
-    assert (counter.cause_of(template) == "disk-full") is ("No space" in said)
+    assert record.body == expected
+    assert (counter.cause_of(template) == "disk-full") is ("No space" in expected)
 
 
 def _any(value: str | dict) -> dict:
@@ -343,8 +343,8 @@ def _logged(row: dict, attributes: dict) -> tuple[LogRecord, ...]:
 def test_log_records_without_a_level_are_reported_with_a_fix() -> None:
     request = ExportLogsServiceRequest()
     rows = request.resource_logs.add(resource=_resource("orders")).scope_logs.add().log_records
-    for said in ("order 7 taken", "order 8 taken", "order 9 taken", "ERROR disk is full"):
-        rows.add(time_unix_nano=AT_NS).body.string_value = said
+    for message in ("order 7 taken", "order 8 taken", "order 9 taken", "ERROR disk is full"):
+        rows.add(time_unix_nano=AT_NS).body.string_value = message
     batch = otlp.read(OtlpSignal.LOGS, request.SerializeToString(), json=False)
     source = SourceRegister().add("door /v1/logs")
 

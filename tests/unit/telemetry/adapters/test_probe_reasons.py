@@ -23,7 +23,11 @@ from engine.observe.telemetry.samples import HealthCheckResult, LinkObservation,
 from engine.observe.telemetry.source_register import SourceRegister
 from tests.tls_sites import NAME, Application, Authority, redirects_to_https, responds, site
 
-WELL, UNWELL, REFUSED = HealthCheckResult.WELL, HealthCheckResult.UNWELL, HealthCheckResult.REFUSED
+HEALTHY, UNWELL, REFUSED = (
+    HealthCheckResult.HEALTHY,
+    HealthCheckResult.UNWELL,
+    HealthCheckResult.REFUSED,
+)
 JSON = "application/json"
 
 LOGIN = "user:made-up"
@@ -68,12 +72,12 @@ async def test_a_health_check_is_judged_by_its_status_and_its_report(
     session: aiohttp.ClientSession, status: int, kind: str, body: str, reason: str
 ) -> None:
     async with site(responds(status, body, kind)) as port:
-        said = await run_health_check(session, f"http://127.0.0.1:{port}/health")
+        response = await run_health_check(session, f"http://127.0.0.1:{port}/health")
 
-    assert (said.answer, said.reason) == (UNWELL if reason else WELL, reason)
+    assert (response.answer, response.reason) == (UNWELL if reason else HEALTHY, reason)
 
 
-@pytest.mark.parametrize(("size", "answer"), [(20_000, WELL), (600_000, UNWELL)])
+@pytest.mark.parametrize(("size", "answer"), [(20_000, HEALTHY), (600_000, UNWELL)])
 async def test_a_long_header_is_no_refused_connection(
     session: aiohttp.ClientSession, size: int, answer: HealthCheckResult
 ) -> None:
@@ -129,10 +133,10 @@ async def test_a_tls_failure_is_named_and_is_no_refused_connection(
         "dates": DATES_ONLY,
     }[trusts]
     async with site(Application().handle, authority.context) as port:
-        said = await probe(session, f"https://127.0.0.1:{port}/", NAME, trust)
+        response = await probe(session, f"https://127.0.0.1:{port}/", NAME, trust)
 
-    assert (said.answer, said.reason) == (UNWELL if reason else WELL, reason)
-    assert bool(said.warning) is (trusts == "missing file")
+    assert (response.answer, response.reason) == (UNWELL if reason else HEALTHY, reason)
+    assert bool(response.warning) is (trusts == "missing file")
 
 
 async def test_the_probe_sees_the_application_behind_a_redirect_to_https(
@@ -144,11 +148,14 @@ async def test_the_probe_sees_the_application_behind_a_redirect_to_https(
         site(application.handle, authority.context) as secure,
         site(redirects_to_https(secure)) as plain,
     ):
-        said = await probe(
+        response = await probe(
             session, f"http://127.0.0.1:{plain}/", NAME, Trust(str(authority.ca_file))
         )
 
-    assert (said.reason, said.redirected_to) == ("HTTP status 502", f"https://{NAME}:{secure}/")
+    assert (response.reason, response.redirected_to) == (
+        "HTTP status 502",
+        f"https://{NAME}:{secure}/",
+    )
 
 
 async def test_a_redirect_to_another_site_is_reported_and_not_followed(
@@ -158,11 +165,11 @@ async def test_a_redirect_to_another_site_is_reported_and_not_followed(
         site(responds(500), address="127.0.0.2") as other,
         site(responds(302, Location=f"http://127.0.0.2:{other}/?token=secret")) as port,
     ):
-        said = await probe(session, f"http://127.0.0.1:{port}/")
+        response = await probe(session, f"http://127.0.0.1:{port}/")
 
-    assert said.status == 302
-    assert "another site" in said.warning
-    assert "secret" not in said.warning
+    assert response.status == 302
+    assert "another site" in response.warning
+    assert "secret" not in response.warning
 
 
 async def test_a_redirect_loop_fails_unless_a_cookie_ends_it(
@@ -247,6 +254,6 @@ async def test_a_cookie_of_a_redirect_is_sent_back_as_it_came(
         return web.Response(status=302, headers={"Location": "/shop", "Set-Cookie": cookie})
 
     async with site(gate) as port:
-        said = await probe(session, f"http://127.0.0.1:{port}/")
+        response = await probe(session, f"http://127.0.0.1:{port}/")
 
-    assert (said.answer, said.status) == (WELL, 200)
+    assert (response.answer, response.status) == (HEALTHY, 200)

@@ -39,8 +39,8 @@ def test_an_exporters_alert_is_attributed_to_the_service_in_its_label(
 
 
 def test_a_container_whose_project_name_is_also_a_service_matches_no_service() -> None:
-    assert NAMES.match_place("shop-order-history-1") == "order-history"
-    assert NAMES.match_place("payments-orders-1") is None
+    assert NAMES.match_location("shop-order-history-1") == "order-history"
+    assert NAMES.match_location("payments-orders-1") is None
 
 
 @pytest.mark.parametrize("label", ["instance", "target", "url"])

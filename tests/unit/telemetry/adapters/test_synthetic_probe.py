@@ -17,8 +17,8 @@ from engine.observe.telemetry.source_register import SourceRegister
 NOW_MS = 1 << 60
 
 
-async def told_by(
-    asked_for: str, answers: list[tuple[int, str]], *, begins: int = 0
+async def probe_results(
+    source_kind: str, answers: list[tuple[int, str]], *, begins: int = 0
 ) -> tuple[list[LinkObservation], str]:
     """Return the observations for a URL or query with these responses, and its final reason for silence.
 
@@ -34,33 +34,33 @@ async def told_by(
     app.router.add_route("*", "/{tail:.*}", answer)
     async with TestServer(app) as server, aiohttp.ClientSession() as session:
         url = str(server.make_url("/"))
-        asked = (
+        probe_source = (
             ProbeSource(query="q", server=PrometheusConfig(url, ()))
-            if asked_for == "query"
+            if source_kind == "query"
             else ProbeSource(url)
         )
-        promised = ("front", 1_000)
+        target = ("front", 1_000)
         before = HealthyOnceUrls()
-        for place in range(len(answers)):
-            if place in (0, begins):
+        for index in range(len(answers)):
+            if index in (0, begins):
                 seen.clear()
-                promise = SyntheticProbe(
-                    *(asked, promised, seen.append, SystemClock(), 0, register, before)
+                probe = SyntheticProbe(
+                    *(probe_source, target, seen.append, SystemClock(), 0, register, before)
                 )
-            await promise.ask(session)
+            await probe.ask(session)
     (state,) = register.states(NOW_MS)
     return [it for it in seen if isinstance(it, LinkObservation)], state.why
 
 
 async def test_a_probe_counts_from_its_first_successful_response() -> None:
-    seen, _ = await told_by("page", [(404, ""), (200, "hello"), (503, ""), (302, "")])
+    seen, _ = await probe_results("page", [(404, ""), (200, "hello"), (503, ""), (302, "")])
 
     assert {(it.caller, it.callee) for it in seen} == {(USERS, "front")}
     assert [(it.requests, it.errors) for it in seen] == [(1, 0), (2, 1), (3, 1)]
 
 
 async def test_a_probe_that_never_passed_is_reported_and_opens_no_incident() -> None:
-    seen, why = await told_by("page", [(404, "")])
+    seen, why = await probe_results("page", [(404, "")])
 
     assert seen == []
     assert "never succeeded since monitoring began" in why
@@ -68,7 +68,7 @@ async def test_a_probe_that_never_passed_is_reported_and_opens_no_incident() -> 
 
 
 async def test_a_process_started_during_an_outage_knows_that_the_probe_passed_before() -> None:
-    seen, why = await told_by("page", [(200, "hello"), (503, ""), (503, "")], begins=1)
+    seen, why = await probe_results("page", [(200, "hello"), (503, ""), (503, "")], begins=1)
 
     assert [(it.requests, it.errors) for it in seen] == [(0, 0), (1, 1), (2, 2)]
     assert "never" not in why
@@ -79,10 +79,10 @@ async def test_a_query_gives_the_share_of_requests_that_fail() -> None:
     answers = [(200, f'{{"status":"success","data":{{"result":[{row}]}}}}') for row in rows]
     answers.append((400, '{"status":"error","error":"parse error: unexpected <eof>"}'))
 
-    seen, why = await told_by("query", answers)
+    seen, why = await probe_results("query", answers)
 
-    told = [(it.requests, it.errors) for it in seen]
-    assert told == [
+    counts = [(it.requests, it.errors) for it in seen]
+    assert counts == [
         (REQUESTS_PER_QUERY, REQUESTS_PER_QUERY // 4),
         (2 * REQUESTS_PER_QUERY, REQUESTS_PER_QUERY // 4),
     ]
@@ -105,5 +105,5 @@ async def test_no_redirect_is_followed_or_counted_before_the_map_has_arrived() -
         ).questions()
         for sites, paths in ((None, ["/"]), ((), ["/", "/", "/a"])):
             response = await probe(session, url, sites=sites)
-            check.hear((RequestOutcome(response.answer, 1),), response)
+            check.on_result((RequestOutcome(response.answer, 1),), response)
             assert (requested, bool(seen)) == (paths, sites is not None)

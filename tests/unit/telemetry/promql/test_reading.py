@@ -30,7 +30,7 @@ def reading_of(rows, known=None, syntax=None):
         lambda it: {"service": "otel-collector", "exported_job": f"shop/{it}"},
     ],
 )
-def test_the_label_that_tells_services_apart_names_them(labels):
+def test_the_label_that_distinguishes_services_names_them(labels):
     assert reading_of({COUNTER: [labels("cart"), labels("orders")]}).services == ("cart", "orders")
 
 

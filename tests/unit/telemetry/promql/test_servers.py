@@ -27,8 +27,8 @@ def server(monkeypatch):
         yield double
 
 
-def download(server, folder):
-    kept = PrometheusResponseCache(folder, server.url)
+def download(server, directory):
+    kept = PrometheusResponseCache(directory, server.url)
     span = kept.begin("", TimeChunk(NOW_S - 4 * 3_600, NOW_S))
     config = PrometheusConfig(server.url)
     return asyncio.run(prometheus_client.download_history(config, span, "", kept, lambda *_: None))
@@ -36,8 +36,8 @@ def download(server, folder):
 
 def test_a_partial_answer_is_reported_and_asked_for_again(server, tmp_path):
     whole = server.answer
-    server.answer = lambda *asked: (
-        (found := whole(*asked))[0],
+    server.answer = lambda *args: (
+        (found := whole(*args))[0],
         {**found[1], "warnings": ["store-1 is unavailable"]},
     )
     partial = download(server, tmp_path)

@@ -71,8 +71,8 @@ def release_fingerprints(release: str, paths: WatchedPaths) -> dict[str, str]:
     """Return the digest of a release directory's lockfiles, unless it has its own dependencies."""
     real = real_path(release)
     installed = filter(os.path.isdir, (f"{real}/{it}" for it in _DEPENDENCY_DIRECTORIES))
-    places = [real_path(it) for it in installed]
-    if places and all(is_within(it, real) for it in places):
+    real_paths = [real_path(it) for it in installed]
+    if real_paths and all(is_within(it, real) for it in real_paths):
         return {LOCKFILES: ""}
     files = (paths.read(f"{real}/{it}") for it in paths.names(real) if _LOCKFILE.search(it))
     return {LOCKFILES: _digest(it.data for it in files if it)}
@@ -82,14 +82,14 @@ def _untracked_builds(files: list[str]) -> list[str]:
     """Return the usual directories for build output of which a commit has no files."""
     nested = (posixpath.dirname(it) for it in files if it.endswith(_PROJECT_FILES))
     projects = sorted({"", *filter(str.isprintable, nested)}, key=lambda it: (it.count("/"), it))
-    places = tuple(
+    directories = tuple(
         posixpath.join(it, name, "")
         for it in projects[:MAX_PROJECTS]
         for name in _BUILD_DIRECTORIES
     )
     # A file such as .gitkeep only reserves the directory.
-    inside = [it for it in files if it.startswith(places) and posixpath.basename(it)[0] != "."]
-    return [it[:-1] for it in places if not any(path.startswith(it) for path in inside)]
+    inside = [it for it in files if it.startswith(directories) and posixpath.basename(it)[0] != "."]
+    return [it[:-1] for it in directories if not any(path.startswith(it) for path in inside)]
 
 
 def _digest(contents: Iterable[bytes]) -> str:

@@ -43,7 +43,7 @@ _FPM_SETTING = re.compile(
 )
 _GO_NOTE = b"\x04\0\0\0Go\0\0"
 """The type and the name of the ELF note with a Go program's build id."""
-_GO_NOTE_WITHIN_BYTES = 32 << 10
+_GO_NOTE_SEARCH_BYTES = 32 << 10
 NO_NODE_STACK = (
     "Node.js shows its stack only to a debugger, which opens a port and pauses the process. An "
     "operator can run `node inspect -p PID` where the process runs, and enter `pause`, `bt` and `cont`."
@@ -78,7 +78,7 @@ def why_no_dump(pid: int) -> str:
     if program in ("node", "nodejs"):
         return NO_NODE_STACK
     with suppress(OSError):
-        if _GO_NOTE in files.read_bytes(proc_path(pid, "exe"), _GO_NOTE_WITHIN_BYTES):
+        if _GO_NOTE in files.read_bytes(proc_path(pid, "exe"), _GO_NOTE_SEARCH_BYTES):
             return NO_GO_STACK
     return ""
 

@@ -48,7 +48,7 @@ def read_machine(
     with ThreadPoolExecutor(MAX_PARALLEL_DUMPS) as pool:
         # The first suspect's workers go first. The other services take turns in the remaining time.
         jobs = [[(it.service, pid) for pid in _dumped(it)] for it in found]
-        turns = (job for turn in zip_longest(*jobs[1:]) for job in turn if job)
+        turns = (job for batch in zip_longest(*jobs[1:]) for job in batch if job)
         dumps = [
             (name, pool.submit(_dump, pid, reader.pids[name][pid], deadline_s))
             for name, pid in (*(jobs[0] if jobs else ()), *turns)

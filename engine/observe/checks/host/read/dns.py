@@ -106,8 +106,8 @@ class DnsCollector(Collector):
             self._nameless[pid] = now_ms
         for variable, host in hosts.items():
             key = (service.name, variable)
-            asked_ms, known = self._unused.get(key, (0, None))
-            if known is None or known.host != host or now_ms - asked_ms >= RETRY_UNUSED_MS:
+            looked_up_ms, known = self._unused.get(key, (0, None))
+            if known is None or known.host != host or now_ms - looked_up_ms >= RETRY_UNUSED_MS:
                 began_s = clock.monotonic_s()
                 known = NameLookup(
                     service=service.name,

@@ -37,7 +37,7 @@ class LargeFileFinder:
     def __init__(self) -> None:
         self._files: dict[str, FileUsage] = {}
         self._searched_ms = 0
-        self._pause_ms = 0
+        self._interval_ms = 0
         self._new: list[NewFiles] = []
         self._new_due_ms = 0
 
@@ -59,12 +59,12 @@ class LargeFileFinder:
         The paths in ``skipped`` are not touched.
         """
         elapsed_ms = now_ms - self._searched_ms
-        if not 0 <= elapsed_ms < self._pause_ms:
+        if not 0 <= elapsed_ms < self._interval_ms:
             with suppress(OSError):
                 largest = _largest_files(root, mount_path, skipped)
                 self._files = {it.path: self._with_growth(it, elapsed_ms) for it in largest}
             self._searched_ms = now_ms
-            self._pause_ms = min(MAX_INTERVAL_MS, max(MIN_INTERVAL_MS, 2 * self._pause_ms))
+            self._interval_ms = min(MAX_INTERVAL_MS, max(MIN_INTERVAL_MS, 2 * self._interval_ms))
         return list(self._files.values())
 
     def _with_growth(self, file: FileUsage, elapsed_ms: int) -> FileUsage:

@@ -90,7 +90,7 @@ class NameCache:
 
     def __init__(self) -> None:
         self._addresses: dict[str, tuple[str, ...]] = {}
-        self._asked_s: dict[str, float] = {}
+        self._queried_s: dict[str, float] = {}
         self._lookups: list[threading.Thread] = []
 
     def resolve(self, hosts: Collection[str], *, bare: bool = False) -> dict[str, tuple[str, ...]]:
@@ -103,17 +103,17 @@ class NameCache:
     def _resolve(self, hosts: list[str], *, bare: bool) -> dict[str, tuple[str, ...]]:
         """Look the names up in one reading, because the result depends on which lookups end in time."""
         now_s = time.monotonic()
-        if len(self._asked_s) > MAX_NAMES:
-            self._asked_s, self._addresses = {}, {}
+        if len(self._queried_s) > MAX_NAMES:
+            self._queried_s, self._addresses = {}, {}
         self._lookups = [it for it in self._lookups if it.is_alive()]
         names = (it for it in hosts if ("." in it or (bare and it)) and not is_address(it))
         due = [
             it
             for it in names
-            if it not in self._asked_s or now_s - self._asked_s[it] > LOOKUP_INTERVAL_S
+            if it not in self._queried_s or now_s - self._queried_s[it] > LOOKUP_INTERVAL_S
         ]
         for name in due[: MAX_LOOKUPS - len(self._lookups)]:
-            self._asked_s[name] = now_s
+            self._queried_s[name] = now_s
             look_up = as_strand("lookup", self._look_up)
             lookup = threading.Thread(target=look_up, args=(name,), daemon=True)
             self._lookups.append(lookup)

@@ -7,7 +7,7 @@ from engine.observe.platforms.action_context import ActionContext
 
 __all__ = ["change"]
 
-RESTART_WITHIN_S = 30.0
+RESTART_TIMEOUT_S = 30.0
 
 
 async def change(binding: Herd, action: Action, effect: ActionContext) -> str:
@@ -21,4 +21,4 @@ async def change(binding: Herd, action: Action, effect: ActionContext) -> str:
         raise tools.ActionRefusedError("herd knows no releases")
     effect.begin()
     argv = binding.argv("restart", binding.service)
-    return (await tools.run(argv, RESTART_WITHIN_S, effect.begun)).why
+    return (await tools.run(argv, RESTART_TIMEOUT_S, effect.begun)).why

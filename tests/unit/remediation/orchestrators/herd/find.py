@@ -14,13 +14,13 @@ NAME = "herd"
 
 
 def questions(
-    _where: DiscoveryOptions, _tell: Callable[[DiscoveryResult], None]
+    _where: DiscoveryOptions, _on_result: Callable[[DiscoveryResult], None]
 ) -> list[Awaitable[DiscoveryResult]]:
     """Return one query, for the current user's herd."""
-    return [_look()]
+    return [_discover()]
 
 
-async def _look() -> DiscoveryResult:
+async def _discover() -> DiscoveryResult:
     try:
         answer = await query_tool("herd", "list")
     except FileNotFoundError:
@@ -33,7 +33,7 @@ async def _look() -> DiscoveryResult:
     services = tuple(
         DiscoveredService(
             name=it["name"],
-            place=NAME,
+            location=NAME,
             resource={"type": NAME, "home": listed["home"], "service": it["name"]},
             state="" if it["state"] == "running" else it["state"],
             pid=it["pid"] if it["state"] == "running" else 0,

@@ -5,10 +5,10 @@ from collections.abc import Iterable, Iterator
 from engine.integrations.herd.binding import Herd
 from engine.observe.platforms.permission import RequiredPermission
 
-__all__ = ["rights"]
+__all__ = ["permissions"]
 
 
-def rights(bindings: Iterable[Herd], user: str) -> Iterator[RequiredPermission]:
+def permissions(bindings: Iterable[Herd], user: str) -> Iterator[RequiredPermission]:
     """Yield the permission that gives ``user`` access to herd's directory."""
     for home in sorted({it.home for it in bindings}):
         yield RequiredPermission("restart services of herd", "", f"{user} has to own {home}")

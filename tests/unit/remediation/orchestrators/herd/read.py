@@ -7,17 +7,17 @@ from engine.integrations.herd.binding import Herd
 from engine.observe.platforms import tools
 from engine.observe.platforms.observed_state import ObservedState, StateUnavailableError
 
-__all__ = ["look"]
+__all__ = ["read_state"]
 
 
-async def look(binding: Herd) -> ObservedState:
+async def read_state(binding: Herd) -> ObservedState:
     """Return the service's current state as herd reports it.
 
     Raises:
         StateUnavailableError: herd does not respond or does not know the service.
     """
     argv = binding.argv("list")
-    listed = json.loads(await tools.tool_stdout(argv, mend=shlex.join(argv)))
+    listed = json.loads(await tools.tool_stdout(argv, fix=shlex.join(argv)))
     it = next((it for it in listed["services"] if it["name"] == binding.service), None)
     if it is None:
         raise StateUnavailableError(f"herd has no service {binding.service!r}", shlex.join(argv))
