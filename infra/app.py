@@ -125,14 +125,14 @@ def main(arguments: list[str]) -> int:
     parser.add_argument("--inputs", type=Path, help="use what `deploy` has read from the account")
     parser.add_argument("environment")
     parser.add_argument("build")
-    parser.add_argument("folder", type=Path)
+    parser.add_argument("directory", type=Path)
     args = parser.parse_args(arguments)
     try:
         environment = _environment_from(args.environment, args.inputs)
         if args.operator and not environment.owner.operators:
             owner = structs.replace(environment.owner, operators=dict([args.operator]))
             environment = replace(environment, owner=owner)
-        synthesise(environment, args.build, args.folder, unhealthy=args.unhealthy)
+        synthesise(environment, args.build, args.directory, unhealthy=args.unhealthy)
     except (Malformed, SynthesisFailed, ValueError) as error:
         sys.stderr.write(f"infra.app: {error}\n")
         return 1

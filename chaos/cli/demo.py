@@ -91,13 +91,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--notify",
-        dest="tell",
         metavar="FILE",
         help="send notifications as configured in the [notify] section of FILE (default: send none)",
     )
     parser.add_argument(
         "--llm",
-        dest="models",
         metavar="FILE",
         help="answer questions with the LLM in the [llm] section of FILE (default: no LLM)",
     )
@@ -152,8 +150,8 @@ def run(args: argparse.Namespace) -> int:
             args.dry_run,
             args.agents,
             args.against_swarm,
-            args.tell,
-            args.models,
+            args.notify,
+            args.llm,
         )
         if any(others) or args.fleet != "shop" or args.drill not in (None, "demo"):
             raise CommandError("--aws runs a fixed demo. Remove the other options", exit_code=2)
@@ -183,12 +181,12 @@ def _require_window_support(*, install: bool) -> None:
 
 def _validate_config_files(args: argparse.Namespace) -> None:
     """Reject notification and LLM settings files that lack the required section."""
-    if args.tell is not None and read_notify_config(Path(args.tell)) is None:
+    if args.notify is not None and read_notify_config(Path(args.notify)) is None:
         raise CommandError(
-            f"{args.tell}: no [notify] section; see docs/how-to/notifications.md", exit_code=2
+            f"{args.notify}: no [notify] section; see docs/how-to/notifications.md", exit_code=2
         )
-    if args.models is not None and read_llm_config(Path(args.models)) is None:
-        raise CommandError(f"{args.models}: no [llm] section; see docs/how-to/llm.md", exit_code=2)
+    if args.llm is not None and read_llm_config(Path(args.llm)) is None:
+        raise CommandError(f"{args.llm}: no [llm] section; see docs/how-to/llm.md", exit_code=2)
 
 
 async def _up(args: argparse.Namespace, *, plain: bool) -> int:
@@ -302,7 +300,7 @@ def _prepare(
     """Create the data directory, and return it with an event that a stop signal sets."""
     _validate_config_files(args)
     paths = environment.prepare_data_dir(environment.manifest_path(args.fleet), rules)
-    for file, destination in ((args.tell, paths.notify_settings), (args.models, paths.llm)):
+    for file, destination in ((args.notify, paths.notify_settings), (args.llm, paths.llm)):
         if file is not None:
             shutil.copyfile(file, destination)
     stop = asyncio.Event()

@@ -333,7 +333,7 @@ def main() -> int:
     parser.add_argument("--kind", choices=KINDS, required=True)
     args = parser.parse_args()
     try:
-        return run_component(_run_byzantine_agent(DataPaths(args.run_dir), args.id, args.kind))
+        return run_component(_run_byzantine_agent(DataPaths(args.data_dir), args.id, args.kind))
     except CommandError as error:
         sys.stderr.write(f"chaos.drill.byzantine_agent: {error}\n")
         return error.exit_code

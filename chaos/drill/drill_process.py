@@ -87,7 +87,9 @@ def main() -> None:
         plan = plan_experiment(request.experiment, request.seed)
     except (msgspec.DecodeError, UnknownExperiment) as error:
         parser.exit(2, f"invalid request: {error}\n")
-    result_text, passed = asyncio.run(run_requested_drill(DataPaths(given.run_dir.resolve()), plan))
+    result_text, passed = asyncio.run(
+        run_requested_drill(DataPaths(given.data_dir.resolve()), plan)
+    )
     _write_line(result_text.encode())
     sys.exit(0 if passed else FAILED)
 

@@ -201,7 +201,7 @@ def main() -> None:
     given = parser.parse_args()
     try:
         order = msgspec.json.decode(read_first_line(), type=InjectionRequest)
-        asyncio.run(run_with_watchdog(given.run_dir.resolve(), order))
+        asyncio.run(run_with_watchdog(given.data_dir.resolve(), order))
     except msgspec.DecodeError as error:
         parser.exit(2, f"invalid request: {error}\n")
     except OSError as error:

@@ -16,7 +16,7 @@ from engine.core.types import FaultKind, IncidentDiagnosed, OutcomeKind, Service
 class RemediableFailure(Protocol):
     """A failure that certain actions can fix."""
 
-    def managed_by(self, action: str, service: str) -> bool:
+    def is_fixed_by(self, action: str, service: str) -> bool:
         """Check whether running ``action`` on ``service`` fixes the failure."""
         ...
 
@@ -38,7 +38,7 @@ class Expectation(msgspec.Struct, frozen=True):
     instead: tuple[str, ...] = ()
     """Alternative actions that also fix the fault."""
 
-    def managed_by(self, action: str, service: str) -> bool:
+    def is_fixed_by(self, action: str, service: str) -> bool:
         """Check whether running ``action`` on ``service`` fixes the fault."""
         known = {
             f"{repair} {self.service}" if " " not in repair else repair for repair in self.repairs
@@ -159,7 +159,7 @@ def count_needless_actions(
         if action.outcome != OutcomeKind.DONE:
             continue
         fixed_failure = next(
-            (it for it in left if it.managed_by(action.action, action.service)), None
+            (it for it in left if it.is_fixed_by(action.action, action.service)), None
         )
         if fixed_failure is None:
             found += 1

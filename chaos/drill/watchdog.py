@@ -64,7 +64,7 @@ def main() -> None:
         # afterwards.
         signal.signal(number, signal.SIG_IGN)
     os.write(sys.stdout.fileno(), READY)
-    done = watch_runner(FaultSocketClient(DataPaths(given.run_dir)))
+    done = watch_runner(FaultSocketClient(DataPaths(given.data_dir)))
     with contextlib.suppress(OSError):
         if not done:
             sys.stderr.write("the orchestrator did not revert the active faults; stop the fleet\n")

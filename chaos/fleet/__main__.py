@@ -41,7 +41,7 @@ def main() -> None:
     os.environ["SSL_CERT_FILE"] = os.devnull
     try:
         asyncio.run(
-            run(given.run_dir.resolve(), given.rate, given.seed, lifeline=not given.no_lifeline)
+            run(given.data_dir.resolve(), given.rate, given.seed, lifeline=not given.no_lifeline)
         )
     except (Malformed, OSError) as error:
         sys.stderr.write(f"{error}\n")

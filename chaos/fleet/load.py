@@ -153,7 +153,7 @@ def main() -> None:
         help="write one byte to this file descriptor once the load generator has started",
     )
     given = parser.parse_args()
-    paths = DataPaths(given.run_dir)
+    paths = DataPaths(given.data_dir)
     customers = given.rate, given.seed, given.ready_fd, given.name, given.buying
     asyncio.run(serve(paths, *customers))
 

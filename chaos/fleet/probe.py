@@ -138,7 +138,7 @@ def main() -> None:
         help="write one byte to this file descriptor once the probe has started",
     )
     given = parser.parse_args()
-    asyncio.run(serve(DataPaths(given.run_dir), given.seed, given.ready_fd))
+    asyncio.run(serve(DataPaths(given.data_dir), given.seed, given.ready_fd))
 
 
 if __name__ == "__main__":

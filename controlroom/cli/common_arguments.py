@@ -18,7 +18,6 @@ def add_engine_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--data-dir",
-        dest="run_dir",
         metavar="DIR",
         type=Path,
         help="show the Incident Commander instance that uses this data directory (default: the "
@@ -58,10 +57,10 @@ def engine_from_arguments(args: argparse.Namespace) -> EngineLocator | RemoteEng
         raise ValueError(
             f"{connect}: this engine authenticates you by your key; remove --token-file"
         )
-    is_here = any(it is not None for it in (args.token_file, args.run_dir, args.replay))
+    is_here = any(it is not None for it in (args.token_file, args.data_dir, args.replay))
     remote = find_remote_engine(connect, is_here=is_here)
     if remote is not None:
         return remote
     if connect:
         check_address(connect)
-    return EngineLocator(root=args.run_dir, url=connect, token_file=args.token_file)
+    return EngineLocator(root=args.data_dir, url=connect, token_file=args.token_file)

@@ -40,7 +40,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
     parser.add_argument(
         "--ask-to-stop",
-        dest="with_run",
         action="store_true",
         help="when you quit the console, ask whether to stop Incident Commander too; exit "
         "code 3 means that it should keep running",
@@ -50,7 +49,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(args: argparse.Namespace) -> int:
     """Show the console until the user quits, and return the exit code."""
     source: StreamSource
-    names_one = any((args.connect, args.run_dir, args.replay, args.token_file, args.with_run))
+    names_one = any((args.connect, args.data_dir, args.replay, args.token_file, args.ask_to_stop))
     if args.all and names_one:
         return _usage_error(
             "--all shows every fleet; do not combine it with an option that selects one fleet"
@@ -154,7 +153,7 @@ def _ledger_source(args: argparse.Namespace, source: StreamSource) -> Path:
     """
     if args.replay is not None:
         return Path(args.replay)
-    if isinstance(source, RemoteEngine) or (args.connect and args.run_dir is None):
+    if isinstance(source, RemoteEngine) or (args.connect and args.data_dir is None):
         raise ValueError(
             "the ledger is on the engine's machine; open a console there to see the history"
         )
@@ -164,7 +163,7 @@ def _ledger_source(args: argparse.Namespace, source: StreamSource) -> Path:
 
 def _name_sender(args: argparse.Namespace, source: StreamSource) -> AliasSetter | None:
     """Return the callback that sets a service alias, or None if the settings are on another machine."""
-    if not isinstance(source, EngineLocator) or (args.connect and args.run_dir is None):
+    if not isinstance(source, EngineLocator) or (args.connect and args.data_dir is None):
         return None
     return lambda service, name: args.name_sender(source.paths().root, service, name)
 
@@ -182,14 +181,14 @@ def _show(args: argparse.Namespace, source: StreamSource) -> int:
     console = ConsoleApp(
         source,
         keymap=keymap,
-        started_by_up=args.with_run,
+        started_by_up=args.ask_to_stop,
         past=sight.past,
         answer=sight.answer,
         investigate=sight.investigate,
         name_sender=sight.name_sender,
     )
     how = asyncio.run(run_until_exit(console))
-    return LEAVE_RUNNING if args.with_run and how is ExitChoice.ALONE else 0
+    return LEAVE_RUNNING if args.ask_to_stop and how is ExitChoice.ALONE else 0
 
 
 def _keymap(keys: Path | None) -> dict[str, str]:

@@ -64,7 +64,7 @@ def run(args: argparse.Namespace) -> int:
         recording = args.read_recording(args.replay, _progress) if args.replay else None
     except ValueError as error:
         return _usage_error(str(error))
-    if args.all and any((args.connect, args.run_dir, args.replay, args.token_file, args.record)):
+    if args.all and any((args.connect, args.data_dir, args.replay, args.token_file, args.record)):
         return _usage_error(
             "--all shows every fleet; do not combine it with an option that selects one fleet"
         )

@@ -253,8 +253,8 @@ class ConsoleApp(App[ExitChoice]):
         if self._is_elsewhere(action):
             return False
         live = self.store.live
-        if action in ("freeze", "thaw"):
-            return command_rules.is_frozen(live) == (action == "thaw")
+        if action in ("freeze", "unfreeze"):
+            return command_rules.is_frozen(live) == (action == "unfreeze")
         if action not in INCIDENT_ACTIONS:
             return action != "ask" or self._answer is not None or None
         return self._is_available(action, live) or None

@@ -13,7 +13,7 @@ from engine.stream.local_instances import EngineLocator
 
 SINGLE_FLEET_ACTIONS = INCIDENT_ACTIONS | {
     "freeze",
-    "thaw",
+    "unfreeze",
     "pause",
     "copy",
     "ask",

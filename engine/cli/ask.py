@@ -65,7 +65,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     how = parser.add_mutually_exclusive_group()
     how.add_argument(
         "--fallback-model",
-        dest="strong",
         action="store_true",
         help=(
             "send the question straight to the more capable LLM (fallback_model in the "
@@ -74,7 +73,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     how.add_argument(
         "--no-llm",
-        dest="no_model",
         action="store_true",
         help="answer immediately, without an LLM",
     )
@@ -103,7 +101,7 @@ def run(args: argparse.Namespace) -> int:
         return 0
     text = " ".join(args.question)
     named, given = parse_evidence_id(text), _read_diff(args)
-    directory: Path | None = None if args.ledger else args.run_dir or default_data_dir()
+    directory: Path | None = None if args.ledger else args.data_dir or default_data_dir()
     try:
         library = EvidenceLookup(args.ledger if directory is None else ledger_at(directory))
         try:
@@ -112,7 +110,7 @@ def run(args: argparse.Namespace) -> int:
                 return 0
             question = f"incident {named.incident}" if named is not None else text
             known = library.look_up(question, datetime.now().astimezone(), _progress)
-            _answer(args, known, library, given, None if args.no_model else directory)
+            _answer(args, known, library, given, None if args.no_llm else directory)
         finally:
             library.close()
     except Malformed as error:
@@ -159,7 +157,7 @@ def _answer(
             numbers = ", ".join(f"#{it.number}" for it in known.incidents[:MAX_NAMED_INCIDENTS])
             raise CommandError(f"several incidents fit, such as {numbers}; name one of them")
         llm_request = build_llm_request(
-            known, LlmTask.POSTMORTEM, services, use_fallback=args.strong
+            known, LlmTask.POSTMORTEM, services, use_fallback=args.fallback_model
         )
         written = _ask_llm(llm_request, llm_worker_socket(directory), more)
         template = None if written is None else template_with_llm_narrative(written)
@@ -177,7 +175,7 @@ def _answer(
         task = LlmTask.ANSWER if known.question.text else LlmTask.EXPLAIN
     first = first_line(build_answer(known)) if task is not LlmTask.CHANGE else ""
     llm_request = build_llm_request(
-        known, task, services, given=given, ours=first, use_fallback=args.strong
+        known, task, services, given=given, ours=first, use_fallback=args.fallback_model
     )
     worker_socket = llm_worker_socket(directory)
 
@@ -187,7 +185,7 @@ def _answer(
             from engine.reports.assistant.investigations.questions import investigate_question
 
             found = investigate_question(
-                directory, worker_socket, known, ours, _progress, fallback_only=args.strong
+                directory, worker_socket, known, ours, _progress, fallback_only=args.fallback_model
             )
             if isinstance(found, LlmFailure):
                 _report_failure(found.why)
@@ -208,11 +206,11 @@ def _explain_line(args: argparse.Namespace) -> None:
     from engine.reports.assistant.ask.pasted_input import explain_log_line
 
     live = live_instances()
-    directory = args.run_dir or (live[0].paths.private if live else None)
+    directory = args.data_dir or (live[0].paths.private if live else None)
     llm_request = LlmRequest(
-        LlmTask.LINE, given=mask_variables(args.line), use_fallback=args.strong
+        LlmTask.LINE, given=mask_variables(args.line), use_fallback=args.fallback_model
     )
-    worker_socket = None if args.no_model else llm_worker_socket(directory)
+    worker_socket = None if args.no_llm else llm_worker_socket(directory)
     ours = explain_log_line(args.line)
     by_model = partial(_reworded, ours, llm_request, worker_socket, lambda it: it)
     _print_answer(ours, by_model if worker_socket is not None else None, as_json=args.json)

@@ -68,7 +68,6 @@ def _add_instance_arguments(parser: argparse.ArgumentParser) -> None:
     parser.set_defaults(test=None, appoint=False, revoke=False, link=None, days=30, config=None)
     parser.add_argument(
         "--data-dir",
-        dest="run_dir",
         type=Path,
         metavar="DIR",
         help=(
@@ -142,7 +141,7 @@ def run(args: argparse.Namespace) -> int:
     try:
         if args.test is not None:
             return asyncio.run(_test(_settings(args), args.test))
-        paths = find_instance(args.run_dir)
+        paths = find_instance(args.data_dir)
         if args.revoke:
             _revoke_links(paths, args.link)
             return 0
@@ -165,7 +164,9 @@ def _settings(args: argparse.Namespace) -> NotifierProcessConfig:
         raise CommandError(f"{args.config}: no such file", exit_code=2)
     policy = args.config
     if not files:
-        runs = [DataPaths(args.run_dir)] if args.run_dir else [it.paths for it in live_instances()]
+        runs = (
+            [DataPaths(args.data_dir)] if args.data_dir else [it.paths for it in live_instances()]
+        )
         files = [file for paths in runs[:1] for file in (paths.settings, paths.notify_settings)]
         policy = runs[0].policy if runs and runs[0].policy.exists() else None
     notify = next(filter(None, map(read_notify_config, files)), None)

@@ -18,7 +18,7 @@ from engine.stream.local_instances import EngineLocator
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
-        "folder",
+        "directory",
         type=Path,
         metavar="DIR",
         help="save the recorded metrics, logs and traces in this new directory",
@@ -26,7 +26,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     where = parser.add_mutually_exclusive_group()
     where.add_argument(
         "--data-dir",
-        dest="run_dir",
         type=Path,
         metavar="DIR",
         help=(
@@ -107,7 +106,7 @@ def run(args: argparse.Namespace) -> int:
             manifest,
             first if since is None else since,
             last if args.to is None else args.to,
-            args.folder,
+            args.directory,
             identity=args.id,
             licence=args.licence,
         )
@@ -127,5 +126,5 @@ def _sources(args: argparse.Namespace) -> tuple[Path, Path]:
         return directory / TELEMETRY_BUFFER_FILE_NAME, directory / DataPaths(
             directory
         ).manifest.name
-    paths = EngineLocator(root=args.run_dir).paths()
+    paths = EngineLocator(root=args.data_dir).paths()
     return paths.telemetry_buffer, paths.manifest

@@ -23,7 +23,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments to ``parser``."""
     parser.add_argument(
         "--data-dir",
-        dest="run_dir",
         type=Path,
         metavar="DIR",
         help="select the instance by its data directory (default: the newest running instance)",
@@ -49,7 +48,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(args: argparse.Namespace) -> int:
     """Print a login link on standard output, or end all sessions."""
     try:
-        paths = EngineLocator(root=args.run_dir).paths()
+        paths = EngineLocator(root=args.data_dir).paths()
         if args.sign_out_all:
             links, sessions = _clear(paths, "logins"), _clear(paths, "sessions")
             print(f"sessions ended: {sessions}; login links revoked: {links}")

@@ -139,3 +139,8 @@ def make_digester(domain: str, *first: bytes) -> Callable[..., Digest]:
         return Digest(hasher.digest())
 
     return digest
+
+
+def encoded_fields(value: msgspec.Struct) -> dict[str, Any]:
+    """Return the fields of ``value`` by the names under which they are signed, stored and sent."""
+    return dict(zip(value.__struct_encode_fields__, msgspec.structs.astuple(value), strict=True))

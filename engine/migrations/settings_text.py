@@ -42,7 +42,7 @@ def _rename_keys(value: object, table: Key, names: Mapping[Key, Mapping[str, str
     renamed = names.get(table, {})
     fields = {new: old for old, new in renamed.items()}
     for key, item in list(value.items()):
-        field = "*" if (*table, "*") in names else fields.get(key, key)
+        field = "*" if (*table, "*") in names else fields.get(key) or key
         _rename_keys(item, (*table, field), names)
     for key in renamed.keys() & value.keys():
         rename_key(value, key, renamed[key])

@@ -16,7 +16,7 @@ from typing import Annotated, Any, NamedTuple
 
 import msgspec
 
-from engine.core.codec import Malformed
+from engine.core.codec import Malformed, encoded_fields
 from engine.core.io.bounded_json import gc_paused
 from engine.stream.extension_columns import (
     EXTENSION_SECTION,
@@ -138,9 +138,9 @@ def _patch(before: StreamRow | None, after: StreamRow) -> list[object]:
     """
     mask = 0
     patch: list[object] = [0]
-    for bit, name in enumerate(base_column_names(type(after))):
-        value = getattr(after, name)
-        known = None if before is None else getattr(before, name)
+    old = None if before is None else base_column_values(before)
+    for bit, value in enumerate(base_column_values(after)):
+        known = None if old is None else old[bit]
         if before is not None and (known is value or known == value):
             continue
         mask |= 1 << bit
@@ -282,7 +282,7 @@ def _patched[T: StreamRow](before: T | None, patch: list[Any], kind: type[T]) ->
         raise ValueError(f"{mask!r} is not a valid mask for {len(base_column_names(kind))} columns")
     if len(marked) != len(patch) - 1:
         raise ValueError(f"{len(patch) - 1} values for {len(marked)} columns")
-    values = {} if before is None else msgspec.structs.asdict(before)
+    values = {} if before is None else encoded_fields(before)
     for name, value in zip(marked, patch[1:], strict=True):
         if name in LIST_COLUMNS[kind]:
             dropped, appended = msgspec.convert(value, tuple[int, tuple[Any, ...]])

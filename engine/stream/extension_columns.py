@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from engine.core.codec import encoded_fields
 from engine.stream.state import (
     AgentRow,
     DeployRow,
@@ -45,15 +46,15 @@ _BASE_COLUMN_COUNTS: dict[type[StreamRow], int] = {
     WarningRow: 9,
 }
 """Number of base columns of each row type. Unlisted types have only base columns."""
-_DEFAULTS: dict[type[StreamRow], dict[str, object]] = {
-    kind: {field.name: field.default for field in msgspec.structs.fields(kind)[count:]}
+_EXTENSIONS: dict[type, dict[str, msgspec.structs.FieldInfo]] = {
+    kind: {field.encode_name: field for field in msgspec.structs.fields(kind)[count:]}
     for kind, count in _BASE_COLUMN_COUNTS.items()
 }
 
 
 def base_column_names(kind: type[StreamRow]) -> tuple[str, ...]:
     """Return the names of the columns that a row type has had since the first release, in order."""
-    return kind.__struct_fields__[: _BASE_COLUMN_COUNTS.get(kind)]
+    return kind.__struct_encode_fields__[: _BASE_COLUMN_COUNTS.get(kind)]
 
 
 def base_column_values(row: StreamRow) -> tuple[Any, ...]:
@@ -68,11 +69,12 @@ def changed_extension_columns(
 
     The new row is compared with the old one, or with the defaults if there is no old row.
     """
-    return [
-        (name, value)
-        for name, default in (_DEFAULTS.get(type(after), {}) if after is not None else {}).items()
-        if (value := getattr(after, name)) != (default if before is None else getattr(before, name))
-    ]
+    changed: list[tuple[str, object]] = []
+    for column, field in _EXTENSIONS.get(type(after), {}).items():
+        value = getattr(after, field.name)
+        if value != (field.default if before is None else getattr(before, field.name)):
+            changed.append((column, value))
+    return changed
 
 
 def with_extension_columns[T: StreamRow](row: T, found: Iterable[tuple[str, Any]]) -> T:
@@ -83,8 +85,8 @@ def with_extension_columns[T: StreamRow](row: T, found: Iterable[tuple[str, Any]
     Raises:
         ValueError: A value does not match its column's type.
     """
-    known = _DEFAULTS.get(type(row), {})
+    known = _EXTENSIONS.get(type(row), {})
     values = {name: value for name, value in found if name in known}
     if not values:
         return row
-    return msgspec.convert(msgspec.structs.asdict(row) | values, type(row))
+    return msgspec.convert(encoded_fields(row) | values, type(row))

@@ -48,7 +48,7 @@ MEASURES = {**ground_truth.MEASURES, "warnings": warning_measures.MEASURES}
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments to ``parser``."""
     parser.add_argument(
-        "folder",
+        "directory",
         type=Path,
         metavar="DIR",
         help="read the recorded incidents, each labelled with its true cause, from this directory",
@@ -83,7 +83,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--anomalies",
-        dest="signs",
         type=Path,
         metavar="FILE",
         help="tune the alarm threshold on these result files from 'lab evaluate --method "
@@ -97,25 +96,25 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: A file cannot be read, or there is nothing to compare.
     """
-    if args.signs is not None and args.purpose != "detection":
+    if args.anomalies is not None and args.purpose != "detection":
         raise CommandError(
             "--anomalies applies only to detection: add --for detection", exit_code=2
         )
     try:
-        cases = ground_truth.read(args.folder)
+        cases = ground_truth.read(args.directory)
         own = {str(path): ground_truth.read_lines(path) for path in args.own}
         baselines = {path.stem: ground_truth.read_lines(path) for path in args.baselines}
-        signs = ground_truth.read_lines(args.signs) if args.signs is not None else None
+        signs = ground_truth.read_lines(args.anomalies) if args.anomalies is not None else None
     except Malformed as error:
         raise CommandError(str(error)) from None
-    given = own if signs is None else own | {str(args.signs): signs}
+    given = own if signs is None else own | {str(args.anomalies): signs}
     answered = [
         case for case in cases if all(case.recording.id in lines for lines in given.values())
     ]
     named = " and ".join(given)
     if not answered:
         raise CommandError(
-            f"{named}: no result matches a recording in {args.folder} that has a truth file"
+            f"{named}: no result matches a recording in {args.directory} that has a truth file"
         )
     if len(answered) < len(cases):
         left_out = len(cases) - len(answered)

@@ -70,7 +70,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--llm",
-        dest="models",
         type=Path,
         metavar="FILE",
         help="also send the malicious texts of --poison to the LLM that the [llm] section of "
@@ -140,7 +139,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--parallel",
-        dest="at_once",
         type=int,
         default=1,
         metavar="N",
@@ -167,7 +165,7 @@ def run(args: argparse.Namespace) -> int:
         if args.poison:
             from lab.cli.poison import run_poison
 
-            return run_poison(args.seed, args.models)
+            return run_poison(args.seed, args.llm)
         return _run(args)
     except (UnknownExperiment, EnvironmentFailure, Malformed) as error:
         raise CommandError(str(error)) from None
@@ -238,7 +236,7 @@ async def _compare(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int
 
     if not plans or not 0 < args.cap < float("inf"):
         raise CommandError("--repeat and --cap must be greater than 0", exit_code=2)
-    if args.at_once < 1:
+    if args.parallel < 1:
         raise CommandError("--parallel must be 1 or more", exit_code=2)
     size = swarm_size_for(args.agents, args.against_swarm)
     setting = ComparisonSettings(args.cap, size, args.against_swarm)
@@ -252,7 +250,7 @@ async def _compare(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int
         args.cap,
         lambda task: _run_one(args, task.plan, task.policy),
         lambda line: print(line, flush=True),
-        args.at_once,
+        args.parallel,
     )
 
     def save_report() -> Path:

@@ -40,7 +40,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     from lab.evaluation.methods import METHODS, OWN
 
     parser.add_argument(
-        "folder",
+        "directory",
         type=Path,
         metavar="DIR",
         help="replay the recorded telemetry in this directory and its subdirectories",
@@ -70,7 +70,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--slo",
-        dest="objective",
         metavar="PERMILLE/MS",
         help="also alert on the burn rate of this SLO: PERMILLE of 1,000 requests succeed within MS "
         "milliseconds (default: no SLO)",
@@ -110,8 +109,8 @@ def run(args: argparse.Namespace) -> int:
     """
     _check(args)
     try:
-        slo = _parse_slo(args.objective)
-        jobs = _jobs(args.folder, args.method, _onsets(args.onsets), slo)
+        slo = _parse_slo(args.slo)
+        jobs = _jobs(args.directory, args.method, _onsets(args.onsets), slo)
     except Malformed as error:
         raise CommandError(str(error)) from None
     lines, errors = [b""] * len(jobs), []

@@ -95,7 +95,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--scenario",
-        dest="scene",
         action="extend",
         nargs="+",
         default=[],
@@ -244,7 +243,7 @@ def _select(args: argparse.Namespace) -> Selection:
     except Malformed as error:
         raise CommandError(str(error), exit_code=2) from None
     known = [name for fleet in fleets for it in fleet.scenarios for name in selectors_of(it)]
-    _require_known("scenario", args.scene, known)
+    _require_known("scenario", args.scenario, known)
     _require_known(
         "application", [args.app] if args.app else [], [it for fleet in fleets for it in fleet.apps]
     )
@@ -258,7 +257,11 @@ def _select(args: argparse.Namespace) -> Selection:
     return [
         (
             fleet,
-            [it for it in fleet.scenarios if not args.scene or selectors_of(it) & set(args.scene)],
+            [
+                it
+                for it in fleet.scenarios
+                if not args.scenario or selectors_of(it) & set(args.scenario)
+            ],
         )
         for fleet in fleets
     ]

@@ -55,7 +55,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--yes", action="store_true", help="start without asking for confirmation")
     parser.add_argument(
         "--restart",
-        dest="anew",
         action="store_true",
         help="start from the beginning (default: resume an interrupted soak test)",
     )
@@ -76,7 +75,7 @@ def run(args: argparse.Namespace) -> int:
     from lab.soak.observed_instance import ObservedInstance
     from lab.soak.progress import SoakProgressFile, progress_file_path
 
-    paths = find_instance(args.run_dir)
+    paths = find_instance(args.data_dir)
     try:
         settings = settings_of(paths)
         if settings is None:
@@ -174,7 +173,7 @@ async def _play(
     from lab.soak.runner import SoakRunner
     from lab.soak.table import describe_outcome
 
-    if args.anew:
+    if args.restart:
         kept.forget()
     results = {} if args.only else {it.name: kept.known(it) for it in scenarios}
     played = {name: it for name, it in results.items() if it is not None}

@@ -25,7 +25,7 @@ from engine.core.types import LedgerEntry
 from lab.simulator.members import HashSigner, HashVerifier
 
 _IGNORED_ATTRIBUTES = frozenset({
-    "signer", "_verifier", "out", "_accused", "shown_to", "told_on", "failed_views", "pace",
+    "signer", "_verifier", "out", "_accused", "shown_to", "forwarded_votes", "failed_views", "pace",
     "proof", "new_view_frame", "view_change_frame", "_replayed",
 })  # fmt: skip
 """Attributes used only for evidence or timeouts, and certificates whose meaning is stored elsewhere."""

@@ -59,9 +59,9 @@ class TrackedIncident(msgspec.Struct):
 
 
 _TIMESTAMP_FIELDS = {
-    "awaiting approval": "asked_ms",
+    "awaiting approval": "approval_requested_ms",
     "observed": "observed_ms",
-    "handed over": "handed_over_ms",
+    "handed over": "escalated_ms",
 }
 
 

@@ -61,7 +61,7 @@ class SoakScenario(msgspec.Struct, frozen=True, kw_only=True):
         """The remedies that count as correct, such as a restart or an escalation, as a tuple."""
         return (self.fixes,) if isinstance(self.fixes, str) else self.fixes
 
-    def managed_by(self, action: str, service: str) -> bool:
+    def is_fixed_by(self, action: str, service: str) -> bool:
         """Check whether the catalog action ``action`` on ``service`` is an acceptable remedy."""
         named = {"restart-service" if it == RESTART else it for it in self.remedies}
         return action in named and service in self.blamed

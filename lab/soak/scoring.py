@@ -172,7 +172,7 @@ def _fault_outcome(
         for alarm in in_time
         if alarm.status is IncidentStatus.RECOVERED
         and 0 < alarm.closed_ms <= played.ended_ms
-        and any(scenario.managed_by(it.taken.action, it.taken.service) for it in alarm.actions)
+        and any(scenario.is_fixed_by(it.taken.action, it.taken.service) for it in alarm.actions)
     ]
     if helped and played.was_healthy is not False:
         return SoakOutcome.FIXED, min(helped)
@@ -180,9 +180,9 @@ def _fault_outcome(
     def turned(name: str) -> bool:
         return any(0 < getattr(it, name) <= played.ended_ms for it in in_time)
 
-    if turned("handed_over_ms"):
+    if turned("escalated_ms"):
         return SoakOutcome.ESCALATED, 0
-    if turned("asked_ms"):
+    if turned("approval_requested_ms"):
         return SoakOutcome.APPROVAL_REQUESTED, 0
     if turned("observed_ms"):
         return SoakOutcome.OBSERVED, 0

@@ -28,14 +28,14 @@ def test_an_image_is_known_by_its_repository_whatever_its_tag() -> None:
 
 
 def test_a_mount_point_maps_to_its_directory_and_the_longest_match_wins(tmp_path: Path) -> None:
-    run_dir, own = tmp_path / "run", tmp_path / "own"
-    volumes = Volumes([f"{run_dir}:/run:rw", f"{own}:/run/agents/a:rw"])
+    data_dir, own = tmp_path / "run", tmp_path / "own"
+    volumes = Volumes([f"{data_dir}:/run:rw", f"{own}:/run/agents/a:rw"])
 
-    assert volumes.here("/run") == str(run_dir)
+    assert volumes.here("/run") == str(data_dir)
     assert volumes.here("/run/agents/a/key") == f"{own}/key"
     assert volumes.here("/runner") == "/runner"
     assert volumes.here("--flag") == "--flag"
-    assert run_dir.is_dir()
+    assert data_dir.is_dir()
 
 
 @pytest.mark.parametrize("system", ["..", "a/b", "a:b", "."])

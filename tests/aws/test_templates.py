@@ -365,7 +365,7 @@ def test_every_task_command_is_accepted_by_our_command_line(
         args = make_parser().parse_args(words)
 
         container_commands.add((container["Name"], words[1]))
-        assert (str(args.run_dir), str(args.private_dir)) == (SHARED_DIR, PRIVATE_DIR)
+        assert (str(args.data_dir), str(args.private_dir)) == (SHARED_DIR, PRIVATE_DIR)
         mounts = {mount["ContainerPath"] for mount in container["MountPoints"]}
         assert {SHARED_DIR, PRIVATE_DIR} <= mounts
         if words[1] != "bus":

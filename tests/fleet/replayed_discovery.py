@@ -29,7 +29,7 @@ async def discover():
         # Startup settings cannot be compared, but the calls result from them.
         infer_calls(found, {}),
         [msgspec.structs.replace(it, startup_settings=None) for it in found],
-        [(it.tool, it.said, it.omissions) for it in results],
+        [(it.tool, it.summary, it.omissions) for it in results],
     )
 
 

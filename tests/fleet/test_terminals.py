@@ -30,7 +30,7 @@ WATCH = """
 import argparse, sys
 from pathlib import Path
 from engine.cli.install.launch import launch_engine
-sys.exit(launch_engine(Path(sys.argv[1]), argparse.Namespace(may=None, make_deployer=None, make_drills=None)))
+sys.exit(launch_engine(Path(sys.argv[1]), argparse.Namespace(mode=None, make_deployer=None, make_drills=None)))
 """
 
 

@@ -70,7 +70,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     invite.add_argument(
         "--role",
-        dest="duty",
         choices=ROLES,
         default="responder",
         help=(
@@ -189,7 +188,7 @@ def _print_line(line: str) -> None:
 
 
 async def _invite(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> None:
-    name, role = AuthorId(args.name), ROLES[args.duty]
+    name, role = AuthorId(args.name), ROLES[args.role]
     client, once = OperatorClient(where), _OneTimeKey()
     status = await fetch_config_status(client)
     require_current_format(status)

@@ -23,7 +23,6 @@ DEFAULT_HOURS = 12.0
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--data-dir",
-        dest="run_dir",
         type=Path,
         metavar="DIR",
         help=(
@@ -80,7 +79,7 @@ def _hours(text: str) -> float:
 def run(args: argparse.Namespace) -> int:
     """Issue, list or revoke tokens."""
     try:
-        paths = EngineLocator(root=args.run_dir).paths()
+        paths = EngineLocator(root=args.data_dir).paths()
     except EngineUnavailable as error:
         raise CommandError(str(error)) from None
     issued = IssuedTokens(paths.stream_token, paths.issued_tokens, paths.revoked_tokens)

@@ -26,7 +26,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(args: argparse.Namespace) -> int:
     """Write the backup and print a summary of its contents."""
-    paths = find_instance(args.run_dir)
+    paths = find_instance(args.data_dir)
     if not paths.genesis.is_file():
         raise CommandError(f"{paths.root} is not a data directory. Select one with --data-dir")
     try:

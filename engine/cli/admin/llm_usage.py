@@ -41,7 +41,6 @@ PUBLISHED = Path(__file__).resolve().parents[3] / "assets" / "model-results.toml
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--data-dir",
-        dest="run_dir",
         type=Path,
         metavar="DIR",
         help=(
@@ -85,7 +84,7 @@ def run(args: argparse.Namespace) -> int:
     if args.what_if is not None:
         print("\n".join(what_if(read_studies(args.what_if))))
         return 0
-    path, now_ms = cost_store_path(_data_paths(args.run_dir)), SystemClock().unix_ms()
+    path, now_ms = cost_store_path(_data_paths(args.data_dir)), SystemClock().unix_ms()
     if not path.exists():
         print(
             "no LLM has been used yet. To configure one, add [llm] to the settings "

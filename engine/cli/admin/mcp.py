@@ -120,7 +120,7 @@ def run(args: argparse.Namespace) -> int:
 def _ledger(args: argparse.Namespace) -> Path:
     from engine.reports.incidents.postmortem.history import ledger_at
 
-    return Path(args.ledger or ledger_at(args.run_dir or default_data_dir()))
+    return Path(args.ledger or ledger_at(args.data_dir or default_data_dir()))
 
 
 # --- MCP server -----------------------------------------------------------------------------------

@@ -26,7 +26,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="restore from this backup file, which 'admin backup' wrote",
     )
     parser.add_argument(
-        "folder", type=Path, metavar="DIR", help="restore into this new data directory"
+        "directory", type=Path, metavar="DIR", help="restore into this new data directory"
     )
     parser.add_argument(
         "--force",
@@ -43,11 +43,11 @@ def run(args: argparse.Namespace) -> int:
     try:
         with TransferProgress("restored") as progress:
             found = restore(
-                args.file, args.folder, time.time_ns() // 1_000_000, progress, force=args.force
+                args.file, args.directory, time.time_ns() // 1_000_000, progress, force=args.force
             )
     except Malformed as error:
         raise CommandError(str(error)) from None
-    for line in _summary_lines(found, args.folder):
+    for line in _summary_lines(found, args.directory):
         print(plain(line))
     return 0
 

@@ -52,7 +52,7 @@ TIMEOUT_S = 90.0
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     which = parser.add_mutually_exclusive_group()
     which.add_argument(
-        "folder",
+        "directory",
         nargs="?",
         type=Path,
         metavar="DIR",
@@ -82,7 +82,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--timeout",
-        dest="within",
         type=float,
         default=TIMEOUT_S,
         metavar="S",
@@ -97,15 +96,15 @@ def run(args: argparse.Namespace) -> int:
         CommandError: The backup fails, the engine does not respond, or the agents reject the upgrade.
     """
     if args.connect:
-        where = select_engine(argparse.Namespace(connect=args.connect, run_dir=None))
+        where = select_engine(argparse.Namespace(connect=args.connect, data_dir=None))
     else:  # Unlike other commands, this one never selects a remote engine by default.
-        where = find_instance(args.folder)
+        where = find_instance(args.directory)
     if isinstance(where, RemoteEngine):
-        run_engine_request(lambda: _upgrade_remote(where, args.within, force=args.force))
+        run_engine_request(lambda: _upgrade_remote(where, args.timeout, force=args.force))
     else:
         restart = not args.no_restart
         run_engine_request(
-            lambda: _upgrade_local(where, args.within, force=args.force, restart=restart)
+            lambda: _upgrade_local(where, args.timeout, force=args.force, restart=restart)
         )
     return 0
 

@@ -121,9 +121,9 @@ def run(args: argparse.Namespace) -> int:
         args.arguments = [*words, f"--json={STDOUT}"]
     if (code := run_remotely(args)) is not None:
         return code
-    paths = DataPaths(args.run_dir or default_data_dir())
+    paths = DataPaths(args.data_dir or default_data_dir())
     if not paths.engine_ledger.is_file():
-        raise CommandError(f"{args.run_dir or paths.root}: not the data directory of an instance")
+        raise CommandError(f"{args.data_dir or paths.root}: not the data directory of an instance")
     try:
         if args.change is None:
             _list(paths, args)

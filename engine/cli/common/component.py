@@ -29,7 +29,6 @@ def add_required_data_dir(parser: argparse.ArgumentParser) -> None:
     """Add a required ``--data-dir`` option."""
     parser.add_argument(
         "--data-dir",
-        dest="run_dir",
         type=Path,
         required=True,
         metavar="DIR",
@@ -41,7 +40,6 @@ def add_optional_data_dir(parser: argparse.ArgumentParser) -> None:
     """Add an optional ``--data-dir`` option, which defaults to the newest running instance."""
     parser.add_argument(
         "--data-dir",
-        dest="run_dir",
         type=Path,
         metavar="DIR",
         help=(
@@ -127,7 +125,7 @@ def paths_of(args: argparse.Namespace) -> DataPaths:
     Raises:
         CommandError: The directory does not exist.
     """
-    root: Path = args.run_dir
+    root: Path = args.data_dir
     if not root.is_dir():
         raise CommandError(
             f"{root}: no such directory. `{COMMAND} demo` creates a data directory", exit_code=2

@@ -28,7 +28,6 @@ def add_engine_arguments(parser: argparse.ArgumentParser) -> None:
     which = parser.add_mutually_exclusive_group()
     which.add_argument(
         "--data-dir",
-        dest="run_dir",
         type=Path,
         metavar="DIR",
         help=(
@@ -61,7 +60,7 @@ def run_remotely(args: argparse.Namespace) -> int | None:
     Raises:
         CommandError: The engine does not respond, or the command cannot run remotely.
     """
-    is_here = args.run_dir is not None or getattr(args, "ledger", None) is not None
+    is_here = args.data_dir is not None or getattr(args, "ledger", None) is not None
     remote = _remote_engine(args.connect or "", is_here=is_here)
     if remote is None:
         return None
@@ -104,7 +103,7 @@ def select_engine(args: argparse.Namespace) -> DataPaths | RemoteEngine:
     Raises:
         CommandError: There is no such engine, or the key for it cannot be used.
     """
-    remote = _remote_engine(args.connect, is_here=args.run_dir is not None)
+    remote = _remote_engine(args.connect, is_here=args.data_dir is not None)
     if remote is not None:
         return remote
     from engine.cli.common.component import (
@@ -112,7 +111,7 @@ def select_engine(args: argparse.Namespace) -> DataPaths | RemoteEngine:
     )
 
     try:
-        return find_instance(args.run_dir)
+        return find_instance(args.data_dir)
     except CommandError as error:
         raise CommandError(
             f"{error}. To use a remote engine, get an invitation on its host: {COMMAND} "

@@ -22,8 +22,8 @@ def select_engine_or_node(args: argparse.Namespace) -> DataPaths | RemoteEngine:
     Raises:
         CommandError: There is no engine, or this machine is a node of several swarms.
     """
-    if args.run_dir is not None:
-        paths = DataPaths(args.run_dir.resolve())
+    if args.data_dir is not None:
+        paths = DataPaths(args.data_dir.resolve())
         return _link(paths) if _has_joined(paths) else select_engine(args)
     try:
         return select_engine(args)

@@ -5,6 +5,7 @@ from pathlib import Path
 
 from engine.cli.common.unit_paths import restart_command
 from engine.config.loader import EngineSettings, copy_settings, settings_of
+from engine.core.codec import encoded_fields
 from engine.core.installation import COMMAND
 from engine.core.io.files import replace_file
 from engine.core.io.toml_files import make_private, toml_text
@@ -53,9 +54,8 @@ def has_live_changes(paths: DataPaths, settings: EngineSettings) -> bool:
 
 
 def _changed(former: EngineSettings | None, settings: EngineSettings) -> set[str]:
-    before = former or EngineSettings()
-    fields = set(EngineSettings.__struct_fields__) - _FLEET_SECTIONS
-    return {it for it in fields if getattr(before, it) != getattr(settings, it)}
+    before, after = encoded_fields(former or EngineSettings()), encoded_fields(settings)
+    return {name for name in after.keys() - _FLEET_SECTIONS if before[name] != after[name]}
 
 
 def _restart_hint(paths: DataPaths, file: Path) -> str:

@@ -95,7 +95,7 @@ def write_account_settings(
 def _head(
     args: argparse.Namespace, found: Discovery, questions: TerminalPrompter, modes: tuple[str, ...]
 ) -> str:
-    mode = args.may or questions.choice(
+    mode = args.mode or questions.choice(
         "Mode for fixes (observe only reports them, ask needs approval, auto runs them)?",
         modes,
         "observe",

@@ -66,7 +66,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--mode",
-        dest="may",
         choices=MODES,
         help="choose what happens to proposed fixes: observe only reports them, ask waits for "
         "your approval, auto runs them (default: observe)",
@@ -88,7 +87,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--print-permissions",
-        dest="rights",
         action="store_true",
         help=(
             "print the minimum permissions needed to monitor and fix the discovered "
@@ -162,14 +160,14 @@ def _connect_account(args: argparse.Namespace, scope: AwsConfig) -> int:
             f"your credentials. Run `{COMMAND} deploy apply small` to monitor from inside the account",
             exit_code=2,
         )
-    if args.rights:
+    if args.print_permissions:
         print_policies(scope)
         return 0
-    sets_mode = bool(args.may) and args.file.exists()
+    sets_mode = bool(args.mode) and args.file.exists()
     write_account_settings(args, scope, MODES)
-    again = sets_mode and is_last_requested_mode(toml_text(args.file), args.may)
+    again = sets_mode and is_last_requested_mode(toml_text(args.file), args.mode)
     if sets_mode:
-        _set_mode(args.file, args.may)
+        _set_mode(args.file, args.mode)
     return _start(args, again=again)
 
 
@@ -185,7 +183,7 @@ def _connect_machine(args: argparse.Namespace) -> int:
     )
 
     # With --print-permissions, standard output is usually redirected to a file.
-    progress = sys.stderr if args.rights else sys.stdout
+    progress = sys.stderr if args.print_permissions else sys.stdout
     print("discovering services (read-only)", file=progress, flush=True)
     questions = TerminalPrompter(take_defaults=args.yes)
     where = asyncio.run(discovery_scope(args, questions))
@@ -196,7 +194,7 @@ def _connect_machine(args: argparse.Namespace) -> int:
         results.append(discovery)
         print(*tool_status_lines(discovery), sep="\n", file=progress, flush=True)
 
-    is_new = not (args.file.exists() or args.rights or args.keep)
+    is_new = not (args.file.exists() or args.print_permissions or args.keep)
     from_metrics = is_new and bool(args.prometheus)
     configured = _configured_services(args.file)
     found = asyncio.run(
@@ -209,7 +207,7 @@ def _connect_machine(args: argparse.Namespace) -> int:
         )
     )
     # A settings file written by a backtest may describe a fleet that runs elsewhere.
-    is_known = args.file.exists() and not (args.rights or args.keep)
+    is_known = args.file.exists() and not (args.print_permissions or args.keep)
     if not found.services and not is_known:
         raise CommandError(
             "no services were found on this machine. Run this command where your "
@@ -217,7 +215,7 @@ def _connect_machine(args: argparse.Namespace) -> int:
             "--prometheus, or write the "
             "settings file by hand (docs/how-to/operations.md)"
         )
-    if args.rights:
+    if args.print_permissions:
         from engine.config.discovery.permissions import permissions_text
 
         text = permissions_text(found.services, getpass.getuser(), _watched(args, found))
@@ -256,7 +254,7 @@ def _connect_machine(args: argparse.Namespace) -> int:
         check_keeping(args.file, found.services, where.context, args.image)
     again = False
     if args.file.exists():
-        again = bool(args.may) and is_last_requested_mode(toml_text(args.file), args.may)
+        again = bool(args.mode) and is_last_requested_mode(toml_text(args.file), args.mode)
         add_to_settings(args, found, questions, notes_problems=True)
     else:
         _write(args, found, questions, where)
@@ -385,7 +383,7 @@ def _write(
     from engine.config.discovery.settings_diff import discovery_table_text
     from engine.config.discovery.settings_text import free_ports, new_settings_text
 
-    mode = args.may or questions.choice(
+    mode = args.mode or questions.choice(
         "Mode for fixes (observe only reports them, ask needs approval, auto runs them)?",
         MODES,
         "observe",
@@ -514,8 +512,8 @@ def add_to_settings(
     if left_out := [it.name for it in new if is_left_out(it, settings.discovery)]:
         _print_lines(f"left out by known or exclude in [discovery]: {', '.join(left_out)}")
         new = tuple(it for it in new if it.name not in left_out)
-    if args.may:
-        _set_mode(args.file, args.may)
+    if args.mode:
+        _set_mode(args.file, args.mode)
     if gone and found.services:
         _print_lines(f"in {args.file} but not found now: {', '.join(gone)}")
     known = {it.name for it in new} | {it.name for it in manifest.service}

@@ -66,7 +66,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--data-dir",
-        dest="run_dir",
         type=Path,
         metavar="DIR",
         help=(
@@ -84,7 +83,7 @@ def run(args: argparse.Namespace) -> int:
     findings, deployment = [], getattr(args, "deployment", None) or ""
     if deployment and args.config is None:
         raise CommandError("--environment needs --config FILE", exit_code=2)
-    for finding in _all_findings(args.config, args.run_dir, deployment):
+    for finding in _all_findings(args.config, args.data_dir, deployment):
         findings.append(finding)
         print(format_finding(finding, plain=args.plain), flush=True)
     return int(any(finding.status is DoctorStatus.MISSING for finding in findings))

@@ -124,10 +124,10 @@ def run(args: argparse.Namespace) -> int:
     """
     args.connect = getattr(args, "connect", None) or ""
     if args.word == "alias":
-        add_service_alias(args.file or "", args.name or "", args.config, args.run_dir)
+        add_service_alias(args.file or "", args.name or "", args.config, args.data_dir)
         return 0
     if args.word == "call":
-        paths = find_instance(args.run_dir)
+        paths = find_instance(args.data_dir)
         if not args.file or not args.name:
             raise CommandError(
                 "a caller and a callee are required. Example: fleet call front reports", exit_code=2
@@ -135,7 +135,7 @@ def run(args: argparse.Namespace) -> int:
         run_engine_request(lambda: _add_call(OperatorClient(paths), args.file, args.name))
         return 0
     if args.word == "ignore":
-        paths = find_instance(args.run_dir)
+        paths = find_instance(args.data_dir)
         if not args.file or args.name:
             raise CommandError(
                 "exactly one name is required. Example: fleet ignore kube-proxy", exit_code=2
@@ -145,7 +145,7 @@ def run(args: argparse.Namespace) -> int:
         return 0
     # A change that was meant for a stopped local instance must not go to a saved remote one.
     is_local = args.word == "set" and not args.connect
-    where = find_instance(args.run_dir) if is_local else select_engine(args)
+    where = find_instance(args.data_dir) if is_local else select_engine(args)
     if args.word is None:
         run_engine_request(lambda: _show(OperatorClient(where)))
         return 0

@@ -63,7 +63,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(args: argparse.Namespace) -> int:
     """Stop all automatic actions (``freeze``) or allow them again (``unfreeze``)."""
     node = _node_here(args)
-    if node is not None and args.run_dir is not None:
+    if node is not None and args.data_dir is not None:
         return _freeze_on_node(node, args)
     try:
         paths = select_engine(args)
@@ -99,8 +99,8 @@ def _node_here(args: argparse.Namespace) -> list[Path] | None:
     """
     if args.actuator or args.key or args.connect:
         return None
-    if args.run_dir is not None:
-        return [args.run_dir.resolve()] if (args.run_dir / "place.json").exists() else None
+    if args.data_dir is not None:
+        return [args.data_dir.resolve()] if (args.data_dir / "place.json").exists() else None
     return local_node_dirs() or None
 
 

@@ -34,7 +34,7 @@ def run(args: argparse.Namespace) -> int:
     from engine.reports.incidents.postmortem.escaping import plain
     from engine.reports.incidents.postmortem.history import IncidentHistory, ledger_at
 
-    ledger = args.ledger or ledger_at(args.run_dir or default_data_dir())
+    ledger = args.ledger or ledger_at(args.data_dir or default_data_dir())
     try:
         history = IncidentHistory(ledger, for_people=True)
         try:

@@ -161,7 +161,6 @@ def add_ledger_arguments(parser: argparse.ArgumentParser, *, elsewhere: bool = F
     source_group = parser.add_mutually_exclusive_group()
     source_group.add_argument(
         "--data-dir",
-        dest="run_dir",
         type=Path,
         metavar="DIR",
         help=(
@@ -193,7 +192,7 @@ def run(args: argparse.Namespace) -> int:
     from engine.cli.incident.host_outages import describe_outage, outage_rows
     from engine.reports.incidents.postmortem.history import IncidentHistory, ledger_at
 
-    ledger = args.ledger or ledger_at(args.run_dir or default_data_dir())
+    ledger = args.ledger or ledger_at(args.data_dir or default_data_dir())
     outages = outage_rows(ledger)
     if args.action == "show" and (named := [it for it in outages if it.key == args.incident]):
         print(_as_json(named[0]) if args.json else f"{describe_outage(named[0])}\n", end="")

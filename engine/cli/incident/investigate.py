@@ -79,7 +79,7 @@ def run(args: argparse.Namespace) -> int:
         args.arguments = [*args.arguments, "--background"]
     if (code := run_remotely(args)) is not None:
         return code
-    path = args.ledger or args.run_dir or default_data_dir()
+    path = args.ledger or args.data_dir or default_data_dir()
     if args.background:
         print(_enqueue(path, args.incident, fallback_only=args.fallback_model))
         print(f"To see the result, run: {COMMAND} incident show {args.incident or ''}".rstrip())

@@ -76,7 +76,7 @@ def run(args: argparse.Namespace) -> int:
     """
     if (code := run_remotely(args)) is not None:
         return code
-    paths = find_instance(args.run_dir)
+    paths = find_instance(args.data_dir)
     now_ms = int(time.time() * 1_000)
     start_ms = args.since
     if start_ms is None:

@@ -47,7 +47,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--dir",
-        dest="folder",
+        dest="directory",
         type=Path,
         metavar="DIR",
         help=(
@@ -76,7 +76,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--limit",
-        dest="most",
         type=_parse_limit,
         default=DEFAULT_LIMIT,
         metavar="N",
@@ -98,14 +97,14 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: There is neither an instance nor a runbook directory, or one cannot be read.
     """
-    if args.folder is None and (code := run_remotely(args)) is not None:
+    if args.directory is None and (code := run_remotely(args)) is not None:
         return code
     from engine.reports.incidents.runbooks.instance_search import InstanceRunbookSearch
 
     ledger = _ledger(args)
     try:
         incidents = _incidents(ledger)
-        library = InstanceRunbookSearch(ledger, args.folder, _progress, args.model)
+        library = InstanceRunbookSearch(ledger, args.directory, _progress, args.model)
         library.take_incidents(incidents)
     except Malformed as error:
         raise CommandError(str(error)) from None
@@ -113,7 +112,9 @@ def run(args: argparse.Namespace) -> int:
     try:
         question, newest = _question(args, incidents)
         found = [
-            it for it in _search_each_source(library, question, args.most) if it.entry.key != newest
+            it
+            for it in _search_each_source(library, question, args.limit)
+            if it.entry.key != newest
         ]
         if args.json:
             print(msgspec.json.format(msgspec.json.encode(found)).decode())
@@ -143,9 +144,9 @@ def _ledger(args: argparse.Namespace) -> Path | None:
     if args.ledger is not None:
         return Path(args.ledger)
     try:
-        return ledger_at(args.run_dir or default_data_dir())
+        return ledger_at(args.data_dir or default_data_dir())
     except CommandError:
-        if args.folder is None:
+        if args.directory is None:
             raise
         return None
 

@@ -54,7 +54,7 @@ def launch_engine(config: Path, args: argparse.Namespace, *, again: bool = False
     if not all(it.isatty() for it in (sys.stdin, sys.stdout, sys.stderr)):
         if already:
             apply_fleet_if_changed(config, paths)
-            _apply_mode(config, paths, args.may, again=again)
+            _apply_mode(config, paths, args.mode, again=again)
             print(
                 f"an engine is already running. Open the console with: {COMMAND} console "
                 f"--data-dir {paths.root}",
@@ -88,7 +88,7 @@ async def _run_with_console(
     engine = None if already else await _start_engine(config, paths, stop)
     try:
         await asyncio.to_thread(apply_fleet_if_changed, config, paths)
-        await asyncio.to_thread(_apply_mode, config, paths, args.may, again=again)
+        await asyncio.to_thread(_apply_mode, config, paths, args.mode, again=again)
         print(f"for a link to the web interface, run: {COMMAND} web", flush=True)
         words = ["--data-dir", str(paths.root), *(() if already else ("--ask-to-stop",))]
         async with foreground_process(sys.executable, str(MAIN), "console", *words) as console:

@@ -73,7 +73,7 @@ async def add_node(paths: DataPaths, args: argparse.Namespace) -> None:
     status = await fetch_config_status(client)
     require_current_format(status)
     if name in status.posts:
-        await _add_new_services(paths, client, status, name, args.may)
+        await _add_new_services(paths, client, status, name, args.mode)
         if getattr(args, "bus", False):
             await allow_bus_server(paths, name)
         return
@@ -117,7 +117,7 @@ async def add_node(paths: DataPaths, args: argparse.Namespace) -> None:
         await _enrol(client, name, joined_request, request.public_key)
         if getattr(args, "bus", False):
             await allow_bus_server(paths, name)
-        await _add_services(paths, client, name, found, args.may)
+        await _add_services(paths, client, name, found, args.mode)
     finally:
         forget_expected_node(paths, name)
 

@@ -83,7 +83,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     add.add_argument(
         "--mode",
-        dest="may",
         type=Policy,
         choices=list(Policy),
         default=Policy.OBSERVE,
@@ -105,7 +104,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     move = actions.add_parser("move", help="record that a service now runs on another node")
     move.add_argument("service", type=service_argument, help="name the service that has moved")
     move.add_argument(
-        "place",
+        "node",
         metavar="node",
         help=(
             "name the node (machine) that now runs the service; 'engine' means the machine "
@@ -134,7 +133,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     permit.add_argument(
         "--period",
-        dest="within",
         type=parse_duration_argument,
         default="1h",
         metavar="TIME",
@@ -195,7 +193,7 @@ def run(args: argparse.Namespace) -> int:
             _check_permit(args)
             run_engine_request(lambda: _permit(OperatorClient(where), args))
         case "move":
-            run_engine_request(lambda: _move(where, args.service, args.place))
+            run_engine_request(lambda: _move(where, args.service, args.node))
         case _:
             run_engine_request(lambda: _remove(where, AuthorId(args.name)))
     return 0
@@ -285,7 +283,7 @@ def _check_permit(args: argparse.Namespace) -> None:
             f"--times must be between 1 and {MAX_PERMIT_TIMES}, or 0 to withdraw the permission",
             exit_code=2,
         )
-    if not 0 < args.within <= MAX_PERMIT_WINDOW_S:
+    if not 0 < args.period <= MAX_PERMIT_WINDOW_S:
         raise CommandError("--period must be between 1 second and 1 day", exit_code=2)
     if not 0 < args.lasts <= MAX_PERMIT_LIFETIME_S:
         raise CommandError("--for must be between 1 second and 30 days", exit_code=2)
@@ -303,7 +301,7 @@ async def _permit(client: OperatorClient, args: argparse.Namespace) -> None:
     others = tuple(it for it in fleet.permit if it.service != service)
     if args.times:
         until_ms = client.now_ms + 1_000 * args.lasts
-        new = Permit(service, "restart-service", args.times, 1_000 * args.within, until_ms)
+        new = Permit(service, "restart-service", args.times, 1_000 * args.period, until_ms)
         others = (*others, new)
     wanted = msgspec.structs.replace(fleet, permit=others)
     if wanted == fleet:
@@ -312,7 +310,7 @@ async def _permit(client: OperatorClient, args: argparse.Namespace) -> None:
     ordered = await submit_and_wait(client, fleet_change(status, wanted), TIMEOUT_S)
     after = await wait_for_next_epoch(client, ordered, _print_line, TIMEOUT_S)
     permission = (
-        f"may restart {service} {args.times} times in {args.within} s"
+        f"may restart {service} {args.times} times in {args.period} s"
         if args.times
         else f"may not restart {service}"
     )

@@ -59,7 +59,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--rescan",
-        dest="look",
         action="store_true",
         help=(
             "discover the services on this machine again and report them to the engine (the "
@@ -100,7 +99,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     monitor_group = parser.add_argument_group("external monitor")
     monitor_group.add_argument(
         "--external-monitor",
-        dest="outside",
         action="store_true",
         help=(
             "run as an external monitor: only probe your site and Incident Commander itself, "
@@ -170,14 +168,17 @@ def run(args: argparse.Namespace) -> int:
         word = _read_invitation_text(args)
         if (args.at or args.bus) and not word and _update_addresses(_only_node(), args):
             return 0
-        if not (word or args.look or args.keep or args.outside) and _only_node().has_joined:
+        if (
+            not (word or args.rescan or args.keep or args.external_monitor)
+            and _only_node().has_joined
+        ):
             return _run_node(_only_node())
         from engine.cli.node import join_steps
 
         credentials = join_steps.join_swarm(word, args) if word else _only_node()
-        if not word and (args.look or args.outside):
+        if not word and (args.rescan or args.external_monitor):
             join_steps.rescan_services(credentials, args)
-            if not args.outside:
+            if not args.external_monitor:
                 return 0
         elif not credentials.has_joined:
             join_steps.finish_joining(credentials, args)
@@ -230,7 +231,12 @@ def _update_addresses(credentials: NodeCredentials, args: argparse.Namespace) ->
     if args.bus:
         credentials.serve(args.bus)
         print(BUS_NEEDS_PERMISSION.format(credentials.known.person), flush=True)
-    if args.look or args.keep or args.outside or not is_locked(credentials.paths.actuator):
+    if (
+        args.rescan
+        or args.keep
+        or args.external_monitor
+        or not is_locked(credentials.paths.actuator)
+    ):
         return False
     print("saved; the running node uses the new address within a minute", flush=True)
     return True

@@ -54,7 +54,7 @@ def join_swarm(word: str, args: argparse.Namespace) -> NodeCredentials:
     timeout_s = getattr(args, "timeout", DEFAULT_TIMEOUT_S)
     name = getattr(args, "name", None)
     if is_token(word):
-        if args.outside:
+        if args.external_monitor:
             raise Malformed(
                 "a reusable token cannot add an external monitor. On the engine's host, "
                 f"run: {COMMAND} node add NAME"
@@ -64,7 +64,7 @@ def join_swarm(word: str, args: argparse.Namespace) -> NodeCredentials:
         declined = getattr(args, "no_accounts", False) or not getattr(args, "yes", False)
         args = argparse.Namespace(**{**vars(args), "yes": True, "no_accounts": declined})
     else:
-        if args.outside:
+        if args.external_monitor:
             _check_monitor_options(args)
         invitation = read_invitation(word, f"{COMMAND} node add")
         if name not in (None, invitation.person):
@@ -74,7 +74,9 @@ def join_swarm(word: str, args: argparse.Namespace) -> NodeCredentials:
     credentials = _init_node_files(credential, name, timeout_s)
     if args.bus:
         credentials.serve(args.bus)
-    client = JoinClient(credentials, credential, timeout_s, is_external_monitor=args.outside)
+    client = JoinClient(
+        credentials, credential, timeout_s, is_external_monitor=args.external_monitor
+    )
     run_engine_request(lambda: _join(credentials, client, args))
     return credentials
 
@@ -123,13 +125,13 @@ def rescan_services(credentials: NodeCredentials, args: argparse.Namespace) -> N
     Raises:
         CommandError: The engine does not respond, or no longer knows this node.
     """
-    if args.outside:
+    if args.external_monitor:
         _check_monitor_options(args)
     client = JoinClient(
         credentials,
         None,
         getattr(args, "timeout", DEFAULT_TIMEOUT_S),
-        is_external_monitor=args.outside,
+        is_external_monitor=args.external_monitor,
     )
     run_engine_request(lambda: _join(credentials, client, args))
 
@@ -170,12 +172,14 @@ async def _join(credentials: NodeCredentials, client: JoinClient, args: argparse
     known = credentials.known
     welcome = await client.ask(NodeInventory())
     found = (
-        NodeInventory() if args.outside else await _discover_services(credentials, welcome, args)
+        NodeInventory()
+        if args.external_monitor
+        else await _discover_services(credentials, welcome, args)
     )
     welcome, found = await client.until_joined(found)
     if credentials.serves and f"wss://{credentials.serves}" not in welcome.far.urls:
         _print_lines(BUS_NEEDS_PERMISSION.format(known.person))
-    if args.outside:
+    if args.external_monitor:
         _configure_monitor(credentials, welcome, args)
         return
     new = [str(it.name) for it in found.service if welcome.taken.get(it.name) != known.person]
@@ -238,7 +242,7 @@ async def _discover_services(
         )
     _print_lines("", *table_lines(services, seen.metrics), "")
     if file.exists():
-        wanted = argparse.Namespace(file=file, may=None, yes=True)
+        wanted = argparse.Namespace(file=file, mode=None, yes=True)
         await asyncio.to_thread(add_to_settings, wanted, seen, questions)
     else:
         text = node_settings_text(name, services, seen.calls, seen.metrics)

@@ -51,7 +51,7 @@ PROGRESS_INTERVAL_S = 2.0
 def add_show_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``policy show``."""
     add_engine_arguments(parser)
-    parser.set_defaults(word=None, file=None, within=TIMEOUT_S)
+    parser.set_defaults(word=None, file=None, timeout=TIMEOUT_S)
 
 
 def add_set_arguments(parser: argparse.ArgumentParser) -> None:
@@ -70,7 +70,6 @@ def add_set_arguments(parser: argparse.ArgumentParser) -> None:
     add_engine_arguments(parser)
     parser.add_argument(
         "--timeout",
-        dest="within",
         type=float,
         default=TIMEOUT_S,
         metavar="S",
@@ -99,7 +98,9 @@ def run(args: argparse.Namespace) -> int:
         _check_handover(args.file, wanted, where)
     except Malformed as error:
         raise CommandError(str(error)) from None
-    run_engine_request(lambda: _apply_policy(where, wanted, args.within, _omitted_risks(args.file)))
+    run_engine_request(
+        lambda: _apply_policy(where, wanted, args.timeout, _omitted_risks(args.file))
+    )
     return 0
 
 

@@ -22,7 +22,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_distributed_arguments(parser)
     parser.add_argument(
         "--freeze-at",
-        dest="door",
         type=address,
         metavar="HOST:PORT",
         help=(
@@ -43,13 +42,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(args: argparse.Namespace) -> int:
     """Run the actuator until standard input closes."""
     paths = paths_of(args)
-    if bool(args.bus) != (args.door is not None):
+    if bool(args.bus) != (args.freeze_at is not None):
         raise CommandError(
             "--bus and --freeze-at must be used together; give both or neither", exit_code=2
         )
     prioritize(paths)
     registration = local_instances.register(paths, os.getpid()) if args.register else None
-    remote = RemoteActuatorAddresses(args.bus, args.door) if args.bus else None
+    remote = RemoteActuatorAddresses(args.bus, args.freeze_at) if args.bus else None
     try:
         with recording_exit(paths.notifier_dir, "actuator"):
             return run_component(run_actuator(paths, remote))

@@ -55,7 +55,6 @@ def add_serve_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``serve agent``."""
     parser.add_argument(
         "--data-dir",
-        dest="run_dir",
         type=Path,
         required=True,
         metavar="DIR",
@@ -91,7 +90,6 @@ def add_replace_arguments(parser: argparse.ArgumentParser) -> None:
     add_optional_data_dir(parser)
     parser.add_argument(
         "--timeout",
-        dest="within",
         type=float,
         default=TIMEOUT_S,
         metavar="S",
@@ -102,7 +100,7 @@ def add_replace_arguments(parser: argparse.ArgumentParser) -> None:
 def run(args: argparse.Namespace) -> int:
     """Run one agent until standard input closes or, for ``replace``, replace a running agent."""
     if args.command == "admin replace-agent":
-        return _replace(find_instance(args.run_dir), args.agent, args.within)
+        return _replace(find_instance(args.data_dir), args.agent, args.timeout)
     if not 0 <= args.generation <= MAX_KEY_VERSIONS:
         raise CommandError(f"--generation must be between 0 and {MAX_KEY_VERSIONS}", exit_code=2)
     from engine.server.agent.agent_process import run_agent  # Slow; most importers do not need it.

@@ -74,10 +74,10 @@ def _name(text: str) -> str:
 
 def run(args: argparse.Namespace) -> int:
     """Wait for the swarm's initial setup to finish, then run the message bus server."""
-    for directory in (args.run_dir, args.private_dir):
+    for directory in (args.data_dir, args.private_dir):
         if not directory.is_dir():
             raise CommandError(f"{directory}: no such directory", exit_code=2)
-    paths = DataPaths(args.run_dir, args.private_dir)
+    paths = DataPaths(args.data_dir, args.private_dir)
     addresses = BusServerAddresses(
         args.name, args.listen, args.routes, tuple(args.peer), args.cluster
     )

@@ -75,7 +75,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--data-dir",
-        dest="run_dir",
         type=Path,
         metavar="DIR",
         help=(
@@ -96,7 +95,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--remote-listen",
-        dest="let_in",
         type=address,
         metavar="HOST:PORT",
         help=(
@@ -134,7 +132,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--external",
-        dest="elsewhere",
         type=lambda text: text if text in (ACTUATOR, NOTIFIER) else agent_id(text),
         action="append",
         default=[],
@@ -147,7 +144,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--owner",
-        dest="hand_to",
         metavar="USER",
         help=(
             "prepare to run the engine as the unprivileged OS user USER: create the data "
@@ -210,7 +206,7 @@ def _operator(text: str) -> tuple[AuthorId, bytes]:
 
 def run(args: argparse.Namespace) -> int:
     """Run the engine until standard input closes."""
-    if args.hand_to is not None:
+    if args.owner is not None:
         return _change_owner(args)
     with ExitStack() as at_exit:
         isolated = _give_up_root(args) if getattr(args, "isolate", False) else None
@@ -251,8 +247,8 @@ def _serve(
     if not is_loopback(host) and certificate is None and key is None:
         certificate, key = own_certificate(paths.secrets)
     listen = ListenConfig(host, port, certificate, key, tuple(args.name), tuple(args.origin))
-    if args.let_in is not None:
-        request_remote_listener(paths, "{}:{}".format(*args.let_in))
+    if args.remote_listen is not None:
+        request_remote_listener(paths, "{}:{}".format(*args.remote_listen))
     try:
         listen.check()
     except Malformed as error:
@@ -263,14 +259,12 @@ def _serve(
         abroad = DistributedSetup(args.bus, args.actuator, dict(args.operator))
         engine = run_engine(paths, size, everybody, listen, abroad=abroad)
     elif _is_single_task(args):
-        engine = run_engine(paths, size, args.elsewhere, listen, operators=dict(args.operator))
+        engine = run_engine(paths, size, args.external, listen, operators=dict(args.operator))
         engine = run_as_sole_owner(paths.engine, engine)
     else:
         # main.py injects both, so the engine does not depend on cloud or fault-injection code.
         deployer, drills = args.make_deployer(args.config), args.make_drills(paths)
-        engine = run_engine(
-            paths, size, args.elsewhere, listen, deployer, drills, isolated=isolated
-        )
+        engine = run_engine(paths, size, args.external, listen, deployer, drills, isolated=isolated)
     release_running()  # Record the running release before another one can be installed.
     registration = _register(args, paths)
     try:
@@ -338,28 +332,28 @@ def _lock_data_dir(paths: DataPaths, args: argparse.Namespace) -> None:
 
 
 def _give_up_root(args: argparse.Namespace) -> IsolatedProcesses:
-    is_prepared = args.run_dir is not None and DataPaths(args.run_dir).is_isolated
-    if os.geteuid() or args.config or not is_prepared or ACTUATOR not in args.elsewhere:
+    is_prepared = args.data_dir is not None and DataPaths(args.data_dir).is_isolated
+    if os.geteuid() or args.config or not is_prepared or ACTUATOR not in args.external:
         raise CommandError(
             "--isolate needs root, '--external actuator' and a --data-dir that was prepared with "
             "'--config FILE --owner USER --isolate'",
             exit_code=2,
         )
-    assert args.run_dir is not None
-    args.run_dir = args.run_dir.absolute()
-    return start_launcher(DataPaths(args.run_dir))
+    assert args.data_dir is not None
+    args.data_dir = args.data_dir.absolute()
+    return start_launcher(DataPaths(args.data_dir))
 
 
 def _change_owner(args: argparse.Namespace) -> int:
     try:
-        account = pwd.getpwnam(args.hand_to)
+        account = pwd.getpwnam(args.owner)
     except KeyError:
         raise CommandError(
-            f"--owner: the user {args.hand_to!r} does not exist", exit_code=2
+            f"--owner: the user {args.owner!r} does not exist", exit_code=2
         ) from None
     if args.config is None or os.geteuid():
         raise CommandError("--owner needs --config and must run as root", exit_code=2)
-    paths = DataPaths(args.run_dir or data_dir_for(args.config))
+    paths = DataPaths(args.data_dir or data_dir_for(args.config))
     isolates = getattr(args, "isolate", False)
     if paths.is_isolated and not isolates:
         reclaim_ownership(paths)
@@ -406,19 +400,19 @@ def _prepare_instance(args: argparse.Namespace, at_exit: ExitStack) -> tuple[Dat
             exit_code=2,
         )
     if args.config is None:
-        if args.run_dir is None:
+        if args.data_dir is None:
             raise CommandError("either --config FILE or --data-dir DIR is required", exit_code=2)
         paths = paths_of(args)
         _take_over(paths, args, at_exit)
         settings = settings_of(paths) if args.agents is None else None
         return paths, args.agents or (settings.agents if settings is not None else DEFAULT_SIZE)
     try:
-        root = args.run_dir or data_dir_for(args.config)
+        root = args.data_dir or data_dir_for(args.config)
         paths = DataPaths(root, private_dir_of(args)).make()
-        if args.hand_to is None:
+        if args.owner is None:
             _take_over(paths, args, at_exit)  # Lock before rewriting its files.
         # With --owner, root would have to open the ledger of the engine's user.
-        notes = [] if args.hand_to else [*pending_settings(paths, args.config).lines(args.config)]
+        notes = [] if args.owner else [*pending_settings(paths, args.config).lines(args.config)]
         settings = prepare(args.config, paths)
         if not args.operator:
             publish_key(paths, OPERATOR, Ed25519Signer.load_or_create(paths.operator_key))

@@ -14,4 +14,4 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(args: argparse.Namespace) -> int:
     """Run the LLM worker until standard input closes."""
-    return run_component(run_llm_worker(DataPaths(args.run_dir, args.private_dir)))
+    return run_component(run_llm_worker(DataPaths(args.data_dir, args.private_dir)))

@@ -20,7 +20,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(args: argparse.Namespace) -> int:
     """Run the notifier until it is asked to stop or a new engine starts its own notifier."""
-    paths = DataPaths(args.run_dir, args.private_dir)
+    paths = DataPaths(args.data_dir, args.private_dir)
     prioritize(paths, is_expendable=False)
     engine_pid = os.getppid()
     return run_component(run_notifier(paths), outlast=lambda: until_replaced(paths, engine_pid))

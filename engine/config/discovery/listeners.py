@@ -7,8 +7,7 @@ import msgspec
 
 from engine.config.discovery.processes import listening_addresses
 from engine.config.discovery.sockets import connect_addresses
-from engine.observe.host.local import HOST
-from engine.observe.host.sockets import Endpoint
+from engine.observe.host.local import HOST, Endpoint
 from engine.observe.platforms.discovered import DiscoveredService
 from engine.observe.topology.peers import is_exposed
 from engine.observe.topology.proxy.model import Address

@@ -23,8 +23,7 @@ from engine.config.discovery.settings_files import (
 from engine.core.net.host_names import is_address
 from engine.observe.host import files as host_files
 from engine.observe.host.effects import ConnectionTest
-from engine.observe.host.local import HOST
-from engine.observe.host.sockets import Endpoint
+from engine.observe.host.local import HOST, Endpoint
 from engine.observe.platforms.health_checks import PageResponse, is_same_page
 from engine.observe.telemetry import probe_failures
 from engine.observe.telemetry.adapters.health_http import classify, get, location_of, read_start

@@ -24,7 +24,7 @@ def differences(before: Manifest, after: Manifest) -> Iterator[str]:
                 for field in new[name].__struct_fields__
                 if getattr(old[name], field) != getattr(new[name], field)
             ]
-            words = {"bound": "resource", "may": "mode", "commands": "actions"}
+            words = {"bound": "resource", "modes": "mode", "commands": "actions"}
             yield f"{name}: changed {', '.join(words.get(it, it) for it in fields)}"
     if before.call != after.call:
         yield "changed calls between services"

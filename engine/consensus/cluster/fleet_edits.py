@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from engine.core.codec import Malformed, decode, encode
+from engine.core.codec import Malformed, decode, encode, encoded_fields
 from engine.observe.fleet.manifest import (
     MAX_FLEET_BYTES,
     CallSpec,
@@ -64,12 +64,11 @@ def decode_edits(data: bytes) -> Edits:
 
 def edits_between(before: Manifest, after: Manifest) -> tuple[Edit, ...]:
     """Return the edits that turn ``before`` into ``after``, as fine-grained as possible to avoid conflicts."""
-    found = [
-        edit
-        for field in before.__struct_fields__
-        if field not in _ROWS
-        for edit in _diff_values((field,), getattr(before, field), getattr(after, field))
-    ]
+    found: list[Edit] = []
+    changed = encoded_fields(after)
+    for field, value in encoded_fields(before).items():
+        if field not in _ROWS:
+            found += _diff_values((field,), value, changed[field])
     for table in _ROWS:
         old, new = _rows_of(before, table), _rows_of(after, table)
         for key in {**old, **new}:
@@ -83,9 +82,7 @@ def apply_edits(fleet: Manifest, edits: Sequence[Edit]) -> Manifest:
     Raises:
         Malformed: An edit's old value does not match, or the result is not a valid manifest.
     """
-    plain: dict[str, Any] = {
-        name: getattr(fleet, name) for name in fleet.__struct_fields__ if name not in _ROWS
-    }
+    plain = {name: value for name, value in encoded_fields(fleet).items() if name not in _ROWS}
     rows = {table: _rows_of(fleet, table) for table in _ROWS}
     for edit in edits:
         table, *rest = edit.at or ("",)
@@ -110,8 +107,9 @@ def _diff_values(at: tuple[str, ...], old: Any, new: Any) -> Iterator[Edit]:  # 
     if old == new:
         return
     if isinstance(old, ServiceSpec) and isinstance(new, ServiceSpec):
-        for field in old.__struct_fields__:
-            yield from _diff_values((*at, field), getattr(old, field), getattr(new, field))
+        changed = encoded_fields(new)
+        for field, value in encoded_fields(old).items():
+            yield from _diff_values((*at, field), value, changed[field])
     elif isinstance(old, dict) and isinstance(new, dict):
         for key in {**old, **new}:
             yield from _diff_values((*at, key), old.get(key), new.get(key))
@@ -136,7 +134,7 @@ def _edit_row(
         raise Malformed(
             f"{_edit_path(edit)}: {' '.join(key)} no longer exists; check the current fleet"
         )
-    fields: dict[str, Any] = {name: getattr(row, name) for name in row.__struct_fields__}
+    fields = encoded_fields(row)
     field, *inner = rest
     if field not in fields or len(inner) > 1:
         raise Malformed(f"{_edit_path(edit)}: no such fleet setting")

@@ -19,10 +19,14 @@ from engine.core.types import AgentId, StateDigestReported
 from engine.migrations.tables import stored_field_name
 
 _DERIVED_FIELDS = frozenset(
-    {"cluster", "constitutions", "changes", "founding", "law", "verifier", "convict"}
+    {
+        "cluster",
+        *("epoch_configs", "changes", "bootstrap_policy", "effective_policy"),
+        *("verifier", "evidence_checker"),
+    }
 )
 """The fields that are derived from the bootstrap files and the epoch configurations."""
-_TRANSIENT_FIELDS = frozenset({"author", "signed", "_happenings"})
+_TRANSIENT_FIELDS = frozenset({"author", "signed", "_events"})
 """The fields that are used only while an operation is being applied."""
 
 

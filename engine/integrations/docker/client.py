@@ -22,10 +22,9 @@ from engine.core.io.command_output import MAX_BYTES, output_size_error
 from engine.core.process.reaping import reap
 from engine.observe.host.effects import ConnectionTest
 from engine.observe.host.identity import own_variable
-from engine.observe.host.local import HOST
+from engine.observe.host.local import HOST, Endpoint
 from engine.observe.host.processes import proc_path
 from engine.observe.host.readings import is_real, reading
-from engine.observe.host.sockets import Endpoint
 from engine.observe.platforms import tools
 from engine.observe.platforms.observed_state import StateUnavailableError
 

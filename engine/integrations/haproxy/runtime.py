@@ -10,10 +10,9 @@ from engine.observe.checks.collector import CheckContext, Collector, CollectorRe
 from engine.observe.checks.traffic.read.processes import process_tree, web_server_of
 from engine.observe.checks.traffic_readings import ProxyServer
 from engine.observe.host.effects import ConnectionTest
-from engine.observe.host.local import HOST
+from engine.observe.host.local import HOST, Endpoint
 from engine.observe.host.processes import path_in_root, proc_link, status_numbers
 from engine.observe.host.readings import reading
-from engine.observe.host.sockets import Endpoint
 from engine.observe.topology.proxy.read import config_of_processes
 
 TIMEOUT_S = 2.0

@@ -31,7 +31,7 @@ from engine.observe.host.effects import (
 from engine.observe.host.handshakes import handshake, handshake_all
 from engine.observe.host.http_exchange import PageRequest, exchange
 from engine.observe.host.http_messages import PageReply
-from engine.observe.host.names import ProcessResolver
+from engine.observe.host.names import ProcessResolver, Resolution
 from engine.observe.host.readings import reading
 from engine.observe.host.sandbox import (
     ExecutionContext,
@@ -41,6 +41,9 @@ from engine.observe.host.sandbox import (
 )
 from engine.observe.host.sockets import Endpoint, Owner, open_socket
 from engine.observe.host.users import User
+
+# Observers may not import the modules that define these types.
+__all__ = ["Endpoint", "ProcessResolver", "Resolution"]
 
 if TYPE_CHECKING:
     import aiohttp

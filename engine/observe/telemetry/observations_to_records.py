@@ -1,5 +1,6 @@
 """Conversion of the demo fleet's observations to records, for recordings. No I/O."""
 
+from engine.core.codec import encoded_fields
 from engine.core.lifecycle import EXPECTED_DOWN_STATES
 from engine.observe.fleet.manifest import ServiceStatus
 from engine.observe.telemetry.records import LogRecord, MetricKind, MetricPoint, TraceSpan
@@ -31,7 +32,7 @@ YOUNG_MS = 60_000
 HEALTH_LATENCY_METRIC = "health_answer_ms"
 """Metric for the response time of the health check result that follows it."""
 _LINK_COUNTERS = tuple(
-    it for it in LinkObservation.__struct_fields__[3:] if it not in ("lag_ms", "reason")
+    it for it in LinkObservation.__struct_encode_fields__[3:] if it not in ("lag_ms", "reason")
 )
 """The counter fields of ``LinkObservation``."""
 
@@ -48,8 +49,9 @@ def records_of(seen: Observation) -> list[TelemetryRecord]:
     match seen:
         case LinkObservation():
             at_s, label = seen.at_ms / 1_000, f'{{caller="{seen.caller}"}}'
+            fields = encoded_fields(seen)
             counts: list[TelemetryRecord] = [
-                _count(at_s, seen.callee, f"link_{name}{label}", getattr(seen, name))
+                _count(at_s, seen.callee, f"link_{name}{label}", fields[name])
                 for name in _LINK_COUNTERS
             ]
             # Recovery checks need to know how delayed the call counts are.

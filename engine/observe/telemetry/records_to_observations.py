@@ -46,7 +46,7 @@ SHARES = 1_000_000
 LONG_AGO_MS = 1
 _STATUS_METRICS = frozenset({"healthy", "alert", "alive", RUN_AGE, HEALTH_LATENCY_METRIC})
 _LINK = re.compile(r'link_([a-z_]{1,40})\{caller="([^"{}]{0,200})"\}\Z')
-_COUNTERS = tuple(it for it in LinkObservation.__struct_fields__[3:] if it != "reason")
+_COUNTERS = tuple(it for it in LinkObservation.__struct_encode_fields__[3:] if it != "reason")
 """The link counter names, in the order of ``LinkObservation``'s arguments."""
 _KINDS = frozenset(str(kind) for kind in SignalKind if kind.is_bounded)
 

@@ -426,7 +426,7 @@ class EngineStatusReport(msgspec.Struct, frozen=True, omit_defaults=True):
         if not self.is_catching_up:
             return self
         previous = previous or EngineStatusReport(0, "", "", 0, is_assumed=True)
-        held = ("troubles", "ended", "alarms", "warnings", "fleet_notices", "away", "is_assumed")
+        held = ("problems", "ended", "alarms", "warnings", "fleet_notices", "away", "is_assumed")
         return msgspec.structs.replace(self, **{name: getattr(previous, name) for name in held})
 
 

@@ -38,7 +38,7 @@ def _checked(key_path: str, table: object) -> dict[str, object]:
     if kind is None:
         problem = f"type {table['type']!r} is unknown" if "type" in table else "type is missing"
         raise Malformed(f"{key_path}: {problem}; use one of {', '.join(sorted(_KINDS))}")
-    _refuse_unknown(key_path, tag, table, ("type", *kind.__struct_fields__))
+    _refuse_unknown(key_path, tag, table, ("type", *kind.__struct_encode_fields__))
     if issubclass(kind, OrchestratorBinding):
         _reject_shell_strings(key_path, table, kind.command_fields)
     _check_parameters(key_path, table.get("dial", []))
@@ -59,7 +59,7 @@ def _check_parameters(key_path: str, rows: object) -> None:
     titles = []
     for number, row in enumerate(rows, 1):
         where = f"{key_path}: dial {number}"
-        _refuse_unknown(where, "a parameter", row, CustomParameter.__struct_fields__)
+        _refuse_unknown(where, "a parameter", row, CustomParameter.__struct_encode_fields__)
         _reject_shell_strings(where, row, ("read", "turn"))
         parameter_name = row.get("knob")
         if parameter_name not in CONFIGURABLE_PARAMETERS:

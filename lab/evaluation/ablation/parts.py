@@ -52,7 +52,7 @@ class AblationPart(NamedTuple):
     """A function, table row or condition that can be removed for ablation."""
 
     module: str
-    index: int
+    position: int
     """The part's index within its module."""
     kind: AblationKind
     name: str
@@ -88,7 +88,7 @@ def parts_in(module: str, source: str) -> list[AblationPart]:
 def without(part: AblationPart, source: str) -> ast.Module:
     """Parse ``source`` and return its AST with the given function, table row or condition removed."""
     tree = ast.parse(source)
-    [*_removals(part.module, tree)][part.index].leave_out()
+    [*_removals(part.module, tree)][part.position].leave_out()
     return ast.fix_missing_locations(tree)
 
 

@@ -57,9 +57,7 @@ from engine.observe.telemetry.samples import (
     HealthObservation,
     LinkObservation,
     LogObservation,
-    MissedScrape,
     StatusObservation,
-    health_source_name,
 )
 from engine.observe.telemetry.sliding_window import SlidingWindow
 from engine.observe.telemetry.source_register import SourceRegister
@@ -342,7 +340,7 @@ def test_an_agent_started_during_an_incident_does_not_take_the_failure_for_norma
 
     assert probes_show_recovery(fresh.window, about, BEGAN_MS), "nobody asks it how it is"
     assert not probes_show_recovery(fresh.window, (seen(FRONT, ERRORS, USERS),), BEGAN_MS)
-    fresh.window.add(MissedScrape(fresh.now_ms, health_source_name(APP)))
+    fresh.health(APP, HealthCheckResult.SILENT)
     assert not probes_show_recovery(fresh.window, about, BEGAN_MS)
 
 

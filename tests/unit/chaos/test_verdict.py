@@ -7,7 +7,7 @@ from chaos.fleet.order_integrity import OrderIntegrity
 from tests.unit.chaos.drilled import drilled, never_recovered, quiet
 
 ALL_THERE = OrderIntegrity(100, 0, 0, 100, 0, 100, 100, 100, 0)
-HOPELESS = {"to_hand_over": True, "handed_over": True, "diagnosis_right": True}
+HOPELESS = {"to_hand_over": True, "escalated": True, "diagnosis_right": True}
 
 
 @pytest.mark.parametrize(
@@ -22,7 +22,7 @@ HOPELESS = {"to_hand_over": True, "handed_over": True, "diagnosis_right": True}
         (drilled(undone=False), "the fault is still active"),
         (drilled(diagnosis_right=False), "the cause was not found"),
         (never_recovered("swarm", **HOPELESS), ""),
-        (never_recovered("swarm", **{**HOPELESS, "handed_over": False}), "neither recovered nor"),
+        (never_recovered("swarm", **{**HOPELESS, "escalated": False}), "neither recovered nor"),
         (
             never_recovered("swarm", **{**HOPELESS, "diagnosis_right": False}),
             "without the correct cause",

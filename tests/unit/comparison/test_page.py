@@ -117,13 +117,13 @@ def test_a_busy_machine_is_reported(tmp_path: Path, loads: float) -> None:
 
 
 def test_a_fault_without_a_permitted_fix_counts_for_no_responders_time(tmp_path: Path) -> None:
-    hopeless = {"experiment": "silent-link", "to_hand_over": True, "handed_over": True}
+    hopeless = {"experiment": "silent-link", "to_hand_over": True, "escalated": True}
 
     _, markdown = pages(
         tmp_path,
         kept(drilled()),
         kept(never_recovered("swarm", **hopeless)),
-        kept(never_recovered("off", **{**hopeless, "handed_over": False})),
+        kept(never_recovered("off", **{**hopeless, "escalated": False})),
     )
 
     assert row(markdown, "silent-link")[1:] == [

@@ -92,7 +92,7 @@ def one(server: ModelServer, **more: object) -> LlmConfig:
 
 def two(server: ModelServer, **more: object) -> LlmConfig:
     server.models = ["cheap-1", "strong-1"]
-    return one(server, model="cheap-1", strong="strong-1", price=PAID, **more)
+    return one(server, model="cheap-1", fallback_model="strong-1", price=PAID, **more)
 
 
 async def test_one_line_of_settings_is_enough(server: ModelServer, room: Room) -> None:

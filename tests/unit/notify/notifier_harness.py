@@ -113,7 +113,7 @@ class NotifierHarness:
             self.paths, self._orders, SIGNER, journal, self._session, self.clock, watch=watch
         )
         for sender in self.notifier.senders.values():
-            vars(sender)["_way"] = KillingChannel(vars(sender)["_way"], self._dies)
+            vars(sender)["_channel"] = KillingChannel(vars(sender)["_channel"], self._dies)
 
     def _dies(self, moment: str) -> None:
         if self.dies_at == moment:

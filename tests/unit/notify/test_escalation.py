@@ -414,7 +414,7 @@ async def test_the_journal_drops_resolved_alarms_and_keeps_active_ones(
         await escalation_harness.play(1, ALARM, msgspec.structs.replace(OTHER, id=f"{number}"))
 
     assert sum(json.loads(it)["alarm"]["id"] == ALARM.id for it in hook.got) == 1
-    assert len(vars(escalation_harness.journal)["_letters"]) <= 3
+    assert len(vars(escalation_harness.journal)["_deliveries"]) <= 3
 
 
 async def test_an_unwritable_journal_does_not_block_notifications(
@@ -438,13 +438,14 @@ def test_a_test_sends_one_marked_alarm(
     if given == "settings.toml":
         (tmp_path / given).write_text('policy = "policy.toml"\n')
     parser = argparse.ArgumentParser()
-    notify_command.add_arguments(parser)
+    notify_command.add_test_arguments(parser)
+    parser.set_defaults(command="notify test")
     where = ["--config", str(tmp_path / given)] if given else ["--data-dir", str(tmp_path)]
 
     with pytest.raises(CommandError, match="notify test handover"):
-        notify_command.run(parser.parse_args(["--test", *where]))
+        notify_command.run(parser.parse_args(where))
     assert not output_file.exists()
-    assert notify_command.run(parser.parse_args(["--test", "handover", *where])) == 0
+    assert notify_command.run(parser.parse_args(["handover", *where])) == 0
 
     assert capsys.readouterr().out == "handover command sent\n"
     assert json.loads(output_file.read_text())["alarm"]["why"].startswith("TEST, ignore this")

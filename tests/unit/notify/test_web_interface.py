@@ -404,7 +404,7 @@ async def test_the_command_prints_a_link_and_the_port_is_kept(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     paths = DataPaths(tmp_path)
-    args = Namespace(run_dir=tmp_path, local=False, open=False, sign_out_all=False)
+    args = Namespace(data_dir=tmp_path, local=False, open=False, sign_out_all=False)
     ports = set[int]()
     with socket.create_server(("127.0.0.1", 0)) as taken:
         monkeypatch.setattr(hosting, "LOCAL_PORT", taken.getsockname()[1])
@@ -437,7 +437,7 @@ async def test_a_full_disk_is_named_as_the_obstacle_to_signing_in(
         async with browser.post(f"{url}login", data=form, headers=headers) as response:
             assert "No space left on device" in await response.text()
         with pytest.raises(CommandError, match="No space left on device; free some space"):
-            web_command.run(Namespace(run_dir=tmp_path, sign_out_all=False))
+            web_command.run(Namespace(data_dir=tmp_path, sign_out_all=False))
 
 
 def test_stored_sessions_are_bounded_and_hold_no_token(

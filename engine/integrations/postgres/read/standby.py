@@ -10,10 +10,9 @@ from urllib.parse import parse_qsl, unquote, urlencode, urlsplit
 from engine.integrations.postgres.standby import Standby
 from engine.observe.checks.datastores.read.access import StoreAccess
 from engine.observe.host.effects import ConnectionTest
-from engine.observe.host.local import HOST
+from engine.observe.host.local import HOST, Endpoint
 from engine.observe.host.processes import network_of
 from engine.observe.host.readings import reading
-from engine.observe.host.sockets import Endpoint
 
 SILENT_MS = 5_000
 """A stream from a dead host stays open for a minute, so a stream that is this silent is tested."""

@@ -24,8 +24,7 @@ from engine.core.process.scheduler import IDLE_TICK_S, current_scheduler, next_t
 from engine.observe.checks.synthetic import expectation
 from engine.observe.checks.synthetic.expectation import BodyExpectation
 from engine.observe.host.effects import ConnectionTest, RequestTest
-from engine.observe.host.local import HOST
-from engine.observe.host.sockets import Endpoint
+from engine.observe.host.local import HOST, Endpoint
 from engine.observe.telemetry import probe_failures
 from engine.observe.telemetry.adapters.health_http import classify, get, location_of, read_start
 from engine.observe.telemetry.adapters.health_tls import DATES_ONLY, SYSTEM, Trust, context_for

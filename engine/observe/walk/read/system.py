@@ -29,8 +29,7 @@ from engine.observe.checks.sites.targets import PageTarget
 from engine.observe.host import clock
 from engine.observe.host.files import read_text
 from engine.observe.host.identity import own_pid, own_uid
-from engine.observe.host.local import HOST
-from engine.observe.host.names import ProcessResolver, Resolution
+from engine.observe.host.local import HOST, Endpoint, ProcessResolver, Resolution
 from engine.observe.host.processes import (
     arguments_of,
     local_addresses,
@@ -42,7 +41,6 @@ from engine.observe.host.processes import (
 )
 from engine.observe.host.procfs import read_process_stat, ticks_per_second
 from engine.observe.host.readings import NotRecordedError, as_strand, reading
-from engine.observe.host.sockets import Endpoint
 from engine.observe.host.users import User, process_user
 from engine.observe.topology.model import Site
 from engine.observe.topology.proxy.container_records import ContainerRecord

@@ -47,6 +47,7 @@ from engine.core.types import (
     UndoStepExecuted,
 )
 from engine.migrations import stored_rows
+from engine.migrations.tables import stored_field_name
 from engine.outputs.summary.names import labelled_operation
 from engine.outputs.summary.outage_times import follow_site_outages, has_failing_visits, shifted
 from engine.outputs.summary.traffic_impact import Periods
@@ -97,7 +98,7 @@ _NO_PLAN = "nobody has a plan"
 _SHORTER = {"awaiting approval": "asks"}
 """Shorter names for event kinds, which are shown in a narrow column."""
 _SNAPSHOT_FIELDS = (
-    *("_by_certificate", "_timelines", "_proven", "_convicted", "_batches"),
+    *("_by_certificate", "_timelines", "_proven", "_quarantined", "_batches"),
     *("opened_ms", "closed_ms", "certificates"),
     *("_reports", "_applied"),
 )
@@ -110,6 +111,10 @@ _GLOBAL_EVENT_KINDS = frozenset(
 
 _RELEASED_ENTRY_FIELDS = TimelineEntry.__struct_fields__[:7]
 """The fields that a snapshot lists for an entry. Values are stored by name, so later ones are optional."""
+
+
+def _stored_fields() -> tuple[str, ...]:
+    return tuple(stored_field_name(IncidentTimelines, name) for name in _SNAPSHOT_FIELDS)
 
 
 def _released_fields(fields: tuple[str, ...]) -> tuple[str, ...]:
@@ -314,7 +319,7 @@ class IncidentTimelines:
         ]
         packed = packer.pack(parts)
         kinds = [(name, _released_fields(it)) for name, it in packer.kinds.items()]
-        return encode((_SNAPSHOT_FIELDS, kinds, packed))
+        return encode((_stored_fields(), kinds, packed))
 
     def resume(self, state: bytes) -> None:
         """Restore the timelines from the snapshot ``state``, and queue their rows to be sent to the UI again.
@@ -329,11 +334,11 @@ class IncidentTimelines:
         except (msgspec.MsgspecError, TypeError, ValueError, LookupError) as error:
             raise Malformed(f"timelines: {error}") from None
         # Snapshots of format 3 lack the agents' times.
-        if tuple(names) not in (_SNAPSHOT_FIELDS, _SNAPSHOT_FIELDS[:-2]):
+        if tuple(names) not in (_stored_fields(), _stored_fields()[:-2]):
             raise Malformed("the timeline snapshot was made by another release")
         self._epochs = Epochs(self._epochs.committees[0], head=head, kept=epochs)
         self._reports, self._applied = {}, {}
-        for name, part in zip(names, parts, strict=True):
+        for name, part in zip(_SNAPSHOT_FIELDS[: len(names)], parts, strict=True):
             setattr(self, name, part)
         for key, timeline in self._timelines.items():
             self._timelines[key] = deque(map(_migrated, timeline), maxlen=timeline.maxlen)

@@ -60,7 +60,7 @@ def test_a_rescan_keeps_former_names_with_their_calls_and_exclusions(tmp_path, w
     calls = tuple(DiscoveredCall(*it, CallEvidence.SOCKETS) for it in pairs)
     found = ScanResult(discovered("git/app", "git/db", "blog/app", "test/app"), calls, Metrics(""))
     for _ in range(2):
-        args = argparse.Namespace(file=file, may=None, yes=True)
+        args = argparse.Namespace(file=file, mode=None, yes=True)
         add_to_settings(args, found, TerminalPrompter(take_defaults=True))
 
     fleet = read_settings(file)[1]

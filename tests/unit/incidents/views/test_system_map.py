@@ -130,7 +130,7 @@ def test_status_ends_with_what_was_left_out():
 
 def test_status_is_unknown_without_an_engine(tmp_path, capsys, monkeypatch):
     monkeypatch.setattr(engine_state, "TIMEOUT_S", 0.0)
-    assert status.run(argparse.Namespace(run_dir=tmp_path, connect="", json=True)) == 3
+    assert status.run(argparse.Namespace(data_dir=tmp_path, connect="", json=True)) == 3
     assert "not running" in json.loads(capsys.readouterr().out)["error"]
 
 

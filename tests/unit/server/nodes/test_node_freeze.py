@@ -214,7 +214,7 @@ async def test_a_revoked_operators_missed_freeze_holds_but_not_the_unfreeze(host
     assert node.catch_up(operator.unfreeze(now_ms()).payload).startswith("refused")
 
 
-@pytest.mark.parametrize("method", ["freeze_or_thaw", "catch_up", "adopt_freeze"])
+@pytest.mark.parametrize("method", ["freeze_or_unfreeze", "catch_up", "adopt_freeze"])
 async def test_a_nodes_key_never_unfreezes(hosts: Hosts, method: str) -> None:
     frozen_on(hosts, M2)
 

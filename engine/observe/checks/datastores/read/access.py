@@ -40,10 +40,9 @@ from engine.observe.checks.datastores.settings import (
 from engine.observe.checks.datastores.store import Store
 from engine.observe.host import clock, identity
 from engine.observe.host.effects import LoginTest
-from engine.observe.host.local import HOST
+from engine.observe.host.local import HOST, Endpoint
 from engine.observe.host.processes import network_of, socket_inodes, without_root
 from engine.observe.host.readings import reading
-from engine.observe.host.sockets import Endpoint
 
 TIMEOUT_S = 5.0
 """Timeout for connecting and for each response."""

@@ -4,8 +4,7 @@ import errno
 from collections.abc import Iterable
 
 from engine.observe.checks.reachability import ProbeOutcome
-from engine.observe.host.local import HOST
-from engine.observe.host.sockets import Endpoint
+from engine.observe.host.local import HOST, Endpoint
 from engine.observe.topology.proxy.model import Address
 
 _OUTCOMES = {0: ProbeOutcome.CONNECTED, errno.ECONNREFUSED: ProbeOutcome.REFUSED}

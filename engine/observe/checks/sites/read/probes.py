@@ -26,10 +26,9 @@ from engine.observe.host.effects import ConnectionTest
 from engine.observe.host.http_exchange import PageRequest, failure_reason
 from engine.observe.host.http_messages import ExchangeFault, PageReply
 from engine.observe.host.identity import own_pid
-from engine.observe.host.local import HOST
+from engine.observe.host.local import HOST, Endpoint
 from engine.observe.host.processes import network_of, path_in_root
 from engine.observe.host.readings import reading
-from engine.observe.host.sockets import Endpoint
 from engine.observe.topology.model import PortState
 from engine.observe.topology.proxy.model import Address
 

@@ -14,8 +14,7 @@ from engine.observe.checks.synthetic.flows import USER_AGENT, HttpRequest, HttpR
 from engine.observe.checks.synthetic.settings import origin_of
 from engine.observe.host.effects import RequestTest
 from engine.observe.host.http_exchange import ended_at, failure_reason
-from engine.observe.host.local import HOST
-from engine.observe.host.sockets import Endpoint
+from engine.observe.host.local import HOST, Endpoint
 
 URL_CHARACTERS = "%/:?=&;,+@!$'()*[]"
 

@@ -18,11 +18,10 @@ from engine.observe.checks.synthetic.certificates import (
 from engine.observe.host import files
 from engine.observe.host.effects import ConnectionTest
 from engine.observe.host.http_exchange import client_context
-from engine.observe.host.local import HOST
+from engine.observe.host.local import HOST, Endpoint
 from engine.observe.host.processes import network_of, process_tree, socket_inodes
 from engine.observe.host.procfs import read_tcp_sockets
 from engine.observe.host.readings import reading
-from engine.observe.host.sockets import Endpoint
 from engine.observe.host.visibility import is_hidden
 
 TIMEOUT_S = 3.0
