@@ -144,4 +144,4 @@ def findings() -> Iterator[str]:
 
 if __name__ == "__main__":
     found = "\n".join(findings())
-    sys.exit(f"{found}\nUse the standard terms in ARCHITECTURE.md's glossary." if found else 0)
+    sys.exit(f"{found}\nUse the meanings in docs/reference/stored-data.md." if found else 0)

@@ -196,7 +196,7 @@ def _table(struct: types.StructType, table: Key, file: FileKind) -> Iterator[str
         # A field without a docstring keeps its row, so that a test finds the empty cell.
         if _has_section(field) and _meaning(struct, field):
             continue
-        key = (*table, field.name)
+        key = (*table, field.encode_name)
         name = _name(key, file).rpartition(".")[2]
         rows.append((f"`{name}`", _value(field, key, file), _meaning(struct, field)))
     if len(rows) >= MIN_ROWS or not all(meaning for *_, meaning in rows):
@@ -211,7 +211,7 @@ def _table(struct: types.StructType, table: Key, file: FileKind) -> Iterator[str
 def _keys(struct: types.StructType, table: Key, file: FileKind) -> Iterator[str]:
     """Yield the name of each key, with its range if it has one."""
     for field in struct.fields:
-        name = _name((*table, field.name), file).rpartition(".")[2]
+        name = _name((*table, field.encode_name), file).rpartition(".")[2]
         _, bracket, limits = _type(field.type).partition(" (")
         yield f"`{name}`{bracket}{limits}"
 
@@ -227,7 +227,7 @@ def _sections(
         introduction = _meaning(struct, field) if _has_section(field) else ""
         if introduction and field.required:
             introduction += " This table is required."
-        for inner, key, is_list in _structs(field.type, (*table, field.name)):
+        for inner, key, is_list in _structs(field.type, (*table, field.encode_name)):
             name = f"`[[{_name(key, file)}]]`" if is_list else f"`[{_name(key, file)}]`"
             if seen.get(inner.cls) == name and struct.tag is not None:
                 yield f"This type also takes {name}."

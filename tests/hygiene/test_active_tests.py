@@ -17,7 +17,7 @@ REPOSITORY = Path(__file__).resolve().parents[2]
 ACTIVE = re.compile(
     r"socket\.(socket|create_connection|getaddrinfo|gethostby\w+)|aiohttp\.(ClientSession|request)"
     r"|asyncio\.(open_connection|create_subprocess_\w+)|urllib\.request\.(urlopen|build_opener)"
-    r"|os\.(system|popen|fork|exec\w+|\w*spawn\w*)|engine\.host\.(as_user\.run_as|http_exchange\.exchange)"
+    r"|os\.(system|popen|fork|exec\w+|\w*spawn\w*)|engine\.observe\.host\.(as_user\.run_as|http_exchange\.exchange)"
     r"|engine\.core\.net\.http_session\.http_session"
 )
 EXEMPT = {
@@ -39,7 +39,7 @@ CHANGING_MODULE = re.compile(
     r"|integrations\.\w+\.(change|drain|api|recreate|leftovers|(changes\.)?restorer))\b"
 )
 CHANGING_CALL = re.compile(
-    r"engine\.(remediation|platforms|integrations)\.[\w.]+\.(change|change_module|run_change_command)"
+    r"engine\.(remediation|observe\.platforms|integrations)\.[\w.]+\.(change|change_module|run_change_command)"
 )
 CLIENT_CALL = re.compile(
     r".*\.(call_supervisord|call_pm2|query_\w+|tool_stdout|tools\.run|HOST\.run)"

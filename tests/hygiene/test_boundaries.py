@@ -11,20 +11,20 @@ import pytest
 from tests.hygiene.boundaries import PROC_PATH, PRODUCTS, REPOSITORY, direct_accesses, mentions
 
 OBSERVERS = (
-    "checks/",
-    "topology/",
-    "walk/",
-    "work/",
-    "changes/",
+    "observe/checks/",
+    "observe/topology/",
+    "observe/walk/",
+    "observe/work/",
+    "observe/changes/",
     "config/discovery/",
-    "platforms/",
+    "observe/platforms/",
     "integrations/",
 )
 _IMPORT = re.compile(r"(?m)^\s*(?:from|import) engine\.integrations\b")
 RULES = {
     "access": lambda path, text: path.startswith(OBSERVERS) and direct_accesses(text),
     "proc": lambda path, text: (
-        not path.startswith("host/") and "/proc" in text and mentions(text, PROC_PATH)
+        not path.startswith("observe/host/") and "/proc" in text and mentions(text, PROC_PATH)
     ),
     "product": lambda path, text: (
         not path.startswith("integrations/")

@@ -9,7 +9,7 @@ import pytest
 REPOSITORY = Path(__file__).resolve().parents[2]
 PACKAGES = ("engine", "controlroom", "chaos", "infra", "lab")
 PROCFS = REPOSITORY / "engine" / "core" / "procfs"
-READER = REPOSITORY / "engine" / "host" / "procfs.py"
+READER = REPOSITORY / "engine" / "observe" / "host" / "procfs.py"
 # The word "tcp" alone also names a protocol, but a reader of the tables needs "tcp6" too.
 FILE_NAME = re.compile(r"(^|/)(stat|tcp6)$|(^|/)net/tcp$|/proc/(\S+/)?(stat|net/tcp6?)\b")
 
