@@ -120,7 +120,9 @@ class LlmRouter:
             on_progress(f"{name} is writing")
             tried = await self._try(llm_request, tier, request_id)
             cost = self._accounts.cost_of(request_id)
-            log.info("asked", task=llm_request.task, model=offer.name, nano_usd=cost, why=tried.why)
+            log.info(
+                "llm_called", task=llm_request.task, model=offer.name, nano_usd=cost, why=tried.why
+            )
             if tried.draft is not None and tried.briefing is not None and not tried.why:
                 self._choose(_ComparisonSample(llm_request, request_id), offer)
                 return _to_answer(tried.draft, llm_request, tried.briefing, offer.name, cost)

@@ -830,7 +830,7 @@ class Engine:
             file = self._listen.certificate or own_certificate(self._paths.secrets)[0]
             certificate = first_certificate(read_pem(file))
         except (OSError, Malformed) as error:
-            log.warning("certificate_not_told", why=str(error))
+            log.warning("certificate_not_sent", why=str(error))
             return {}
         return {CLUSTER: self._state_machine.genesis.cluster.hex(), CERTIFICATE: certificate}
 

@@ -90,7 +90,7 @@ class DistributedSetup(NamedTuple):
 def _bus_child(paths: DataPaths, size: int, operators: Collection[AuthorId]) -> Child:
     """Return the child process definition for the engine's own bus server."""
     if taken := server.disable_remote_if_port_taken(paths):
-        log.warning("bus_door_is_taken", at=taken, mend="stop the process that uses the port")
+        log.warning("bus_port_in_use", at=taken, fix="stop the process that uses the port")
     agents = [agent for agent, _ in bootstrap.agent_roster(size)]
     prepared = server.prepare(paths, agents, operators=bus_operators(paths, operators))
     return Child(BUS, list(prepared.argv), paths.bus / "nats.err")

@@ -144,4 +144,4 @@ def _write_status(paths: DataPaths, remote_listener: RemoteListenerStatus) -> No
         )
     except OSError as error:
         # A full disk must not lock out clients that already know the address.
-        log.warning("way_in_not_told", why=str(error))
+        log.warning("remote_listener_not_reported", why=str(error))

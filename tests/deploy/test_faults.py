@@ -94,7 +94,9 @@ def test_only_an_alarm_that_begins_after_the_approval_rolls_back(small):
         time.sleep(1)  # The times of alarms are compared in whole seconds.
         repair = small.conduct(DeployKind.APPLY, small.template(queue(small.name)))
         bad = small.conduct(
-            DeployKind.APPLY, small.template(queue(small.name, VisibilityTimeout=60)), well=fire
+            DeployKind.APPLY,
+            small.template(queue(small.name, VisibilityTimeout=60)),
+            is_healthy=fire,
         )
     finally:
         watch.delete_alarms(AlarmNames=[*alarm.values()])
@@ -299,8 +301,8 @@ from infra.deploy.steps import DeployStepExecutor
 from infra.localaws import find_local_aws
 from tests.deploy.small import Small
 
-folder, root, name, assembly, kind, visibility, where = sys.argv[1:]
-running = find_local_aws(Path(folder))
+directory, root, name, assembly, kind, visibility, where = sys.argv[1:]
+running = find_local_aws(Path(directory))
 os.environ.update(running.environment())
 small = Small(running, Path(root), name)
 
@@ -318,16 +320,16 @@ class Begun(AwsAccountClient):
 
 done = DeployStepExecutor.do
 
-def do(self, effect, run, folder):
-    came = done(self, effect, run, folder)
+def do(self, effect, run, directory):
+    came = done(self, effect, run, directory)
     if type(effect).__name__ == where:
         die()
     return came
 
 DeployStepExecutor.do = do
 small.make_cloud = lambda session: Begun(session, poll_s=0.05)
-well = lambda: visibility in ("", small.visibility())
-small.conduct(DeployKind(kind), Path(assembly) if assembly else None, well=well)
+is_healthy = lambda: visibility in ("", small.visibility())
+small.conduct(DeployKind(kind), Path(assembly) if assembly else None, is_healthy=is_healthy)
 """
 
 

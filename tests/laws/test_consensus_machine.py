@@ -83,7 +83,7 @@ class Wire:
 class FourReplicas(RuleBasedStateMachine):
     """A state machine whose rules are actions of the network, hosts, authors and a Byzantine agent."""
 
-    @initialize(traitor=REPLICA_INDEXES)
+    @initialize(byzantine_replica=REPLICA_INDEXES)
     def begin(self, byzantine_replica: int) -> None:
         self.wire = Wire()
         self.speaker = Speaker(N, F)
@@ -95,14 +95,18 @@ class FourReplicas(RuleBasedStateMachine):
 
     # --- authors and time ----------------------------------------------------------------------
 
-    @rule(counter=COUNTERS, places=st.sets(REPLICA_INDEXES, min_size=1))
+    @rule(counter=COUNTERS, replica_indexes=st.sets(REPLICA_INDEXES, min_size=1))
     def submit(self, counter: int, replica_indexes: set[int]) -> None:
         frame = self._submission(counter)
         for replica_index in sorted(replica_indexes):
             if (node := self.nodes.get(self.ids[replica_index])) is not None:
                 node.step(Submit(frame))
 
-    @rule(ms=st.sampled_from([1, TICK_MS, 250]), times=st.integers(1, 8), place=REPLICA_INDEXES)
+    @rule(
+        ms=st.sampled_from([1, TICK_MS, 250]),
+        times=st.integers(1, 8),
+        replica_index=REPLICA_INDEXES,
+    )
     def tick(self, ms: int, times: int, replica_index: int) -> None:
         for _ in range(times):
             self.wire.now_ms += ms
@@ -144,7 +148,10 @@ class FourReplicas(RuleBasedStateMachine):
     # --- machines ------------------------------------------------------------------------------
 
     @rule(
-        place=REPLICA_INDEXES, effects=st.integers(0, 4), tear=st.floats(0, 0.99), counter=COUNTERS
+        replica_index=REPLICA_INDEXES,
+        effects=st.integers(0, 4),
+        tear=st.floats(0, 0.99),
+        counter=COUNTERS,
     )
     def crash(self, replica_index: int, effects: int, tear: float, counter: int) -> None:
         """Crash a replica between two effects of a step, or during a write."""
@@ -153,7 +160,7 @@ class FourReplicas(RuleBasedStateMachine):
             event = Submit(self._submission(counter))
             node.die_in(event, effects, tear)
 
-    @rule(place=REPLICA_INDEXES)
+    @rule(replica_index=REPLICA_INDEXES)
     def restart(self, replica_index: int) -> None:
         if (node := self.nodes.get(self.ids[replica_index])) is not None:
             node.restart()

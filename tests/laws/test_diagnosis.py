@@ -51,29 +51,29 @@ def found_in(seen: History, shift_s: float = 0.0) -> RootCauseResult:
 @settings(max_examples=4, deadline=None)
 @given(service_failures, seeds, st.permutations([f"svc-{letter}" for letter in "kqxzv"]))
 def test_renaming_services_renames_the_ranking_and_nothing_else(
-    trouble: ServiceFailure, seed: int, others: list[str]
+    failure: ServiceFailure, seed: int, others: list[str]
 ) -> None:
     names = dict(zip(SERVICES, others, strict=True))
 
     def renamed(record: Record) -> Record:
         return replace(record, service=names[record.service])
 
-    before = found_in(history(trouble, seed))
-    after = found_in(history(trouble, seed, renamed, names))
+    before = found_in(history(failure, seed))
+    after = found_in(history(failure, seed, renamed, names))
 
     assert ranking(before, names) == ranking(after)
 
 
 @settings(max_examples=4, deadline=None)
 @given(service_failures, seeds, st.integers(-5_000, 5_000))
-def test_the_time_of_day_does_not_matter(trouble: ServiceFailure, seed: int, bins: int) -> None:
+def test_the_time_of_day_does_not_matter(failure: ServiceFailure, seed: int, bins: int) -> None:
     shift_s = bins * 15.0
 
     def shifted(record: Record) -> Record:
         return replace(record, t=record.t + shift_s)
 
-    before = found_in(history(trouble, seed))
-    after = found_in(history(trouble, seed, shifted), shift_s)
+    before = found_in(history(failure, seed))
+    after = found_in(history(failure, seed, shifted), shift_s)
 
     assert ranking(before) == ranking(after)
 
@@ -81,14 +81,14 @@ def test_the_time_of_day_does_not_matter(trouble: ServiceFailure, seed: int, bin
 @settings(max_examples=4, deadline=None)
 @given(service_failures, seeds, st.sampled_from([1e-3, 0.25, 60.0, 1e6]))
 def test_the_unit_of_a_metric_does_not_matter(
-    trouble: ServiceFailure, seed: int, unit: float
+    failure: ServiceFailure, seed: int, unit: float
 ) -> None:
     def scaled(record: Record) -> Record:
         if isinstance(record, MetricPoint) and record.metric == "request_latency_ms":
             return replace(record, value=record.value * unit)
         return record
 
-    before, after = found_in(history(trouble, seed)), found_in(history(trouble, seed, scaled))
+    before, after = found_in(history(failure, seed)), found_in(history(failure, seed, scaled))
 
     assert ranking(before) == ranking(after)
 
@@ -96,7 +96,7 @@ def test_the_unit_of_a_metric_does_not_matter(
 @settings(max_examples=4, deadline=None)
 @given(service_failures, seeds, st.sampled_from([0.0, 7.0, 1e6]), st.integers(20, 55))
 def test_the_start_value_and_resets_of_an_undeclared_counter_do_not_matter(
-    trouble: ServiceFailure, seed: int, first: float, restarted: int
+    failure: ServiceFailure, seed: int, first: float, restarted: int
 ) -> None:
     def counting(first: float, restarted: int) -> Callable[[Record], Record]:
         counted = dict.fromkeys(SERVICES, first)
@@ -112,8 +112,8 @@ def test_the_start_value_and_resets_of_an_undeclared_counter_do_not_matter(
 
         return count
 
-    whole = found_in(history(trouble, seed, counting(0.0, -1)))
-    other = found_in(history(trouble, seed, counting(first, restarted)))
+    whole = found_in(history(failure, seed, counting(0.0, -1)))
+    other = found_in(history(failure, seed, counting(first, restarted)))
 
     assert ranking(whole) == ranking(other)
 
@@ -121,16 +121,16 @@ def test_the_start_value_and_resets_of_an_undeclared_counter_do_not_matter(
 @settings(max_examples=4, deadline=None)
 @given(service_failures, seeds, st.randoms(use_true_random=False))
 def test_the_order_of_rows_of_one_moment_and_of_services_does_not_matter(
-    trouble: ServiceFailure, seed: int, rng: random.Random
+    failure: ServiceFailure, seed: int, rng: random.Random
 ) -> None:
     shuffled = History(rng.sample(SERVICES, len(SERVICES)), rng.sample(CALLS, len(CALLS)))
-    for _, together in groupby(records(trouble, seed), key=moment):
+    for _, together in groupby(records(failure, seed), key=moment):
         rows = list(together)
         rng.shuffle(rows)
         for record in rows:
             shuffled.add(record)
 
-    assert ranking(found_in(history(trouble, seed))) == ranking(found_in(shuffled))
+    assert ranking(found_in(history(failure, seed))) == ranking(found_in(shuffled))
 
 
 def moment(record: Record) -> float:
@@ -150,9 +150,9 @@ def hostile(text: str) -> Callable[[Record], Record]:
 @settings(max_examples=4, deadline=None)
 @given(service_failures, st.text(max_size=60))
 def test_words_in_harmless_lines_do_not_choose_the_culprit(
-    trouble: ServiceFailure, text: str
+    failure: ServiceFailure, text: str
 ) -> None:
-    plain, injected = history(trouble, 3), history(trouble, 3, hostile(text))
+    plain, injected = history(failure, 3), history(failure, 3, hostile(text))
 
     assert ranking(found_in(plain))[0][0] == ranking(found_in(injected))[0][0]
 
@@ -197,9 +197,9 @@ FAILING_UNKNOWN_SERVICE = [
 @settings(max_examples=25, deadline=None)
 @given(st.lists(anything, max_size=60))
 @example(FAILING_UNKNOWN_SERVICE)
-def test_only_existing_services_are_suspected_for_any_telemetry(told: list[Record]) -> None:
+def test_only_existing_services_are_suspected_for_any_telemetry(received: list[Record]) -> None:
     seen = history(ServiceFailure("pay", "slow"), 2, spans=False, logs=False)
-    for record in told:
+    for record in received:
         seen.add(record)
 
     found = found_in(seen)

@@ -352,8 +352,8 @@ from tests.laws.test_state_machine_laws import MIXED
 harness = ClusterHarness(MIXED, probe=True)
 for number, line in enumerate(Path(sys.argv[1]).read_text().split(), 1):
     signed = bytes.fromhex(line)
-    harness.council.apply(number, decode(decode(signed, Signed).payload, Submission), signed)
-print(harness.council.digest().hex())
+    harness.state_machine.apply(number, decode(decode(signed, Signed).payload, Submission), signed)
+print(harness.state_machine.digest().hex())
 """
 
 

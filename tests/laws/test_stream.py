@@ -127,7 +127,7 @@ states = st.builds(
             names,
             small,
             figures,
-            convicted=st.none() | st.booleans(),
+            quarantined=st.none() | st.booleans(),
         )
     ),
     deploys=_tables(

@@ -120,9 +120,9 @@ class DiskSpaceGuard:
                 f"free space on that disk, and the process resumes automatically ({COMMAND} "
                 "doctor shows what uses the most)"
             )
-            log.critical("disk_full", folder=str(self._directory), why=why, remedy=remedy)
+            log.critical("disk_full", directory=str(self._directory), why=why, remedy=remedy)
 
     def _found(self) -> None:
         if not self.is_there:
             self.is_there = True
-            log.warning("disk_has_room", folder=str(self._directory))
+            log.warning("disk_has_room", directory=str(self._directory))

@@ -79,7 +79,7 @@ async def acquire_instance_lock(directory: Path, who: str, timeout_s: float = 0.
             name = _PROCESS_LABELS.get(who, who)
             raise Malformed(f"{directory}/lock: another {name} is running. Stop it first.")
         if not has_warned:
-            log.warning("waits_for_predecessor", folder=str(directory), at_most_s=timeout_s)
+            log.warning("waits_for_predecessor", directory=str(directory), timeout_s=timeout_s)
             has_warned = True
         # Poll, because another process holds the lock and there is no event to wait for.
         await asyncio.sleep(POLL_INTERVAL_S)

@@ -365,7 +365,7 @@ class WorkloadReader:
         """
         if why and name not in self._unread:
             hint = f"{COMMAND} connect --print-permissions"
-            log.warning("cluster_unread", what=name, why=why, mend=hint)
+            log.warning("cluster_unread", what=name, why=why, fix=hint)
         (self._unread.add if why else self._unread.discard)(name)
 
 

@@ -45,4 +45,4 @@ class Heartbeat:
         except (DeliveryError, Malformed) as error:
             self.why = str(error)
         if self.why:
-            log.warning("heartbeat_not_heard", why=self.why)
+            log.warning("heartbeat_failed", why=self.why)

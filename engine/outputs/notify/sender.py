@@ -225,7 +225,7 @@ class Sender:
             return False
         except Exception as error:
             # A bug in one channel must not stop the others.
-            log.exception("way_broken", way=self.name)
+            log.exception("channel_broken", channel=self.name)
             why = DeliveryError(f"internal error: {type(error).__name__}", may_have_arrived=True)
             self._failed(due, intent, maybe=maybe, error=why, now_ms=now_ms)
             return False
@@ -249,7 +249,7 @@ class Sender:
         self._pauses.pop(due.slot, None)
         self._pauses.pop("", None)
         self.why, self.stuck_ms = "", 0
-        log.info("told", way=self.name, act=due.act, message=due.message.name)
+        log.info("notification_sent", channel=self.name, act=due.act, message=due.message.name)
         return True
 
     def _receipt(self, due: DueDelivery, delivered: DeliveredState | None) -> dict[str, str]:
@@ -278,7 +278,13 @@ class Sender:
         began_ms = self._clock.monotonic_ns() // 1_000_000
         self._pauses[scope] = DeliveryBackoff(began_ms, failures + 1, retry_after_s)
         self.why, self.stuck_ms = to_plain_line(str(error)), self.stuck_ms or now_ms
-        log.warning("not_told", way=self.name, act=due.act, message=due.message.name, why=self.why)
+        log.warning(
+            "notification_failed",
+            channel=self.name,
+            act=due.act,
+            message=due.message.name,
+            why=self.why,
+        )
 
 
 def _as_note(wanted: DesiredNotification) -> DesiredNotification:

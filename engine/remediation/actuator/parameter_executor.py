@@ -215,7 +215,7 @@ class ParameterExecutor:
             log.warning(
                 "left_as_it_is",
                 service=turned.service,
-                dial=turned.parameter,
+                parameter=turned.parameter,
                 why=NO_SUCH_PARAMETER,
             )
             self._memory.keep_lapse(key, None)
@@ -234,7 +234,9 @@ class ParameterExecutor:
                 failure = await handle.set_value(back, effect)
             came = await self._came_of(back, handle, failure)
         except ActionRefusedError as no:
-            log.warning("left_as_it_is", service=turned.service, dial=turned.parameter, why=str(no))
+            log.warning(
+                "left_as_it_is", service=turned.service, parameter=turned.parameter, why=str(no)
+            )
             self._memory.keep_lapse(key, None)
             return
         except StateUnavailableError as error:

@@ -109,10 +109,14 @@ class ParameterReader:
             service, parameter_name, _ = key
             if why:
                 log.warning(
-                    "dial_unreadable", service=service, dial=parameter_name, why=why, mend=fix
+                    "parameter_unreadable",
+                    service=service,
+                    parameter=parameter_name,
+                    why=why,
+                    fix=fix,
                 )
             else:
-                log.info("dial_readable", service=service, dial=parameter_name)
+                log.info("parameter_readable", service=service, parameter=parameter_name)
 
 
 async def read_parameter(own: CustomParameter) -> tuple[str, bool]:

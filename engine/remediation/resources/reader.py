@@ -381,7 +381,7 @@ class ServiceStateReader:
         if why != self._why.get(service, ""):
             self._why[service] = why
             if why:
-                log.warning("state_unreadable", service=service, why=why, mend=fix)
+                log.warning("state_unreadable", service=service, why=why, fix=fix)
             else:
                 log.info("state_readable", service=service)
 

@@ -335,7 +335,7 @@ class AgentReplacementManager:
                 "the engine's host has a different release than this command; install "
                 "the same release there"
             )
-        log.warning("starts_anew", release=wanted)
+        log.warning("restarting", release=wanted)
         asyncio.get_running_loop().call_later(RESTART_DELAY_S, request_restart)
         return '{"anew":true}'
 

@@ -36,7 +36,7 @@ class Housekeeping:
             try:
                 await asyncio.to_thread(self.poll)
             except OSError as error:
-                log.warning("folder_not_looked_after", why=str(error))
+                log.warning("directory_not_maintained", why=str(error))
             await next_tick(POLL_INTERVAL_S, IDLE_POLL_INTERVAL_S)
 
     def poll(self) -> None:

@@ -56,7 +56,7 @@ class WorkloadDiscovery:
         wanted = with_bindings(fleet, settings).watch
         if wanted != tuple(replace(it, deleted=(), absent=()) for it in fleet.watch):
             # Only an admin's command may change which workloads can be added, or in which mode.
-            log.warning("namespaces_not_applied", mend=f"{COMMAND} fleet set FILE")
+            log.warning("namespaces_not_applied", fix=f"{COMMAND} fleet set FILE")
             yield
             return
         with ExitStack() as stack:

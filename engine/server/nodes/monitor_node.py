@@ -205,4 +205,4 @@ class _MonitorSwarmLink:
             )
             self._credentials.take(welcome)
         except (EngineUnavailable, Malformed, OSError) as error:
-            log.info("engine_not_asked", why=str(error))
+            log.info("engine_request_failed", why=str(error))

@@ -152,7 +152,7 @@ async def _connect_bus(credentials: NodeCredentials, hosting: HostedProcesses) -
         try:
             await _fetch_config(credentials, hosting)
         except (EngineUnavailable, Malformed, OSError) as error:
-            log.info("engine_not_asked", why=str(error))
+            log.info("engine_request_failed", why=str(error))
         try:
             async with asyncio.timeout(BUS_CONNECT_TIMEOUT_S):
                 return await connect_to_bus(credentials.paths, credentials.known.person)
@@ -306,7 +306,7 @@ async def _renew(
         except (EngineUnavailable, Malformed, OSError) as error:
             # A removed node also gets no messages from agents, but its permits must not apply.
             alone.is_dismissed = isinstance(error, NotAdmitted) or alone.is_dismissed
-            log.info("engine_not_asked", why=str(error))
+            log.info("engine_request_failed", why=str(error))
             reported_agents = hosting.hosted
         due_s = time.monotonic() + RENEW_EVERY_S
         # A hosted agent signs a new claim in each epoch, and the engine needs it at once.

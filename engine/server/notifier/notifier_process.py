@@ -457,7 +457,9 @@ class Notifier:
         elif self._dispatcher.take(answer, self._clock.unix_ms()):
             if self.pages is not None:
                 self.pages.answer(answer)
-            log.info("answered", way=answer.channel, message=answer.message, note=bool(answer.text))
+            log.info(
+                "answered", channel=answer.channel, message=answer.message, note=bool(answer.text)
+            )
             self.think()
 
     def incident_at(self, message_ts: str) -> str:

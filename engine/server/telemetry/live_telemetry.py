@@ -489,5 +489,5 @@ async def _keep_open(
         if not is_logged:
             is_logged = True
             hint = "stop the process that uses the port, or change port in [ingest]"
-            log.warning("door_is_taken", port=port, mend=hint)
+            log.warning("ingest_port_in_use", port=port, fix=hint)
         await asyncio.sleep(BIND_RETRY_S)

@@ -50,14 +50,14 @@ async def serve_log_socket(
             async with asyncio.timeout(REQUEST_TIMEOUT_S):
                 request = parse_log_request(await reader.readline())
             if request.log not in logs or callers > MAX_CONNECTIONS:
-                log.warning("log_not_told", log=request.log, callers=callers)
+                log.warning("log_not_relayed", log=request.log, callers=callers)
                 return
             # A log may be silent for days, so only EOF shows that the client has disconnected.
             await run_until_disconnect(
                 shared[request.log].stream_lines(request.since_s, writer), reader.read()
             )
         except (OSError, TimeoutError, ValueError) as error:
-            log.warning("log_not_told", why=str(error) or type(error).__name__)
+            log.warning("log_not_relayed", why=str(error) or type(error).__name__)
         finally:
             callers -= 1
 

@@ -142,7 +142,7 @@ class NotifierClient:
             signed = decode(payload, Signed)
             submission = decode(signed.payload, Submission)
         except Malformed as error:
-            log.warning("teller_not_understood", why=str(error))
+            log.warning("invalid_notifier_message", why=str(error))
             return
         key = amendments_of(self._replay.state_machine.genesis).speakers.get(NOTIFIER_AUTHOR)
         if submission.author != NOTIFIER_AUTHOR or key is None:

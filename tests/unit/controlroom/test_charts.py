@@ -37,8 +37,8 @@ def test_a_missing_value_differs_from_zero() -> None:
 
 
 @given(st.integers(0, 59), st.integers(1, 150))
-def test_a_spike_is_visible_at_any_width(place: int, width: int) -> None:
-    assert "█" in sparkline(series(*(9 * (it == place) for it in range(60))), width).text
+def test_a_spike_is_visible_at_any_width(position: int, width: int) -> None:
+    assert "█" in sparkline(series(*(9 * (it == position) for it in range(60))), width).text
 
 
 def test_labels_and_markers_are_at_their_times() -> None:

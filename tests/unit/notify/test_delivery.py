@@ -119,7 +119,7 @@ async def test_a_newly_configured_channel_gets_the_notification(tmp_path: Path) 
         slack.channels["former"] = "C0000001"
         await it.play(5, open_problem())
         orders = vars(it)["_orders"]
-        vars(it)["_orders"] = replace(orders, tell=replace(orders.notify, slack="#incidents"))
+        vars(it)["_orders"] = replace(orders, notify=replace(orders.notify, slack="#incidents"))
         it.dies_at = "before its intent"
         await it.play(5, open_problem(), open_problem(2, "orders"))
         await it.play(60)

@@ -124,7 +124,7 @@ def test_the_first_brief_of_a_closed_incident_has_the_measured_impact(tmp_path):
         tracker.see(ScreenState(at_ms=at_ms, slo=slo), [CHECKOUT])
     open_incident_summary(state_machine.incidents[CHECKOUT], state_machine, None, {}, tracker)
     timelines = IncidentTimelines(state_machine)
-    projection = SimpleNamespace(story=timelines, findings={})
+    projection = SimpleNamespace(timelines=timelines, findings={})
     screen = ScreenData(state_machine, projection, None, None, {}, lambda: None, "host", 0)
     screen.take_summaries(tracker)
     harness.recover()

@@ -86,10 +86,10 @@ def test_arbitrary_text_is_not_a_valid_token(shown: str) -> None:
 
 
 @given(st.integers(0, 200), st.characters(codec="ascii"))
-def test_a_token_with_a_changed_character_is_invalid(place: int, letter: str) -> None:
+def test_a_token_with_a_changed_character_is_invalid(position: int, letter: str) -> None:
     token = sign(TOKEN, Grant(AccessScope.VIEWER))
-    place %= len(token)  # This includes the last character of each part, which has unused bits.
-    changed = token[:place] + letter + token[place + 1 :]
+    position %= len(token)  # This includes the last character of each part, which has unused bits.
+    changed = token[:position] + letter + token[position + 1 :]
 
     assert changed == token or check(TOKEN, changed, 0) is None
 

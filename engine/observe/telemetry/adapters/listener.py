@@ -318,7 +318,7 @@ class IngestServer:
         self._sources[endpoint].took(batch, self._clock.unix_ms(), self._names)
         if batch.why and batch.why not in self._reasons and len(self._reasons) < MAX_REASONS:
             self._reasons.add(batch.why)
-            log.warning("left_out", door=endpoint, count=batch.rejected, why=batch.why)
+            log.warning("left_out", endpoint=endpoint, count=batch.rejected, why=batch.why)
 
     def _report_wrong_protocol(self, why: str) -> None:
         """Report that a sender does not use HTTP/1.1, in the ``doctor`` command and once in the log."""

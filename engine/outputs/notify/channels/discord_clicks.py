@@ -128,9 +128,9 @@ class DiscordClicks(ChatResponseListener):
                 self._take(NotificationResponse(name, message, person, "discord", text))
             await self._reply(it, RESPOND_SILENTLY)
         except LookupError, TypeError, AttributeError:
-            log.info("answer_not_understood", way=self.name)
+            log.info("answer_not_understood", channel=self.name)
         except DeliveryError as error:
-            log.warning("click_not_answered", way=self.name, why=str(error))
+            log.warning("click_not_answered", channel=self.name, why=str(error))
 
     async def _reply(
         self, it: dict[str, Any], kind: int, data: dict[str, object] | None = None

@@ -99,7 +99,7 @@ class PagerDutyResponsePoller:
                 self.why = ""
             except (DeliveryError, Malformed) as error:
                 self.why = str(error)
-                log.warning("pagerduty_not_asked", why=self.why)
+                log.warning("pagerduty_poll_failed", why=self.why)
                 await asyncio.sleep(AFTER_FAILURE_S)
             await asyncio.sleep(POLL_INTERVAL_S)
 

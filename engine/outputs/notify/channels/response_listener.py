@@ -62,7 +62,7 @@ class ChatResponseListener:
                 self.why = f"{self.name} sent an invalid response ({type(error).__name__})"
             if self.why:
                 failures = 1 if now() - began >= MIN_CONNECTION_S else failures + 1
-                log.warning("answers_not_heard", way=self.name, why=self.why)
+                log.warning("responses_unreadable", channel=self.name, why=self.why)
                 backoff_s = min(MAX_BACKOFF_S, 2.0 ** min(failures, 10))
                 # Add jitter, because other clients may have been rejected at the same time.
                 await asyncio.sleep(max(again_s, backoff_s * (1 + random.random()) / 2))

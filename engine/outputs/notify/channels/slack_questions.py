@@ -162,7 +162,9 @@ class SlackQuestionHandler:
 
     async def _handle_question(self, question: SlackQuestion) -> None:
         if question.is_external_user or not await self._is_member(question):
-            log.warning("stranger_asks", person=question.person, channel=question.channel)
+            log.warning(
+                "question_from_non_member", person=question.person, channel=question.channel
+            )
             return
         number = self._incident_at(question.thread)
         text = f"{question.text} (incident {number})" if number else question.text

@@ -69,7 +69,7 @@ class TelegramResponseListener(ChatResponseListener):
                 elif reply := update.get("message") or update.get("channel_post"):
                     await self._replied(reply)
             except LookupError, TypeError, AttributeError:
-                log.info("answer_not_understood", way=self.name)
+                log.info("answer_not_understood", channel=self.name)
 
     async def _clicked(self, click: dict[str, Any]) -> None:
         action, _, message = str(click["data"]).partition(":")

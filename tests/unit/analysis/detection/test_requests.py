@@ -120,9 +120,9 @@ def test_a_new_baseline_is_eventually_accepted() -> None:
 
 
 @given(st.lists(st.tuples(st.integers(0, 50), st.integers(0, 50)), max_size=300))
-def test_scores_stay_within_bounds_for_any_input(told: list[tuple[int, int]]) -> None:
+def test_scores_stay_within_bounds_for_any_input(counts: list[tuple[int, int]]) -> None:
     row = FailureCusum()
-    for judged, (wrong, fine) in enumerate(told, start=1):
+    for judged, (wrong, fine) in enumerate(counts, start=1):
         for _ in range(wrong):
             row.add(wrong=True)
         for _ in range(fine):

@@ -45,6 +45,6 @@ def test_with_one_byzantine_agent_of_five_every_score_stays_within_the_honest_ra
 
 @given(st.lists(opinions, min_size=5, max_size=5), st.permutations(range(5)))
 def test_the_order_of_agents_does_not_matter(
-    said: list[dict[str, float]], order: list[int]
+    rankings: list[dict[str, float]], order: list[int]
 ) -> None:
-    assert merge_rankings(said, 1) == merge_rankings([said[index] for index in order], 1)
+    assert merge_rankings(rankings, 1) == merge_rankings([rankings[index] for index in order], 1)

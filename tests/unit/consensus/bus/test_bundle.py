@@ -11,9 +11,9 @@ MESSAGES = st.lists(st.tuples(st.sampled_from("abc"), st.binary(max_size=300)), 
 
 
 @given(MESSAGES)
-def test_each_subject_receives_its_payloads_in_order(said: list[tuple[str, bytes]]) -> None:
+def test_each_subject_receives_its_payloads_in_order(messages: list[tuple[str, bytes]]) -> None:
     bundles = PayloadBundler(1 << 20)
-    for subject, payload in said:
+    for subject, payload in messages:
         assert bundles.put(subject, payload)
     received: dict[str, list[bytes]] = {}
     for subject, payloads, data in bundles.take():
@@ -22,7 +22,7 @@ def test_each_subject_receives_its_payloads_in_order(said: list[tuple[str, bytes
         received.setdefault(subject, []).extend(parts)
 
     for subject in "abc":
-        assert received.get(subject, []) == [payload for it, payload in said if it == subject]
+        assert received.get(subject, []) == [payload for it, payload in messages if it == subject]
     assert not bundles
 
 

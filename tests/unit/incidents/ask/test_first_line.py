@@ -60,9 +60,9 @@ def test_what_was_open_as_a_copied_log_ended_is_not_called_open_now(ask: Ask) ->
     for name in ("payments", "catalog"):
         week.breaks(name, FaultKind.CRASH, "gateway")
 
-    open_then = ask(week.harness, "is everything ok?", days_later=1, place="drill")
-    counted = ask(week.harness, "how many incidents are open?", days_later=1, place="drill")
-    longest = ask(week.harness, "what was the longest incident?", days_later=1, place="drill")
+    open_then = ask(week.harness, "is everything ok?", days_later=1, directory="drill")
+    counted = ask(week.harness, "how many incidents are open?", days_later=1, directory="drill")
+    longest = ask(week.harness, "what was the longest incident?", days_later=1, directory="drill")
 
     assert open_then.startswith("2 incidents were open when the ledger ended, on 2026-")
     assert counted.startswith("2 incidents, 2 of them still open when the ledger ended: ")

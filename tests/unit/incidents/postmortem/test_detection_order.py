@@ -23,7 +23,7 @@ def test_no_report_of_an_agent_is_called_the_first(tmp_path: Path) -> None:
 @pytest.mark.parametrize(("failed_ms", "which"), [(900, "the first"), (1_200, "a")])
 def test_only_a_failure_before_the_detection_is_the_first(failed_ms: int, which: str) -> None:
     gathered = Mock(record=[], phrases={}, opened_ms=1_000)
-    gathered.council.genesis.f = 1
+    gathered.state_machine.genesis.f = 1
 
     (moment,) = _timeline(gathered, Mock(bad=[(failed_ms, 0)], subject="checkout"))
 

@@ -20,7 +20,7 @@ def rows(now_ms):
 def test_no_status_is_shown_for_a_service_once_its_node_is_silent() -> None:
     reporting, silent = rows(2_000)["stock"], rows(20_000)["stock"]
 
-    assert (reporting.health, reporting.place, reporting.managed_by) == (
+    assert (reporting.health, reporting.node_name, reporting.managed_by) == (
         Health.OK,
         "db1",
         "executor on db1",

@@ -266,4 +266,6 @@ async def test_a_sender_is_notified_of_data_for_unknown_services() -> None:
         assert status == 200
         assert "orders" in text
         assert "payments" in text
-    assert [line["door"] for line in logged] == ["/alertmanager", "/v1/logs"], "each reason once"
+    assert [line["endpoint"] for line in logged] == ["/alertmanager", "/v1/logs"], (
+        "each reason once"
+    )
