@@ -69,7 +69,7 @@ class ExampleIncident:
         """Start with a healthy fleet."""
         self.harness = ClusterHarness(rules) if rules is not None else ClusterHarness()
         self.window = SlidingWindow(MANIFEST, cadence=UNDECLARED)
-        self.feelings = ImpactTracker()
+        self.impact_tracker = ImpactTracker()
         self.grouper = NotificationGrouper()
 
     def breaks(self, kind: FaultKind, permille: int, line: str = "", cause: str = "") -> None:
@@ -87,15 +87,19 @@ class ExampleIncident:
         for second in range(11):
             slo = SloRow("checkout", False, 0, 1 - failing, (round(1_000 * (1 - failing)),))
             state = ScreenState(at_ms=BEGAN_MS + 1_000 * second, slo=slo)
-            self.feelings.see(state, [CHECKOUT])
+            self.impact_tracker.see(state, [CHECKOUT])
 
     def notification(self, after_s: int = 20) -> NotificationMessage:
         """Return the notification as it is after ``after_s`` seconds."""
         state_machine, now_ms = self.harness.state_machine, BEGAN_MS + 1_000 * after_s
         found, _ = open_problems(
-            state_machine, self.window, {CHECKOUT: BEGAN_MS}, now_ms=now_ms, feelings=self.feelings
+            state_machine,
+            self.window,
+            {CHECKOUT: BEGAN_MS},
+            now_ms=now_ms,
+            impact_tracker=self.impact_tracker,
         )
-        over = closed_incident_summaries(state_machine, self._timelines(), self.feelings)
+        over = closed_incident_summaries(state_machine, self._timelines(), self.impact_tracker)
         situation = EngineStatusReport(now_ms, "shop", "00", 0, problems=found, ended=over)
         (message,) = self.grouper.step(situation, (), now_ms)
         return message

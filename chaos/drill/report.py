@@ -37,15 +37,17 @@ def run_line(record: RunRecord) -> str:
     parts.append(f"target {record.target or 'none'}")
     for name in ("impact", "detect", "diagnose", "decide", "act", "recover"):
         seconds = getattr(record, f"{name}_s")
-        parts.append(f"{name} {_seconds(seconds)}")
+        parts.append(f"{name} {format_seconds(seconds)}")
     if record.prevented:
         parts.append("prevented: no user impact")
     if record.killed:
         done = "killed" if (record.against_swarm or "").startswith("kill") else "disrupted"
         parts.append(f"{done} {pluralize(len(record.killed), 'agent')}")
-        parts.append(f"noticed {_seconds(record.noticed_s)}, back {_seconds(record.back_s)}")
+        parts.append(
+            f"noticed {format_seconds(record.noticed_s)}, back {format_seconds(record.back_s)}"
+        )
     if record.replaced:
-        parts.append(f"replaced {', '.join(record.replaced)} in {_seconds(record.replace_s)}")
+        parts.append(f"replaced {', '.join(record.replaced)} in {format_seconds(record.replace_s)}")
     if record.fault_budget is not None:
         parts.append(f"fault budget {record.fault_budget}")
     if record.escalated:
@@ -56,7 +58,7 @@ def run_line(record: RunRecord) -> str:
     return " · ".join(parts)
 
 
-def _seconds(value: float | None) -> str:
+def format_seconds(value: float | None) -> str:
     return "–" if value is None else f"{value:.1f} s"
 
 

@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from chaos.drill.experiments import ExperimentPlan, build_expectation, find_experiment
 from chaos.drill.measurement import GREEN_SECONDS, RunRecord
+from chaos.drill.report import format_seconds
 
 TOUR = "demo"
 """The name of the short tour, ``STOPS``, as a value of ``demo --drill``."""
@@ -167,8 +168,8 @@ def _row(stop: TourStop, record: RunRecord) -> tuple[str, str, str, str, str, st
     return (
         stop.title,
         "✖ FAILED" if record.failure else "✓ passed",
-        _seconds(record.detect_s),
-        _seconds(record.act_s),
+        format_seconds(record.detect_s),
+        format_seconds(record.act_s),
         _outage(record),
         str(record.orders_lost),
     )
@@ -182,8 +183,4 @@ def _outage(record: RunRecord) -> str:
         return "not recovered"
     outage_s = record.recover_s - record.impact_s
     # A recovery is dated to the second.
-    return _seconds(outage_s) if outage_s >= 1 else "under 1 s"
-
-
-def _seconds(value: float | None) -> str:
-    return "–" if value is None else f"{value:.1f} s"
+    return format_seconds(outage_s) if outage_s >= 1 else "under 1 s"

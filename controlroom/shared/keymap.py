@@ -3,12 +3,12 @@
 The table ``[keys]`` configures the console, and the table ``[window]`` configures the 3D window.
 """
 
+import json
 import tomllib
 from collections.abc import Collection
 from pathlib import Path
 
 import platformdirs
-import webencodings
 
 
 class BadKeymap(ValueError):
@@ -46,7 +46,7 @@ def read_keymap(path: Path, known: Collection[str], table: str = "keys") -> dict
             raise BadKeymap(
                 f"{path}: too long for a key bindings file; remove everything except key bindings"
             )
-        content = tomllib.loads(webencodings.decode(data, "utf-8", errors="strict")[0])
+        content = tomllib.loads(data.decode(json.detect_encoding(data)))
     except OSError as error:
         raise BadKeymap(f"{path}: cannot read the key bindings: {error.strerror}") from None
     except BadKeymap:

@@ -12,6 +12,9 @@ _COMMANDS = {
     "agent": ("serve", "agent"),
     "bus": ("serve", "bus"),
     "join": ("node", "join"),
+    # An engine of the previous release restarts these two until ``admin upgrade`` replaces it.
+    "teller": ("serve", "notifier"),
+    "scribe": ("serve", "llm"),
 }
 _FLAGS = {
     "--run-dir": "--data-dir",

@@ -1,8 +1,10 @@
 """Rewrites a TOML file's text with the current names of its settings. No I/O."""
 
-from collections.abc import Mapping, MutableMapping
+from collections.abc import Mapping
+from contextlib import suppress
 
-from tomlkit.items import Table
+from tomlkit.container import Container
+from tomlkit.items import InlineTable, Table
 
 from engine.core.codec import Malformed
 from engine.core.io.toml_editing import EditableToml, rename_key
@@ -23,11 +25,12 @@ def with_current_names(text: str, kind: FileKind) -> str:
     for section in document.sections:
         _rename_keys(section, (), standard_names(kind))
     rewritten = document.text()
-    current = AliasedToml(parse_toml(rewritten), kind)
-    if current.old_names or current.tables != former.tables:
-        renames = ", ".join(f"{old} to {new}" for old, new in former.old_names.items())
-        raise Malformed(f"the TOML cannot be edited. Rename {renames} by hand")
-    return rewritten
+    with suppress(Malformed):
+        current = AliasedToml(parse_toml(rewritten), kind)
+        if not current.old_names and current.tables == former.tables:
+            return rewritten
+    renames = ", ".join(f"{old} to {new}" for old, new in former.old_names.items())
+    raise Malformed(f"the TOML cannot be edited. Rename {renames} by hand")
 
 
 def _rename_keys(value: object, table: Key, names: Mapping[Key, Mapping[str, str]]) -> None:
@@ -35,8 +38,8 @@ def _rename_keys(value: object, table: Key, names: Mapping[Key, Mapping[str, str
     if isinstance(value, list):
         for row in value:
             _rename_keys(row, table, names)
-    if not isinstance(value, MutableMapping):
-        return
+    if not isinstance(value, Container | Table | InlineTable):
+        return  # A value, or a table made of several dotted keys, which tomlkit cannot edit.
     if isinstance(value, Table):
         value.display_name = None  # Otherwise tomlkit keeps the header as it was written.
     renamed = names.get(table, {})

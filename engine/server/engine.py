@@ -186,14 +186,14 @@ class Engine:
         listen: ListenConfig,
         deployer: Deployer | None = None,
         drills: DrillController | None = None,
-        knock: FreezeSender | None = None,
+        send_freeze: FreezeSender | None = None,
         *,
         has_notifier: bool = False,
         named_operators: Mapping[AuthorId, bytes] | None = None,
     ) -> None:
         """Open the engine's copy of the ledger and apply its entries.
 
-        ``knock`` sends a freeze command to the actuator if that runs on another machine.
+        ``send_freeze`` sends a freeze command to the actuator if that runs on another machine.
         ``has_notifier`` says whether a notifier is running.
         """
         genesis, rules, manifest = epoch_config
@@ -225,7 +225,7 @@ class Engine:
         self._store = SqliteLedger(paths.engine_ledger, genesis)
         self._writes = RetriedWrites()
         self._back_channel = OperatorCommandRouter(
-            paths, self._replay, verifier, bus, clock, deployer, drills, knock
+            paths, self._replay, verifier, bus, clock, deployer, drills, send_freeze
         )
         self._report_intake = ReportIntake(
             lambda: (self._state_machine.genesis, self._state_machine.manifest),
@@ -847,7 +847,7 @@ class Engine:
     async def _update_notifier(self) -> None:
         """Keep sending the open incidents and the swarm's health to the notifier, which decides whom to page."""
         kept = read_incident_details(self._paths.state_history)
-        feelings = ImpactTracker(
+        impact_tracker = ImpactTracker(
             {key: it.user_impact for key, it in kept.items() if it.user_impact is not None}
         )
         crashes = RepeatedCrashes()
@@ -856,17 +856,22 @@ class Engine:
             if self._projection.timelines.awaits_times(self._clock.unix_ms()):
                 await asyncio.sleep(SHOW_EVERY_S)
                 continue
-            feelings.see(self._shown, [it.key for it in self._state_machine.open_incidents])
+            impact_tracker.see(self._shown, [it.key for it in self._state_machine.open_incidents])
             self._findings.update(self._clock.unix_ms())
-            feelings.findings, feelings.measured = self._findings.notified, self._measured
-            feelings.proposal_texts = self._proposals.texts
-            feelings.evidence = self._evidence.blocked_workers
+            impact_tracker.findings, impact_tracker.measured = (
+                self._findings.notified,
+                self._measured,
+            )
+            impact_tracker.proposal_texts = self._proposals.texts
+            impact_tracker.evidence = self._evidence.blocked_workers
             self._projection.findings = self._findings.worst
             warnings = active_warnings(
                 self._state_machine, self._window, self._findings.newest, self._clock.unix_ms()
             )
-            feelings.change_history = self._change_views.history(self._clock.unix_ms())
-            warnings += self._change_views.warnings(feelings.change_history, self._clock.unix_ms())
+            impact_tracker.change_history = self._change_views.history(self._clock.unix_ms())
+            warnings += self._change_views.warnings(
+                impact_tracker.change_history, self._clock.unix_ms()
+            )
             warnings += workload_warnings(
                 self._state_machine, self._window, self._projection.resources, self._clock.unix_ms()
             )
@@ -885,12 +890,12 @@ class Engine:
                 self._projection.resources,
                 self._clock.unix_ms(),
                 self._projection.timelines,
-                feelings,
+                impact_tracker,
             )
-            self._change_views.summaries = feelings.last_summaries
-            self._screen.take_summaries(feelings)
-            feelings.commits = self._commits.of(feelings.last_summaries.values())
-            self._state_history.keep_beside(feelings.beside)
+            self._change_views.summaries = impact_tracker.last_summaries
+            self._screen.take_summaries(impact_tracker)
+            impact_tracker.commits = self._commits.of(impact_tracker.last_summaries.values())
+            self._state_history.keep_beside(impact_tracker.beside)
             swarm, directory = self._shown.swarm, self._directory
             ready = swarm is not None and swarm.ready
             now_ms, settings = self._clock.unix_ms(), self._settings

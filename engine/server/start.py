@@ -243,7 +243,7 @@ async def run_engine(
     listen: ListenConfig | None = None,
     deployer: Deployer | None = None,
     drills: DrillController | None = None,
-    abroad: DistributedSetup | None = None,
+    distributed: DistributedSetup | None = None,
     isolated: IsolatedProcesses | None = None,
     operators: Mapping[AuthorId, bytes] = MappingProxyType({}),
 ) -> None:
@@ -251,7 +251,7 @@ async def run_engine(
 
     ``size`` is the number of agents. Some agents, the actuator and the notifier may be started
     externally (``elsewhere``). The addresses of an external message bus and actuator are optional
-    (``abroad``). ``isolated`` comes from ``start_launcher``. ``operators`` are the first
+    (``distributed``). ``isolated`` comes from ``start_launcher``. ``operators`` are the first
     operators of a swarm on one machine.
 
     Raises:
@@ -275,10 +275,10 @@ async def run_engine(
     )
     supervisor.shares_stderr = "IC_ENVIRONMENT" in os.environ  # On AWS, nobody can open a log file.
     supervisor.on_crash = partial(_record_crash, paths)
-    operators = abroad.operators if abroad is not None else operators
+    operators = distributed.operators if distributed is not None else operators
     orders, llm = notify_settings_of(paths), llm_settings_of(paths)
     hidden = ExitStack()
-    if abroad is not None:
+    if distributed is not None:
         await acquire_instance_lock(paths.engine, "engine", bootstrap.wait_s(paths))
         create_and_publish_bus_key(paths, ENGINE)
     try:
@@ -288,7 +288,7 @@ async def run_engine(
         _configure_notifier(paths, orders)
         if orders is not None and NOTIFIER not in elsewhere:
             supervisor.add(notifier_child(paths, environment))
-        if abroad is None:
+        if distributed is None:
             supervisor.add(_bus_child(paths, size, operators))
             if ACTUATOR not in elsewhere:
                 supervisor.add(actuator_child(paths))
@@ -312,13 +312,15 @@ async def run_engine(
                 is_starting=supervisor.is_on_first_run,
             )
         epoch_config = await bootstrap.wait_for_genesis(paths)
-        knock = None
-        if abroad is not None:
+        send_freeze = None
+        if distributed is not None:
             key, verifier = epoch_config[0].actuator, Ed25519Verifier()
-            knock = partial(
-                send_remote_freeze_command, abroad.actuator, public_key=key, verifier=verifier
+            send_freeze = partial(
+                send_remote_freeze_command, distributed.actuator, public_key=key, verifier=verifier
             )
-        bus = await connect_to_bus(paths, ENGINE, abroad.servers if abroad is not None else ())
+        bus = await connect_to_bus(
+            paths, ENGINE, distributed.servers if distributed is not None else ()
+        )
         listen = listen or ListenConfig()
         try:
             async with (
@@ -334,7 +336,7 @@ async def run_engine(
                     listen,
                     deployer,
                     drills,
-                    knock,
+                    send_freeze,
                     has_notifier=orders is not None,
                     named_operators=operators,
                 ).run()

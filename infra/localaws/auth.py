@@ -50,7 +50,7 @@ def new_token(directory: Path) -> str:
 
 
 def token_of(directory: Path) -> str:
-    """Return the access token from an AWS emulator's directory, or ``""`` if an older release started it."""
+    """Return the access token from an AWS emulator's directory, or ``""`` if it has written none yet."""
     try:
         return (directory / TOKEN_FILE).read_text(encoding="ascii")
     except FileNotFoundError:

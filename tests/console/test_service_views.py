@@ -125,7 +125,7 @@ async def test_the_log_filter_finds_lines_that_are_older_than_a_page(stage, quer
         queries.lines += [LogEntry(NOW_MS, "info", "noise")] * 300
         await desk.press("l")
         await desk.press("slash", *"TIMEOUT", "enter")
-        await until(lambda: LogQuery("payments", contains="TIMEOUT") in queries.asked)
+        await until(lambda: LogQuery("payments", contains="TIMEOUT") in queries.queries)
         await desk.sees("timeout while waiting", "log  /TIMEOUT")
         assert "noise" not in whole_screen(desk.app)
 
@@ -150,7 +150,7 @@ async def test_processes_are_read_once_for_each_key_press(stage, queries) -> Non
         await desk.press("escape")
         await desk.sees("payments log", "timeout while waiting")
 
-        live = [it for it in queries.asked if isinstance(it, SnapshotQuery | SessionsQuery)]
+        live = [it for it in queries.queries if isinstance(it, SnapshotQuery | SessionsQuery)]
         assert live == [SnapshotQuery("payments")] * 2
 
 
@@ -175,7 +175,7 @@ async def test_a_failed_refresh_replaces_the_sessions_by_its_reason(stage, queri
         await desk.sees("C Sessions")
         await desk.press("C")
         await desk.sees("payments sessions", "session 318")
-        assert SessionsQuery("payments") in queries.asked
+        assert SessionsQuery("payments") in queries.queries
 
         queries.failure = "node db is unreachable"
         await desk.press("C")
@@ -198,17 +198,17 @@ async def test_a_viewer_sees_the_log_but_not_the_processes(stage, queries, tmp_p
             await desk.press("P")
             await desk.sees("a viewer token may not")
 
-    assert SnapshotQuery("payments") not in queries.asked
+    assert SnapshotQuery("payments") not in queries.queries
 
 
 async def test_a_hidden_view_sends_no_queries(stage, queries) -> None:
     async with payments(stage, queries) as desk:
         await desk.press(CHANGES)
         await desk.sees("+pool_size = 2")
-        queries.asked.clear()
-        await until(lambda: ChangesQuery() in queries.asked)
+        queries.queries.clear()
+        await until(lambda: ChangesQuery() in queries.queries)
 
-        assert not [it for it in queries.asked if isinstance(it, LogQuery | ServiceQuery)]
+        assert not [it for it in queries.queries if isinstance(it, LogQuery | ServiceQuery)]
 
 
 async def test_a_failed_refresh_keeps_the_answer_and_reports_the_failure(stage, queries) -> None:

@@ -1,15 +1,17 @@
 """Rewrites the settings files and systemd units of an earlier release with current names."""
 
 import os
+import stat
 import subprocess
 from pathlib import Path
 
 from engine.cli.common.unit_files import systemd_quote
 from engine.cli.common.unit_paths import SYSTEM, user_unit_dir
+from engine.cli.doctor.isolation import replaceable_files
 from engine.config.loader import read_settings
 from engine.core.codec import Malformed
 from engine.core.installation import PACKAGE
-from engine.core.io.files import replace_file
+from engine.core.io.files import PRIVATE, replace_file
 from engine.core.io.toml_files import replace_toml, toml_text
 from engine.core.paths import DataPaths
 from engine.migrations.settings import FileKind
@@ -18,6 +20,7 @@ from engine.migrations.units import with_current_arguments
 from engine.server.agent.agent_replacement import MAIN
 
 RELOAD_TIMEOUT_S = 60
+_NOT_OWN = "it is a link, is read-only, or another user controls it"
 
 
 def rewrite_names(paths: DataPaths) -> None:
@@ -26,7 +29,9 @@ def rewrite_names(paths: DataPaths) -> None:
     A file that cannot be rewritten keeps working with its former names.
     """
     try:
-        _rewrite_settings(Path(paths.settings_origin.read_text().strip()))
+        file = Path(paths.settings_origin.read_text().strip())
+        if file.exists():
+            _rewrite_settings(file, paths.upgrade_backups)
     except FileNotFoundError:
         pass  # The instance has no settings file.
     except (OSError, Malformed) as error:
@@ -35,8 +40,7 @@ def rewrite_names(paths: DataPaths) -> None:
     _rewrite_units(user_unit_dir(), "--user")
 
 
-def _rewrite_settings(file: Path) -> None:
-    file.stat()
+def _rewrite_settings(file: Path, backups: Path) -> None:
     settings, _, _ = read_settings(file)
     names: dict[FileKind, str] = {
         "settings": file.name,
@@ -49,9 +53,26 @@ def _rewrite_settings(file: Path) -> None:
         path = file.parent / name
         former = toml_text(path)
         current = with_current_names(former, kind)
-        if current != former:
-            replace_toml(path, current)
-            print(f"rewrote {path} with the current names of its settings")
+        if current == former:
+            continue
+        if not _is_own_file(path):
+            print(f"{path} keeps its former names, which still work: {_NOT_OWN}")
+            continue
+        backups.mkdir(mode=0o700, parents=True, exist_ok=True)
+        original = backups / f"{kind}.toml"
+        replace_file(original, former, mode=PRIVATE, durable=True)
+        replace_toml(path, current)
+        print(f"rewrote {path} with current names. The original is {original}")
+
+
+def _is_own_file(path: Path) -> bool:
+    """Check whether ``path`` is a writable file that no other user can replace with a link."""
+    status = path.lstat()
+    if not stat.S_ISREG(status.st_mode) or not status.st_mode & stat.S_IWUSR:
+        return False
+    if os.geteuid() == 0:
+        return not any(replaceable_files([path]))
+    return status.st_uid == os.geteuid()
 
 
 def _rewrite_units(directory: Path, manager: str) -> None:
@@ -63,7 +84,7 @@ def _rewrite_units(directory: Path, manager: str) -> None:
         current = with_current_arguments(former)
         # A unit that runs another copy of the program may run a release without these names.
         if current != former and f" {systemd_quote(str(MAIN))} " in former:
-            replace_file(unit, current, mode=unit.stat().st_mode & 0o777)
+            replace_file(unit, current, mode=unit.stat().st_mode & 0o777, durable=True)
             print(f"rewrote {unit} with the current names of its command")
             is_changed = True
     if is_changed:

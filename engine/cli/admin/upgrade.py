@@ -282,8 +282,12 @@ async def _require_current_agents(client: OperatorClient, timeout_s: float) -> N
 async def _require_current_nodes(paths: DataPaths) -> None:
     """Raise ``CommandError`` if the running engine lists a node that has not reported this release."""
     state, _ = await read_state(EngineLocator(paths.root))
-    rows = state.nodes.values() if state is not None else ()
-    nodes = [it.name for it in rows if it.name != ENGINE and it.version != version_running()]
+    if state is not None:
+        rows = state.nodes.values()
+        nodes = [it.name for it in rows if it.name != ENGINE and it.version != version_running()]
+    else:  # Without the engine's state, no node is known to run this release.
+        status = await fetch_config_status(OperatorClient(paths))
+        nodes = [it for it in status.posts if it != ENGINE]
     if nodes:
         raise CommandError(
             f"these nodes are unreachable or run another release: {', '.join(sorted(nodes))}. An "

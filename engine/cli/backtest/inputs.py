@@ -76,13 +76,14 @@ def _text(path: Path) -> str:
     from engine.reports.backtest.tables import text_of
 
     try:
-        return text_of(
-            read_bounded_bytes(
-                path, MAX_TABLE_BYTES, "remove the rows from before the backtest period"
-            )
-        )
+        remedy = "remove the rows from before the backtest period"
+        data = read_bounded_bytes(path, MAX_TABLE_BYTES, remedy)
     except OSError as error:
         raise CommandError(f"cannot read {path}: {error.strerror}", exit_code=2) from None
+    try:
+        return text_of(data)
+    except Malformed as error:
+        raise CommandError(f"{path}: {error}", exit_code=2) from None
 
 
 class LocalHistory(NamedTuple):

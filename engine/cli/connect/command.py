@@ -559,10 +559,11 @@ def _current_text(file: Path) -> str:
     """Return the settings with current names, because a file must not have both names of a key."""
     from engine.migrations.settings_text import with_current_names
 
+    text = toml_text(file)
     try:
-        return with_current_names(toml_text(file), "settings")
-    except Malformed as error:
-        raise CommandError(f"{file}: {error}", exit_code=2) from None
+        return with_current_names(text, "settings")
+    except Malformed:
+        return text  # If the additions then mix two spellings, the validation names them.
 
 
 def _set_mode(file: Path, mode: str) -> None:

@@ -256,8 +256,8 @@ def _serve(
     if args.bus:
         # No deployments or drills: this machine lacks what they need.
         everybody = [agent for agent, _ in agent_roster(size)]
-        abroad = DistributedSetup(args.bus, args.actuator, dict(args.operator))
-        engine = run_engine(paths, size, everybody, listen, abroad=abroad)
+        distributed = DistributedSetup(args.bus, args.actuator, dict(args.operator))
+        engine = run_engine(paths, size, everybody, listen, distributed=distributed)
     elif _is_single_task(args):
         engine = run_engine(paths, size, args.external, listen, operators=dict(args.operator))
         engine = run_as_sole_owner(paths.engine, engine)

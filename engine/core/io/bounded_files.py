@@ -1,8 +1,7 @@
 """Reading of untrusted files with a size limit."""
 
+import json
 from pathlib import Path
-
-import webencodings
 
 from engine.core.codec import Malformed
 from engine.core.io.shared_files import open_file
@@ -29,7 +28,7 @@ def read_bounded_bytes(path: Path, max_bytes: int, remedy: str) -> bytes:
 def read_bounded_text(path: Path, max_bytes: int, remedy: str) -> str:
     """Read a text file up to a size limit in bytes, and normalize line endings.
 
-    The file is UTF-8, or UTF-16 with a byte-order mark.
+    The file is UTF-8, UTF-16 or UTF-32, with or without a byte-order mark.
 
     Raises:
         OSError: The file cannot be read.
@@ -37,10 +36,22 @@ def read_bounded_text(path: Path, max_bytes: int, remedy: str) -> str:
     """
     data = read_bounded_bytes(path, max_bytes, remedy)
     try:
-        text: str = webencodings.decode(data, "utf-8", errors="strict")[0]
+        return unicode_text(data)
+    except Malformed as error:
+        raise Malformed(f"{path}: {error}") from None
+
+
+def unicode_text(data: bytes) -> str:
+    """Decode a file's content, and normalize its line endings.
+
+    Raises:
+        Malformed: The content is not Unicode text. The message gives the line and the fix.
+    """
+    try:
+        text = data.decode(json.detect_encoding(data))
     except UnicodeDecodeError as error:
         line = error.object.count(b"\n", 0, error.start) + 1
         raise Malformed(
-            f"{path}: line {line} is not valid {error.encoding.upper()}. Save the file as UTF-8."
+            f"line {line} is not valid {error.encoding.upper()}. Save the file as UTF-8."
         ) from None
     return text.replace("\r\n", "\n")

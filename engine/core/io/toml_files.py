@@ -1,5 +1,6 @@
 """Reading and writing of the user's TOML files, with limits that keep parsing within about a second."""
 
+import json
 import os
 import re
 import stat
@@ -8,8 +9,6 @@ from collections.abc import Generator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
-
-import webencodings
 
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_text
@@ -69,10 +68,9 @@ def replace_toml(path: Path, text: str) -> None:
     except FileNotFoundError:
         replace_file(path, text, mode=PRIVATE)
         return
-    original, encoding = webencodings.decode(start, "utf-8")
-    mark = BOM if start.startswith(webencodings.encode(BOM, encoding)) else ""
-    styled = styled_like(text, mark + original)
-    replace_file(path, webencodings.encode(styled, encoding), mode=PRIVATE)
+    encoding = json.detect_encoding(start)  # This codec also writes the byte-order mark.
+    styled = styled_like(text, start.decode(encoding, errors="replace"))
+    replace_file(path, styled.encode(encoding), mode=PRIVATE, durable=True)
     with suppress(OSError, AttributeError), _opened(path) as descriptor:  # Windows has no owners.
         if path.parent.stat().st_uid in (0, os.geteuid()):  # Nobody else can have swapped the file.
             os.fchown(descriptor, old.st_uid, old.st_gid)

@@ -3,10 +3,11 @@
 Windows programs write UTF-16 with a byte-order mark (SQL Server's errorlog, PowerShell redirection).
 """
 
-import webencodings
+import codecs
+import json
 
-HEAD_BYTES = 2
-"""The length of UTF-16's byte-order mark."""
+HEAD_BYTES = 4
+"""The length of the longest byte-order mark."""
 
 
 class Utf8Transcoder:
@@ -14,14 +15,18 @@ class Utf8Transcoder:
 
     def __init__(self, head: bytes) -> None:
         """Create a converter for the file that starts with ``head``, wherever reading begins."""
-        _, self._encoding = webencodings.decode(head, "utf-8")
-        self.width = 1 if self._encoding is webencodings.UTF8 else 2
+        # A log that was truncated under its writer begins with a hole of zeros.
+        encoding = json.detect_encoding(head) if any(head) else "utf-8"
+        self._decoder = codecs.getincrementaldecoder(encoding)("replace")
+        self._decoder.decode(head)
+        _, self._byte_order = self._decoder.getstate()
+        self.width = len("ab".encode(encoding)) - len("a".encode(encoding))
         """Size of a code unit in bytes. Read offsets must be a multiple of it."""
         self.restart()
 
     def restart(self) -> None:
         """Discard any partial character, after part of the file was skipped."""
-        self._decoder = self._encoding.codec_info.incrementaldecoder("replace")
+        self._decoder.setstate((b"", self._byte_order))
 
     def in_utf8(self, chunk: bytes) -> bytes:
         """Convert ``chunk`` to UTF-8. A partial character at its end is kept for the next chunk."""

@@ -1,7 +1,7 @@
 """Recognition of known failure causes from log messages. No I/O.
 
 Most causes need a person: a restart does not free a disk, renew a certificate or fix a third
-party's service. A few are fixed by a restart (``KnownCause.restart_mends``) but are visible only in the
+party's service. A few are fixed by a restart (``KnownCause.restart_fixes``) but are visible only in the
 log. Callers pass only warnings and errors, because at lower levels the same words appear in
 settings, plans and reports.
 
@@ -35,7 +35,7 @@ class KnownCause(msgspec.Struct, frozen=True):
     """Whether a release's settings can cause it, in which case a rollback fixes it."""
     may_pass: bool = False
     """Whether it is often transient, so that a single occurrence is ignored."""
-    restart_fixes: bool = msgspec.field(name="restart_mends", default=False)
+    restart_fixes: bool = msgspec.field(name="restart_fixes", default=False)
     """Whether a restart fixes it, at least temporarily, so that it need not be escalated."""
 
 

@@ -10,6 +10,7 @@ import csv
 import gzip
 import heapq
 import io
+import json
 import math
 import zlib
 from collections.abc import Collection, Iterable, Iterator
@@ -17,7 +18,6 @@ from pathlib import Path
 from typing import Annotated, NamedTuple
 
 import msgspec
-import webencodings
 
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_text
@@ -42,7 +42,7 @@ COLUMNS = ["t", "service", "metric", "value"]
 MAX_HEADER_BYTES = 4 << 20
 """Maximum header size: enough for 60 changes with diffs of the maximum length."""
 MAX_CALLS = 100_000
-_MARK_BYTES = 3
+_MARK_BYTES = 4
 """The length of the longest byte-order mark."""
 MAX_LINE_CHARACTERS = 1 << 20
 """Maximum line length. Files may be of any size, because they are read one line at a time."""
@@ -303,8 +303,8 @@ def _lines(path: Path) -> Iterator[str]:
     number = 0
     try:
         with gzip.open(path) as packed:
-            _, encoding = webencodings.decode(packed.peek(_MARK_BYTES), "utf-8")
-            file = io.TextIOWrapper(packed, encoding=encoding.name, newline="")
+            encoding = json.detect_encoding(packed.peek(_MARK_BYTES))
+            file = io.TextIOWrapper(packed, encoding=encoding, newline="")
             while line := file.readline(MAX_LINE_CHARACTERS):
                 number += 1
                 if len(line) == MAX_LINE_CHARACTERS and not line.endswith("\n"):

@@ -13,7 +13,7 @@ from engine.reports.backtest.fleet_history import ROLLOUT_S, FleetHistory
 from engine.reports.backtest.query_plan import TRANSACTION_AGE
 from engine.reports.backtest.suspects import SAME_TIME_STEPS
 from engine.reports.backtest.symptoms import WEEK_S, typical
-from engine.reports.backtest.wording import format_duration, format_value
+from engine.reports.backtest.wording import format_rounded_duration, format_value
 
 MIN_LEAK_S, LEAK_FACTOR, MAX_JUMP_SHARE = 1_800.0, 1.5, 0.75
 """A leak lasts this long, raises memory use by this factor, and has no jump of this share of the rise."""
@@ -70,7 +70,7 @@ def _leak(history: FleetHistory, service: str, since_s: float) -> str:
         return ""
     return (
         f"the memory use of {service} grew steadily from {format_value(typical(growth[:1]), 'bytes')} "
-        f"to {format_value(peak, 'bytes')} in {format_duration(lasted_s)}, which suggests a leak"
+        f"to {format_value(peak, 'bytes')} in {format_rounded_duration(lasted_s)}, which suggests a leak"
     )
 
 
@@ -83,4 +83,4 @@ def _long_transaction(history: FleetHistory, store: str, since_s: float, until_s
     # A transaction that began after the incident is a result of it.
     if int(during.argmax()) * history.step_s - age_s > SAME_TIME_STEPS * history.step_s:
         return ""
-    return f"a transaction of {store} stayed open for {format_duration(age_s)}"
+    return f"a transaction of {store} stayed open for {format_rounded_duration(age_s)}"

@@ -52,7 +52,7 @@ from engine.reports.backtest.symptoms import (
 from engine.reports.backtest.wording import (
     as_sentence,
     describe_symptom,
-    format_duration,
+    format_rounded_duration,
     format_value,
     join_names,
 )
@@ -408,7 +408,7 @@ def _restart_evidence(history: FleetHistory, group: _Group) -> str:
     restarts = restarts_of(history, service, group.since_s - ROLLOUT_S, group.until_s + ONSET_S)
     has_ended = group.until_s < history.time_of(history.steps - 1)
     if restarts and has_ended and restarts[0] <= group.until_s + history.step_s:
-        after = format_duration(max(history.step_s, group.until_s - restarts[0]))
+        after = format_rounded_duration(max(history.step_s, group.until_s - restarts[0]))
         return f"the incident ended within {after} of a real restart of {service}"
     checks = {it.ref: it.text for it in clues if it.kind is EvidenceKind.EVENTS}
     if "memory.limit" in checks and any(it.ref == "memory_bytes" for it in clues):

@@ -41,8 +41,8 @@ from engine.reports.backtest.symptoms import Symptom
 from engine.reports.backtest.wording import (
     as_sentence,
     describe_symptom,
-    format_duration,
     format_offset,
+    format_rounded_duration,
     join_names,
 )
 from engine.reports.incidents.postmortem import as_markdown
@@ -149,13 +149,16 @@ def headline(report: BacktestReport) -> list[str]:
         )
     elif calls:
         false_alarms = "Each of these pages had a real alert or page nearby."
-    services, step = pluralize(len(basis.services), "service"), format_duration(basis.step_s)
+    services, step = (
+        pluralize(len(basis.services), "service"),
+        format_rounded_duration(basis.step_s),
+    )
     over, min_duration = (
-        format_duration(basis.to_s - basis.from_s),
-        format_duration(MIN_DETECTABLE_STEPS * basis.step_s),
+        format_rounded_duration(basis.to_s - basis.from_s),
+        format_rounded_duration(MIN_DETECTABLE_STEPS * basis.step_s),
     )
     if basis.requested_s:
-        over += f" (the server has no more of the requested {format_duration(basis.requested_s)})"
+        over += f" (the server has no more of the requested {format_rounded_duration(basis.requested_s)})"
     noted = pluralize(len(report.incidents) - len(calls), "minor issue")
     called = pluralize(len(calls), "incident")
     called += f", {len(calls) / weeks:.1f} per week" if weeks > 1 else ""
@@ -207,7 +210,7 @@ def _describe_lead_time(report: BacktestReport) -> str:
         )
     earlier, later = [it for it in ahead if it > 0], [-it for it in ahead if it < 0]
     parts = [
-        f"{word} for {len(gaps)} (by {format_duration(median(gaps))}, median)"
+        f"{word} for {len(gaps)} (by {format_rounded_duration(median(gaps))}, median)"
         for word, gaps in (("earlier", earlier), ("later", later))
         if gaps
     ]
@@ -279,7 +282,7 @@ class _ReportSections:
         self, number: int, it: ComparedIncident, fix: BacktestProposal, charts: Sequence[Chart]
     ) -> IncidentCard:
         found, basis = it.noticed, self._report.basis
-        lasted = format_duration(found.until_s - found.since_s)
+        lasted = format_rounded_duration(found.until_s - found.since_s)
         if found.until_s > basis.to_s - basis.step_s:
             lasted += ", not over"
         began, suspect = self._at(found.since_s), _suspected(it)
@@ -327,7 +330,7 @@ class _ReportSections:
         lines = [
             (
                 f"Incident Commander would have paged at {self._on(found.at_s):%H:%M}, "
-                f"{format_duration(found.at_s - found.since_s)} after the incident began."
+                f"{format_rounded_duration(found.at_s - found.since_s)} after the incident began."
             )
         ]
         firsts = {(by.is_page, by.name): by for by in reversed(it.alerts)}
@@ -349,7 +352,7 @@ class _ReportSections:
             lines.append("None of your alerts or pages began during this incident.")
         lines += (
             f"Your {_name(by)} had already been firing for "
-            f"{format_duration(found.at_s - by.from_s)} at the time of that page."
+            f"{format_rounded_duration(found.at_s - by.from_s)} at the time of that page."
             for by in it.warned[:2]
         )
         suspects = {"", *(by.service for by in found.suspects[:1])}
@@ -411,7 +414,7 @@ class _ReportSections:
         if noise := [it for it in report.alone if it.is_noise]:
             why = Paragraph(
                 "These alerts match no incident that would have paged you. Each "
-                f"ended within {format_duration(MIN_REAL_S)}, or fired like this at least "
+                f"ended within {format_rounded_duration(MIN_REAL_S)}, or fired like this at least "
                 f"{MIN_HABITUAL_TIMES} times."
             )
             yield "Your alerts that look like noise", [why, self._alone(noise)]
@@ -456,7 +459,7 @@ class _ReportSections:
             (
                 _name(it),
                 str(it.times),
-                format_duration(it.lasted_s) if it.lasted_s else "",
+                format_rounded_duration(it.lasted_s) if it.lasted_s else "",
                 self._at(it.first_s),
                 str(sum((it.name, it.service, from_s) in noted for from_s, _ in it.periods)),
             )
@@ -473,15 +476,17 @@ class _ReportSections:
     def _basis(self) -> Iterator[Block]:
         basis = self._report.basis
         yield Paragraph(
-            f"{basis.url} has a sample every {format_duration(basis.sample_s)} in this "
+            f"{basis.url} has a sample every {format_rounded_duration(basis.sample_s)} in this "
             "time range. The first "
-            f"{format_duration(WARM_UP_STEPS * basis.step_s)} are used only to learn the "
+            f"{format_rounded_duration(WARM_UP_STEPS * basis.step_s)} are used only to learn the "
             "baseline. Live agents also use traces and health checks, which Prometheus "
             "does not store. The backtest reads only the logs that you name."
         )
         if basis.gaps:
             longest = sorted(sorted(basis.gaps, key=lambda it: it[0] - it[1])[:MAX_GAPS_SHOWN])
-            shown = "; ".join(f"{self._at(a)} for {format_duration(b - a)}" for a, b in longest)
+            shown = "; ".join(
+                f"{self._at(a)} for {format_rounded_duration(b - a)}" for a, b in longest
+            )
             which = ", of which the longest are" if len(longest) < len(basis.gaps) else ""
             yield Paragraph(
                 f"The services' metrics have {pluralize(len(basis.gaps), 'gap')}{which}: {shown}. "

@@ -21,7 +21,7 @@ from engine.reports.backtest.fleet_history import NODE_LOST, ROLLOUT_S, FleetHis
 from engine.reports.backtest.symptoms import DAY_S, Symptom, SymptomKind, typical
 from engine.reports.backtest.wording import (
     describe_symptom,
-    format_duration,
+    format_rounded_duration,
     format_value,
     join_names,
 )
@@ -355,7 +355,9 @@ class _Case:
             if points:
                 text = found.summary.rstrip(".")
                 if age_s > SAME_TIME_STEPS * history.step_s:
-                    text += f" (measured {format_duration(age_s)} before the incident began)"
+                    text += (
+                        f" (measured {format_rounded_duration(age_s)} before the incident began)"
+                    )
                 clue = Clue(subject, points, EvidenceKind.EVENTS, text, found.check)
                 problem = "disk.full" if found.check == "disk.filling" else found.check
                 stages[subject, problem, found.object].append((clue, age_s))
@@ -379,7 +381,9 @@ class _Case:
             age_s = self._since_s - it.at_s
             points = RELEASE_POINTS * self._relevance(service) * (1 if age_s <= FRESH_S else 0.4)
             points *= DISCOUNT if self._is_bystander(service) else 1.0
-            when = f"{format_duration(age_s)} before" if age_s >= history.step_s else "just as"
+            when = (
+                f"{format_rounded_duration(age_s)} before" if age_s >= history.step_s else "just as"
+            )
             if service and points:
                 text = f"{service} {it.ref} was released {when} the incident began"
                 yield Clue(service, points, EvidenceKind.CHANGE, text, it.ref)

@@ -12,10 +12,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import tzinfo
 from typing import NamedTuple
 
-import webencodings
-
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
+from engine.core.io.bounded_files import unicode_text
 from engine.observe.telemetry.context import ChangeEvent
 from engine.observe.telemetry.service_names import ServiceNames
 from engine.reports.backtest.past_alerts import PastAlert
@@ -113,9 +112,14 @@ class ImportedReleases(NamedTuple):
 
 
 def text_of(data: bytes) -> str:
-    """Decode a table as UTF-8, or by its byte-order mark. Invalid bytes are replaced."""
-    text: str = webencodings.decode(data, "utf-8")[0]
-    return text
+    """Decode a table.
+
+    Raises:
+        Malformed: The table is a workbook, or is not Unicode text.
+    """
+    if data.startswith(b"PK\x03\x04"):
+        raise Malformed("this is a spreadsheet workbook; save the sheet as CSV")
+    return unicode_text(data)
 
 
 def pages_in(text: str, names: ServiceNames, zone: tzinfo | None) -> ImportedPages:
@@ -309,8 +313,6 @@ def _csv_rows(text: str) -> Iterator[dict[str, object]]:
 
 def _find_header(text: str) -> tuple[str, int]:
     """Return the CSV separator and header row index that give the most known column names."""
-    if text.startswith("PK\x03\x04"):
-        raise Malformed("this is a spreadsheet workbook; save the sheet as CSV")
     best, found = 0, None
     for separator in ",;\t|":
         records = csv.reader(io.StringIO(text, newline=""), delimiter=separator)

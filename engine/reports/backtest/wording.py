@@ -9,7 +9,7 @@ from engine.reports.backtest.symptoms import Symptom, SymptomKind
 MAX_NAMES = 3
 
 
-def format_duration(seconds: float) -> str:
+def format_rounded_duration(seconds: float) -> str:
     """Format a duration. One of two minutes or more is rounded to whole minutes."""
     return format_time_span(
         60_000 * round(seconds / 60) if seconds >= 120 else round(1_000 * seconds)
@@ -20,7 +20,7 @@ def format_offset(after_s: float, event: str) -> str:
     """Format a time relative to an event: ``2 min after the page``."""
     if not after_s:
         return f"at the time of {event}"
-    return f"{format_duration(abs(after_s))} {'after' if after_s > 0 else 'before'} {event}"
+    return f"{format_rounded_duration(abs(after_s))} {'after' if after_s > 0 else 'before'} {event}"
 
 
 def format_value(value: float, unit: str) -> str:

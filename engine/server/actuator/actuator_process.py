@@ -91,7 +91,9 @@ class RemoteActuatorAddresses(NamedTuple):
     """The listen address for freeze and unfreeze commands."""
 
 
-async def run_actuator(paths: DataPaths, abroad: RemoteActuatorAddresses | None = None) -> None:
+async def run_actuator(
+    paths: DataPaths, distributed: RemoteActuatorAddresses | None = None
+) -> None:
     """Run the actuator for the data directory ``paths`` until cancelled.
 
     Raises:
@@ -100,12 +102,14 @@ async def run_actuator(paths: DataPaths, abroad: RemoteActuatorAddresses | None 
     """
     release_running()  # Cached now, before an upgrade can replace the files.
     # Ensure that two actuators never run at the same time.
-    await init_locked_process(paths.actuator, "actuator", 0.0 if abroad is None else wait_s(paths))
+    await init_locked_process(
+        paths.actuator, "actuator", 0.0 if distributed is None else wait_s(paths)
+    )
     signer = Ed25519Signer.load_or_create(paths.actuator / "key")
     await publish_key_for_bootstrap(paths, ACTUATOR, signer)
     genesis, rules, manifest = await wait_for_genesis(paths)
     check_key(genesis, ACTUATOR, signer, paths.actuator / "key")
-    if abroad is not None:
+    if distributed is not None:
         create_and_publish_bus_key(paths, ACTUATOR)
     clock, verifier = SystemClock(), Ed25519Verifier()
     # Load the epochs that were verified before this restart. Later ones come from the ledger.
@@ -138,14 +142,14 @@ async def run_actuator(paths: DataPaths, abroad: RemoteActuatorAddresses | None 
                     # down.
                     async with (
                         serve_actuator_status(paths, partial(_epoch_of, actuator)),
-                        _freeze_listener(paths, abroad, actuator, signer),
+                        _freeze_listener(paths, distributed, actuator, signer),
                         _reopen_for_shop(paths, actuator) if awaits_shop else nullcontext(),
                         _reopen_for_settings(paths, settings, actuator)
-                        if abroad
+                        if distributed
                         else nullcontext(),
                     ):
                         await _serve_bus(
-                            *(paths, abroad, actuator, signer, ordered, genesis),
+                            *(paths, distributed, actuator, signer, ordered, genesis),
                             *(evidence, changes, monitor.exchange),
                         )
             # The fleet has changed, so its executors must be reopened.
@@ -202,7 +206,7 @@ async def _reopen_for_settings(
 
 async def _serve_bus(
     paths: DataPaths,
-    abroad: RemoteActuatorAddresses | None,
+    distributed: RemoteActuatorAddresses | None,
     actuator: Actuator,
     signer: Ed25519Signer,
     ordered: DeferredReporter,
@@ -212,9 +216,11 @@ async def _serve_bus(
     peers: PeerExchange,
 ) -> None:
     """Execute the fixes that agents request over the message bus, until the service list changes."""
-    if abroad is None:  # An installed actuator starts before the engine.
+    if distributed is None:  # An installed actuator starts before the engine.
         await wait_for_file(paths.bus_credential(ACTUATOR))
-    bus = await connect_to_bus(paths, ACTUATOR, abroad.servers if abroad is not None else ())
+    bus = await connect_to_bus(
+        paths, ACTUATOR, distributed.servers if distributed is not None else ()
+    )
     try:
         submitter = Submitter(bus, signer, ACTUATOR, genesis, Ed25519Verifier(), SystemClock())
         submitter.epoch_proofs = partial(read_unverified_epoch_proofs, paths.epoch_configs)
@@ -255,14 +261,14 @@ async def _serve_bus(
 
 def _freeze_listener(
     paths: DataPaths,
-    abroad: RemoteActuatorAddresses | None,
+    distributed: RemoteActuatorAddresses | None,
     actuator: Actuator,
     signer: Ed25519Signer,
 ) -> AbstractAsyncContextManager[None]:
     """Return the listener for freeze commands: a Unix socket, or a TCP port for remote clients."""
-    if abroad is None:
+    if distributed is None:
         return serve_freeze_socket(paths.freeze_socket, actuator.freeze_or_unfreeze)
-    return serve_freeze_port(abroad.freeze_address, actuator.freeze_or_unfreeze, signer)
+    return serve_freeze_port(distributed.freeze_address, actuator.freeze_or_unfreeze, signer)
 
 
 async def execute_requests(

@@ -21,8 +21,6 @@ from engine.server.nodes.permits import PARTITION_AFTER_MS
 from engine.server.nodes.reports import ENGINE
 from engine.stream.state import NodeRole, NodeRow
 
-OLD_MONITOR_TIMEOUT_MS = 180_000
-"""Contact timeout for an external monitor of an older release, which reports only once a minute."""
 ROUND_TO_MS = 5_000
 """Contact times are rounded, so that rows rarely change."""
 NOTIFY_AFTER_MS = 60_000
@@ -171,11 +169,10 @@ class NodeRegistry:
             self._posts[author] is EnrolledRole.EXTERNAL_MONITOR,
             self._node_of(author),
         )
-        timeout_ms = OLD_MONITOR_TIMEOUT_MS if is_monitor and info is None else PARTITION_AFTER_MS
         return NodeRow(
             author,
             NodeRole.MONITOR if is_monitor else NodeRole.NODE,
-            reachable=bool(contact_ms) and now_ms - contact_ms <= timeout_ms,
+            reachable=bool(contact_ms) and now_ms - contact_ms <= PARTITION_AFTER_MS,
             last_contact_ms=contact_ms // ROUND_TO_MS * ROUND_TO_MS,
             version=info.version if info is not None else "",
             frozen=self._is_frozen(author),

@@ -78,13 +78,15 @@ class OperatorCommandRouter:
         clock: Clock,
         deployer: Deployer | None,
         drills: DrillController | None,
-        knock: FreezeSender | None = None,
+        send_freeze: FreezeSender | None = None,
     ) -> None:
         """Set up command routing. ``replay`` holds the cluster state that is rebuilt from the ledger.
 
         The caller also passes the function that sends a freeze command to the actuator.
         """
-        self._knock = knock or partial(freeze_socket.send_freeze_command, paths.freeze_socket)
+        self._send_freeze = send_freeze or partial(
+            freeze_socket.send_freeze_command, paths.freeze_socket
+        )
         self._replay = replay
         self._verifier = verifier
         self._bus = bus
@@ -229,7 +231,7 @@ class OperatorCommandRouter:
         certify nothing new.
         """
         try:
-            return parse_reply(await self._knock(payload))
+            return parse_reply(await self._send_freeze(payload))
         except OSError, TimeoutError:
             stops = any(
                 isinstance(operation, AutomationFrozen) for operation in submission.operations

@@ -193,15 +193,15 @@ def situation_of(
     resources: Mapping[str, Binding],
     now_ms: int,
     timelines: IncidentTimelines | None = None,
-    feelings: ImpactTracker | None = None,
+    impact_tracker: ImpactTracker | None = None,
 ) -> EngineStatusReport:
     """Build the status report for the notifier from the incident state and the engine's recent telemetry."""
     state_machine = replay.state_machine
     found, alarms = open_problems(
-        state_machine, window, opened_ms, resources, now_ms, feelings, timelines
+        state_machine, window, opened_ms, resources, now_ms, impact_tracker, timelines
     )
     key = amendments_of(state_machine.genesis).speakers.get(NOTIFIER_AUTHOR, b"")
-    failing = feelings.failing if feelings is not None else None
+    failing = impact_tracker.failing if impact_tracker is not None else None
     is_blind = window.is_stale(now_ms)
     return EngineStatusReport(
         at_ms=now_ms,
@@ -213,7 +213,7 @@ def situation_of(
             (it.error for it in window.checks.delayed.values() if is_blind and it.error), ""
         ),
         problems=found,
-        ended=closed_incident_summaries(state_machine, timelines, feelings),
+        ended=closed_incident_summaries(state_machine, timelines, impact_tracker),
         alarms=alarms,
         speaker=key.hex(),
         users=None

@@ -75,6 +75,21 @@ async def test_a_node_of_an_older_release_stops_the_upgrade(
     assert instance.state_machine.effective_policy.format_version == NEWEST.format_version
 
 
+async def test_nodes_of_an_unknown_release_stop_the_upgrade(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def no_state(*_: object) -> tuple[None, str]:
+        return None, "the engine runs an older release"
+
+    instance = with_nodes(tmp_path, monkeypatch, DB1, WEB1)
+    monkeypatch.setattr(upgrade, "read_state", no_state)
+    async with instance.running():
+        with pytest.raises(CommandError, match="another release: db1, web1"):
+            await run_upgrade(instance)
+
+    assert instance.state_machine.effective_policy.catalogue == THIRD
+
+
 async def test_nodes_of_this_release_do_not_stop_the_upgrade(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -202,3 +202,25 @@ def test_an_upgrade_rewrites_the_settings_and_the_units_of_this_program(
     assert ours.read_text().endswith(' serve engine --data-dir "/a  b" --external actuator\n')
     assert other.read_text() == line.format("/old/main.py")
     assert len(reloads) == 1
+    assert (paths.upgrade_backups / "settings.toml").read_text() == spelled(SETTINGS, OLD)
+
+
+@pytest.mark.parametrize("kind", ["link", "read-only", "dotted keys"])
+def test_an_upgrade_leaves_settings_that_it_cannot_safely_rewrite(
+    kind: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    paths, file = DataPaths(tmp_path / "data").make(), written(tmp_path, SETTINGS, OLD)
+    if kind == "link":
+        file.symlink_to(file.rename(tmp_path / "target.toml"))
+    elif kind == "read-only":
+        file.chmod(0o444)
+    else:
+        file.write_text('tell.zone = "UTC"\ntell.quiet = "22:00-07:00"\n[[service]]\nname = "a"\n')
+    paths.settings_origin.write_text(f"{file}\n")
+    before = file.read_text(), file.lstat().st_mode
+    monkeypatch.setattr(rewrite_names, "SYSTEM", tmp_path)
+
+    rewrite_names.rewrite_names(paths)
+
+    assert (file.read_text(), file.lstat().st_mode) == before
+    assert "former names, which still work" in capsys.readouterr().out

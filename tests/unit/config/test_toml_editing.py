@@ -126,7 +126,7 @@ def test_the_mode_changes_in_other_forms_of_the_table(text: str) -> None:
 
 @pytest.mark.parametrize(
     ("mark", "encoding"),
-    [("", "utf-8"), ("\ufeff", "utf-8"), ("\ufeff", "utf-16-le"), ("\ufeff", "utf-16-be")],
+    [("", "utf-8"), ("\ufeff", "utf-8"), ("\ufeff", "utf-16-le"), ("\ufeff", "utf-32-le")],
 )
 def test_a_file_keeps_its_encoding_line_endings_and_permissions(
     tmp_path: Path, mark: str, encoding: str

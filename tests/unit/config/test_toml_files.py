@@ -13,7 +13,7 @@ from tests.parser_limits import assert_held_at_its_limit
 TEXT = 'name = "Zahlungen für Käufer"\r\n[service]\r\nport = 8080\r\n'
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be"])
 def test_a_file_with_a_byte_order_mark_is_parsed(tmp_path: Path, encoding: str) -> None:
     path = tmp_path / "settings.toml"
     path.write_bytes(f"\ufeff{TEXT}".encode(encoding))

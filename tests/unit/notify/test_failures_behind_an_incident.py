@@ -98,7 +98,7 @@ class Site(LoggedFleet):
     def state(self) -> tuple[tuple[OpenProblem, ...], tuple[EscalationAlarm, ...]]:
         state_machine, now_ms = self.harness.state_machine, self.stream.now_ms
         return open_problems(
-            state_machine, self.window, self.opened_ms, now_ms=now_ms, feelings=self.users
+            state_machine, self.window, self.opened_ms, now_ms=now_ms, impact_tracker=self.users
         )
 
     def news(self) -> str:

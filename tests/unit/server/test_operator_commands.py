@@ -133,7 +133,7 @@ async def test_the_reply_to_a_freeze_follows_the_actuator_response(
 ) -> None:
     harness, bus = ClusterHarness(), MemoryBus()
 
-    async def knock(_: bytes) -> str:
+    async def send_freeze(_: bytes) -> str:
         return line
 
     channel = OperatorCommandRouter(
@@ -144,7 +144,7 @@ async def test_the_reply_to_a_freeze_follows_the_actuator_response(
         SystemClock(),
         None,
         None,
-        knock,
+        send_freeze,
     )
     reply = await channel.take(_operator(harness).freeze(1))
 

@@ -84,7 +84,7 @@ def test_the_last_line_before_a_rotation_is_seen(tmp_path: Path) -> None:
     ]
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-be", "utf-16-le"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-be", "utf-16-le", "utf-32-be", "utf-32-le"])
 @pytest.mark.parametrize("form", [LogFormat.PLAIN, LogFormat.JSON])
 def test_a_logs_encoding_follows_its_byte_order_mark(
     tmp_path: Path, encoding: str, form: LogFormat
@@ -112,6 +112,14 @@ def test_a_wide_character_log_is_followed_from_its_end_and_after_a_burst(tmp_pat
         file.write("INFO served\n".encode("utf-16-le") * 8_000 + b"E")
 
     assert log.poll() == [("info", "ready"), ("info", "served")]
+
+
+@pytest.mark.parametrize(("hole", "encoding"), [(0, "utf-16-le"), (0, "utf-16-be"), (64, "utf-8")])
+def test_a_log_without_a_mark_is_read(tmp_path: Path, hole: int, encoding: str) -> None:
+    log = Followed(tmp_path, LogFormat.PLAIN)
+    log.path.write_bytes(bytes(hole) + "INFO ready\nERROR disk is full\n".encode(encoding))
+
+    assert log.poll()[-1] == ("error", "disk is full")
 
 
 def test_errors_of_sql_server_are_errors(tmp_path: Path) -> None:

@@ -1,12 +1,12 @@
 """Decoding of runbook files. No I/O."""
 
-import webencodings
+import json
 
 
 def decode_text(data: bytes) -> str:
-    """Decode ``data`` as UTF-8 or by its byte-order mark, and normalize its line endings.
+    """Decode ``data`` as UTF-8, UTF-16 or UTF-32, and normalize its line endings.
 
     Invalid bytes are replaced, because a size limit may have cut the last character.
     """
-    text: str = webencodings.decode(data, "utf-8")[0]
+    text = data.decode(json.detect_encoding(data), errors="replace")
     return text.replace("\0", "").replace("\r\n", "\n").replace("\r", "\n")

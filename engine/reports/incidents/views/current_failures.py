@@ -54,7 +54,7 @@ def current_failures(
     summary: IncidentSummary,
     opened_ms: int,
     now_ms: int,
-    feelings: ImpactTracker | None,
+    impact_tracker: ImpactTracker | None,
 ) -> tuple[Failure, ...]:
     """Return what is failing right now for the services of ``incident``, as the engine observes it.
 
@@ -64,7 +64,7 @@ def current_failures(
         return ()
     services = causes_of(incident) | initial_services(incident, state_machine.manifest)
     found = list(_checks(incident, state_machine, window, services, opened_ms, now_ms))
-    failing = feelings.failing if feelings is not None else None
+    failing = impact_tracker.failing if impact_tracker is not None else None
     has_probe = any(map(window.is_own_page, window.links))
     if not has_probe and (failing or 0) >= MIN_FAILING_PERMILLE:
         impact = summary.user_impact

@@ -129,12 +129,12 @@ def open_problems(
     opened_ms: Mapping[IncidentKey, int],
     resources: Mapping[str, Binding] = NO_BINDINGS,
     now_ms: int = 0,
-    feelings: ImpactTracker | None = None,
+    impact_tracker: ImpactTracker | None = None,
     timelines: IncidentTimelines | None = None,
 ) -> tuple[tuple[OpenProblem, ...], tuple[EscalationAlarm, ...]]:
     """Return the open problems for the notification channels, and the escalation alarms.
 
-    The alarms go to the targets in the ``[handover]`` settings section. ``feelings`` tracks how
+    The alarms go to the targets in the ``[handover]`` settings section. ``impact_tracker`` tracks how
     many user requests have failed since each incident began, and ``timelines`` has the notes.
     """
     alarms = [
@@ -143,14 +143,14 @@ def open_problems(
     ]
     waiting = [it for it in state_machine.open_incidents if it.status is not IncidentStatus.CLAIMED]
     accounts: dict[str, IncidentSummary] = {
-        it.key: open_incident_summary(it, state_machine, window, opened_ms, feelings, now_ms)
+        it.key: open_incident_summary(it, state_machine, window, opened_ms, impact_tracker, now_ms)
         for it in waiting
     }
     alarms += freeze_alarms(
         state_machine, {key for key, it in accounts.items() if it.user_impact.healthy_since_ms}
     )
     alarms = [_with_undo_step(it, accounts.get(it.incident)) for it in alarms]
-    history = feelings.change_history if feelings is not None else None
+    history = impact_tracker.change_history if impact_tracker is not None else None
     by_incident = {alarm.incident: alarm for alarm in alarms if alarm.incident}
     found = [
         _build_failure(
@@ -164,14 +164,14 @@ def open_problems(
             now_ms,
             current_failures(
                 *(incident, state_machine, window, accounts[incident.key]),
-                *(opened_ms.get(incident.key, 0), now_ms, feelings),
+                *(opened_ms.get(incident.key, 0), now_ms, impact_tracker),
             ),
-            feelings.evidence.get(incident.key, "") if feelings is not None else "",
+            impact_tracker.evidence.get(incident.key, "") if impact_tracker is not None else "",
             history,
         )
         for incident in waiting
     ]
-    texts = feelings.proposal_texts if feelings is not None else {}
+    texts = impact_tracker.proposal_texts if impact_tracker is not None else {}
     found = [_with_notes(_with_proposer(it, state_machine, texts), timelines) for it in found]
     quiet = {it.key for it in found if it.never_pages}
     alarms = [it for it in alarms if it.incident not in quiet]

@@ -79,13 +79,13 @@ MAX_CLOSED_INCIDENTS = 16
 def closed_incident_summaries(
     state_machine: IncidentStateMachine,
     timelines: IncidentTimelines | None = None,
-    feelings: ImpactTracker | None = None,
+    impact_tracker: ImpactTracker | None = None,
 ) -> tuple[IncidentResolution, ...]:
     """Return the outcomes of the most recently closed incidents. ``timelines`` supplies times and notes."""
     closed = [it for it in state_machine.incidents.values() if it.status.is_closed]
     newest = sorted(closed, key=lambda it: it.closed_at)[-MAX_CLOSED_INCIDENTS:]
     return tuple(
-        _resolution(closed_incident_summary(it, state_machine, timelines, feelings))
+        _resolution(closed_incident_summary(it, state_machine, timelines, impact_tracker))
         for it in newest
     )
 
@@ -108,36 +108,36 @@ def closed_incident_summary(
     incident: IncidentLifecycleState,
     state_machine: IncidentStateMachine,
     timelines: IncidentTimelines | None,
-    feelings: ImpactTracker | None,
+    impact_tracker: ImpactTracker | None,
 ) -> IncidentSummary:
     """Return the summary of a closed incident, with its total impact and what was done."""
     key = incident.key
-    before = feelings.last_summaries.get(key) if feelings is not None else None
+    before = impact_tracker.last_summaries.get(key) if impact_tracker is not None else None
     known = before.suspects if before is not None else ()
     read = {it.orchestrator_finding: "" for it in known} | {it.line: it.cause_id for it in known}
     timeline = timelines.timeline(key) if timelines is not None else ()
     closed_ms = timelines.closed_ms.get(key, 0) if timelines is not None else 0
-    if feelings is not None and before is not None:
-        before = feelings.last_summaries[key] = _with_last_changes(
-            before, incident, state_machine, feelings, closed_ms
+    if impact_tracker is not None and before is not None:
+        before = impact_tracker.last_summaries[key] = _with_last_changes(
+            before, incident, state_machine, impact_tracker, closed_ms
         )
-    impact = _total_impact(incident, state_machine, feelings)
-    if feelings is not None and (measured := feelings.measured.get(key)) is not None:
+    impact = _total_impact(incident, state_machine, impact_tracker)
+    if impact_tracker is not None and (measured := impact_tracker.measured.get(key)) is not None:
         impact = measured.with_logged_duration(impact, closed_ms, state_machine.genesis.f)
     opened_ms = timelines.opened_ms.get(key, 0) if timelines is not None else 0
     failures = MeasuredFailures(
         timelines.site_outages.get(key, ()) if timelines is not None else ()
     )
-    if feelings is not None:
+    if impact_tracker is not None:
         failures = MeasuredFailures(
             failures.sites,
-            *feelings.failed_probes(key),
-            feelings.measured.get(key),
+            *impact_tracker.failed_probes(key),
+            impact_tracker.measured.get(key),
             timelines is not None and key in timelines.with_failing_visits,
         )
     acted_ms = max([opened_ms, *(it.at_ms for it in timeline if it.kind == "acted")])
     seen = SummaryContext(
-        since_ms=_since_ms(key, opened_ms, impact, feelings),
+        since_ms=_since_ms(key, opened_ms, impact, impact_tracker),
         served_ms=failures.served_ms(acted_ms, closed_ms, state_machine.genesis.f),
         site_outages=failures.sites,
         noticed_ms=opened_ms,
@@ -145,18 +145,18 @@ def closed_incident_summary(
         user_impact=impact,
         alerts=before.alerts if before is not None else (),
         notes=notes_in(timeline),
-        commits=feelings.commits if feelings is not None else (),
+        commits=impact_tracker.commits if impact_tracker is not None else (),
         approved_by=approved_in(timeline),
         unfrozen_by=unfrozen_by_in(timeline),
         taken_over_by=taken_over_in(timeline),
         was_escalated=was_escalated_in(timeline),
-        findings=feelings.findings.get(key, ()) if feelings is not None else (),
+        findings=impact_tracker.findings.get(key, ()) if impact_tracker is not None else (),
         what_changed=before.what_changed if before is not None else None,
     )
     # Use a log line that agents quote only if the engine saw it too while the incident was open.
     summary = build_summary(incident, state_machine, seen, lambda it: read.get(it.template))
-    if feelings is not None:
-        feelings.served[key] = summary.served_ms
+    if impact_tracker is not None:
+        impact_tracker.served[key] = summary.served_ms
     suspects = with_observed_exits(summary.suspects, None, known)
     return replace(summary, suspects=suspects, site=before.site if before is not None else "")
 
@@ -165,11 +165,11 @@ def _with_last_changes(
     before: IncidentSummary,
     incident: IncidentLifecycleState,
     state_machine: IncidentStateMachine,
-    feelings: ImpactTracker,
+    impact_tracker: ImpactTracker,
     closed_ms: int,
 ) -> IncidentSummary:
     """Add the verdicts and the changes from before the closure that came too late for ``before``."""
-    history, listed = feelings.change_history, before.what_changed
+    history, listed = impact_tracker.change_history, before.what_changed
     if history is None or listed is None:
         return before
     listed = with_later_verdicts(listed, history.changes)
@@ -185,14 +185,14 @@ def recorded_summary(
     incident: IncidentLifecycleState,
     state_machine: IncidentStateMachine,
     timelines: IncidentTimelines,
-    feelings: ImpactTracker,
+    impact_tracker: ImpactTracker,
     details: OffLedgerDetails,
     now_ms: int,
 ) -> IncidentSummary:
     """Return an incident's summary at ``now_ms`` of a replay, where ``details`` replaces telemetry."""
     if incident.status.is_closed:
-        return closed_incident_summary(incident, state_machine, timelines, feelings)
-    impact = _current_impact(incident, state_machine, feelings)
+        return closed_incident_summary(incident, state_machine, timelines, impact_tracker)
+    impact = _current_impact(incident, state_machine, impact_tracker)
     opened_ms = timelines.opened_ms.get(incident.key, 0)
     changed = details.what_changed
     if changed is not None:
@@ -203,17 +203,17 @@ def recorded_summary(
             blamed, others = [], [*blamed, *others]
         changed = replace(changed, blamed=tuple(blamed), others=tuple(others))
     seen = SummaryContext(
-        since_ms=_since_ms(incident.key, opened_ms, impact, feelings),
+        since_ms=_since_ms(incident.key, opened_ms, impact, impact_tracker),
         noticed_ms=opened_ms,
         user_impact=impact,
         anomalies=agreed_anomalies(incident, state_machine)[:MAX_ANOMALIES],
         alerts=details.alerts,
-        findings=feelings.findings.get(incident.key, ()),
+        findings=impact_tracker.findings.get(incident.key, ()),
         commits=details.commits,
         what_changed=changed,
     )
     summary = build_summary(incident, state_machine, seen, recorded_classifier(details))
-    feelings.last_summaries[incident.key] = summary
+    impact_tracker.last_summaries[incident.key] = summary
     return summary
 
 
@@ -222,35 +222,39 @@ def open_incident_summary(
     state_machine: IncidentStateMachine,
     window: SlidingWindow | None,
     opened_ms: Mapping[IncidentKey, int],
-    feelings: ImpactTracker | None,
+    impact_tracker: ImpactTracker | None,
     now_ms: int = 0,
 ) -> IncidentSummary:
     """Return the summary of an open incident, for notifications.
 
     It uses only facts that several agents or the engine confirm, so one Byzantine agent cannot inject text.
     """
-    if window is not None and feelings is not None:
+    if window is not None and impact_tracker is not None:
         is_entry = window.checks.requests.is_entry
-        feelings.has_access_log = any(is_entry(it.name) for it in state_machine.manifest.service)
-    impact = _current_impact(incident, state_machine, feelings)
-    if window is not None and feelings is not None:
-        impact = _with_real_traffic(impact, incident, state_machine, window, feelings, now_ms)
-    before = feelings.last_summaries.get(incident.key) if feelings is not None else None
+        impact_tracker.has_access_log = any(
+            is_entry(it.name) for it in state_machine.manifest.service
+        )
+    impact = _current_impact(incident, state_machine, impact_tracker)
+    if window is not None and impact_tracker is not None:
+        impact = _with_real_traffic(impact, incident, state_machine, window, impact_tracker, now_ms)
+    before = impact_tracker.last_summaries.get(incident.key) if impact_tracker is not None else None
     noticed_ms = opened_ms.get(incident.key, 0)
     seen = SummaryContext(
         since_ms=_since_ms(
             incident.key,
             noticed_ms,
             impact,
-            feelings,
+            impact_tracker,
             _exits_ms(incident, state_machine, window, now_ms),
         ),
         noticed_ms=noticed_ms,
         user_impact=impact,
         anomalies=agreed_anomalies(incident, state_machine)[:MAX_ANOMALIES],
         alerts=_alerts(incident, state_machine, window),
-        findings=feelings.findings.get(incident.key, ()) if feelings is not None else (),
-        commits=feelings.commits if feelings is not None else (),
+        findings=impact_tracker.findings.get(incident.key, ())
+        if impact_tracker is not None
+        else (),
+        commits=impact_tracker.commits if impact_tracker is not None else (),
     )
     # The cause must not change when its log line leaves the window, or a count in its finding changes.
     known = before.suspects if before is not None else ()
@@ -261,10 +265,12 @@ def open_incident_summary(
         found = cause_from_log_line(window, evidence)
         return earlier.get(evidence.template) if found is None else found
 
-    if feelings is not None and feelings.change_history is not None:
+    if impact_tracker is not None and impact_tracker.change_history is not None:
         suspects = tuple(suspects_of(incident, state_machine, reads))
         since_ms = seen.since_ms or now_ms
-        found = what_changed(incident, state_machine, feelings.change_history, suspects, since_ms)
+        found = what_changed(
+            incident, state_machine, impact_tracker.change_history, suspects, since_ms
+        )
         seen = replace(seen, what_changed=found)
     summary = build_summary(incident, state_machine, seen, reads)
     summary = replace(summary, suspects=with_observed_exits(summary.suspects, window, known))
@@ -278,8 +284,8 @@ def open_incident_summary(
         and (impact.subject or not is_about_findings(incident))
     ):
         summary = replace(summary, site=only_site(incident, state_machine, window))
-    if feelings is not None:
-        feelings.last_summaries[incident.key] = summary
+    if impact_tracker is not None:
+        impact_tracker.last_summaries[incident.key] = summary
     return summary
 
 
@@ -287,7 +293,7 @@ def _since_ms(
     key: str,
     opened_ms: int,
     impact: UserImpact,
-    feelings: ImpactTracker | None,
+    impact_tracker: ImpactTracker | None,
     exits_ms: Iterable[int] = (),
 ) -> int:
     """Return when an incident began: at the first failed probe of any of its sites, at an exit or when it opened.
@@ -295,18 +301,20 @@ def _since_ms(
     The start never moves later than in the incident's previous summary, even if another incident
     may now explain that impact.
     """
-    before = feelings.last_summaries.get(key) if feelings is not None else None
+    before = impact_tracker.last_summaries.get(key) if impact_tracker is not None else None
     previous_since_ms = before.since_ms if before is not None else 0
-    findings = feelings.findings.get(key, ()) if feelings is not None else ()
+    findings = impact_tracker.findings.get(key, ()) if impact_tracker is not None else ()
     onsets = (*exits_ms, *(it.since_ms for it in findings if it.check == SITE_DOWN.id))
     # An older failure was muted, planned or part of an earlier incident.
-    earliest_ms = max(opened_ms - LEAD_MS, feelings.closed_ms if feelings is not None else 0)
+    earliest_ms = max(
+        opened_ms - LEAD_MS, impact_tracker.closed_ms if impact_tracker is not None else 0
+    )
     own = (it for it in onsets if it > earliest_ms)
     since_ms = (
         min(filter(None, (opened_ms, impact.since_ms, previous_since_ms, *own))) if opened_ms else 0
     )
-    if feelings is not None:
-        feelings.began[key] = since_ms if since_ms < opened_ms else 0
+    if impact_tracker is not None:
+        impact_tracker.began[key] = since_ms if since_ms < opened_ms else 0
     return since_ms
 
 
@@ -325,10 +333,12 @@ def _exits_ms(
 def _is_shared(
     incident: IncidentLifecycleState,
     state_machine: IncidentStateMachine,
-    feelings: ImpactTracker | None,
+    impact_tracker: ImpactTracker | None,
 ) -> bool:
     """Check whether the user impact may have another cause, such as another open incident."""
-    if is_apart_from_users(incident, state_machine, feelings.probed if feelings else ()):
+    if is_apart_from_users(
+        incident, state_machine, impact_tracker.probed if impact_tracker else ()
+    ):
         return True
     others = [it for it in state_machine.open_incidents if it.status is not IncidentStatus.CLAIMED]
     is_about_users = incident.subject == state_machine.manifest.slo.subject
@@ -338,14 +348,14 @@ def _is_shared(
 def _total_impact(
     incident: IncidentLifecycleState,
     state_machine: IncidentStateMachine,
-    feelings: ImpactTracker | None,
+    impact_tracker: ImpactTracker | None,
 ) -> UserImpact:
-    if feelings is None:
+    if impact_tracker is None:
         return UserImpact()
-    is_shared = _is_shared(incident, state_machine, feelings)
+    is_shared = _is_shared(incident, state_machine, impact_tracker)
     subject = state_machine.manifest.slo.subject
-    impact = feelings.end(incident.key, subject, is_shared=is_shared)
-    measured = feelings.measured.get(incident.key)
+    impact = impact_tracker.end(incident.key, subject, is_shared=is_shared)
+    measured = impact_tracker.measured.get(incident.key)
     return (
         impact
         if measured is None
@@ -358,17 +368,19 @@ def _with_real_traffic(
     incident: IncidentLifecycleState,
     state_machine: IncidentStateMachine,
     window: SlidingWindow,
-    feelings: ImpactTracker,
+    impact_tracker: ImpactTracker,
     now_ms: int,
 ) -> UserImpact:
     """Return an open incident's user impact according to access logs or, failing that, to probes."""
-    closed_ms = min(now_ms, feelings.closed_ms)
+    closed_ms = min(now_ms, impact_tracker.closed_ms)
     steps = window.checks.requests.since(max(now_ms - WINDOW_MS, closed_ms))
     services = _own_services(incident, state_machine)
-    real = current_traffic_impact(steps, services, feelings.traffic.get(incident.key), closed_ms)
+    real = current_traffic_impact(
+        steps, services, impact_tracker.traffic.get(incident.key), closed_ms
+    )
     if real is None:
         return probed
-    feelings.traffic[incident.key] = real
+    impact_tracker.traffic[incident.key] = real
     is_probe_failing = bool(probed.subject) and not probed.healthy_since_ms
     if real.permille < MIN_IMPACT_PERMILLE or (real.healthy_since_ms and is_probe_failing):
         return probed  # A proxy that is down logs nothing.
@@ -412,13 +424,17 @@ def _own_services(
 def _current_impact(
     incident: IncidentLifecycleState,
     state_machine: IncidentStateMachine,
-    feelings: ImpactTracker | None,
+    impact_tracker: ImpactTracker | None,
 ) -> UserImpact:
     """Return the incident's current user impact, or none if another incident may be its cause."""
     subject = state_machine.manifest.slo.subject
-    if _is_shared(incident, state_machine, feelings):
+    if _is_shared(incident, state_machine, impact_tracker):
         return UserImpact()
-    impact = feelings.of(incident.key, subject) if feelings is not None else UserImpact(subject)
+    impact = (
+        impact_tracker.of(incident.key, subject)
+        if impact_tracker is not None
+        else UserImpact(subject)
+    )
     probe = state_machine.probes.get(subject)
     is_broken = probe is not None and not probe.green
     return impact if is_broken or impact.permille >= MIN_IMPACT_PERMILLE else UserImpact()

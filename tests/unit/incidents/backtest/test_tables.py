@@ -97,12 +97,10 @@ def test_ambiguous_dates_are_reported():
     assert notes == ("03/04/2026 14:33 is read with the day first.",)
 
 
-def test_a_table_in_a_legacy_code_page_loses_only_its_special_characters():
+def test_a_table_in_a_legacy_code_page_is_refused_with_its_line():
     table = "Created On;Service Name;Title\n2026-05-01 10:33;Payments;gestört\n"
-    pages, _ = pages_in(text_of(table.encode("cp1252")), NAMES, UTC)
-    assert [(it.from_s, it.service, it.name) for it in pages] == [
-        (AT_S, "payments", "gest\ufffdrt")
-    ]
+    with pytest.raises(Malformed, match=r"line 2 is not valid UTF-8\. Save the file as UTF-8"):
+        text_of(table.encode("cp1252"))
 
 
 def test_a_workbook_is_reported_as_such():

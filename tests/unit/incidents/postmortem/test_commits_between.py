@@ -136,7 +136,11 @@ async def test_the_incident_summary_lists_the_commits_of_a_release_everywhere(
 ) -> None:
     checkout.commit("Begin", "1.0")
     checkout.commit("Ask the bank twice", "1.1")
-    harness, feelings, naming = ClusterHarness(), ImpactTracker(), CommitLookup(checkout.directory)
+    harness, impact_tracker, naming = (
+        ClusterHarness(),
+        ImpactTracker(),
+        CommitLookup(checkout.directory),
+    )
     released = ServiceChangeObserved(
         PAYMENTS, ServiceChangeKind.RELEASED, ChangeInitiator.DEPLOYMENT, BEGAN_MS - 1, "1.0", "1.1"
     )
@@ -145,9 +149,9 @@ async def test_the_incident_summary_lists_the_commits_of_a_release_everywhere(
 
     def message() -> str:
         ((problem,), _) = open_problems(
-            harness.state_machine, None, {CHECKOUT: BEGAN_MS}, feelings=feelings
+            harness.state_machine, None, {CHECKOUT: BEGAN_MS}, impact_tracker=impact_tracker
         )
-        feelings.commits = naming.of(feelings.last_summaries.values())
+        impact_tracker.commits = naming.of(impact_tracker.last_summaries.values())
         return next(it.words for it in problem.facts if it.label == "Recent changes")
 
     assert "commit" not in message()
@@ -158,7 +162,7 @@ async def test_the_incident_summary_lists_the_commits_of_a_release_everywhere(
 
     ledger = write_ledger(harness, tmp_path)
     state_history = StateHistory(ledger.with_name(STATE_HISTORY_FILE_NAME))
-    state_history.keep_beside(feelings.beside)
+    state_history.keep_beside(impact_tracker.beside)
     state_history.close()
     past = IncidentHistory(ledger, tmp_path / "cache")
     assert "Ask the bank twice”" in render_postmortem(

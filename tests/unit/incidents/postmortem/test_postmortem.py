@@ -202,17 +202,17 @@ def test_there_is_no_time_to_detect_if_nothing_failed_before(tmp_path: Path) -> 
 
 
 def test_notifications_report_the_same_impact() -> None:
-    harness, feelings = ClusterHarness(), ImpactTracker()
+    harness, impact_tracker = ClusterHarness(), ImpactTracker()
     harness.open()
     for state in FAILED:
-        feelings.see(state, [CHECKOUT] if state.at_ms >= BEGAN_MS else [])
+        impact_tracker.see(state, [CHECKOUT] if state.at_ms >= BEGAN_MS else [])
 
     summary = open_summary(
-        harness.incident, harness.state_machine, None, {CHECKOUT: BEGAN_MS}, feelings
+        harness.incident, harness.state_machine, None, {CHECKOUT: BEGAN_MS}, impact_tracker
     )
     assert summary.since_ms == BEGAN_MS - 22_000
 
-    impact = feelings.end(CHECKOUT, "checkout", is_shared=False)
+    impact = impact_tracker.end(CHECKOUT, "checkout", is_shared=False)
 
     assert (impact.since_ms, impact.lasted_ms) == (BEGAN_MS - 22_000, 29_000)
 

@@ -33,7 +33,7 @@ class SiteWithExits(Site):
 
     def problem(self, tracker: ImpactTracker | None = None) -> OpenProblem:
         [found], _ = open_problems(
-            self.state_machine, self.windows[0], {}, now_ms=self.now_ms, feelings=tracker
+            self.state_machine, self.windows[0], {}, now_ms=self.now_ms, impact_tracker=tracker
         )
         return found
 

@@ -180,17 +180,19 @@ def test_a_log_line_is_included_if_the_engine_has_also_read_it() -> None:
 
 
 def test_a_quote_from_an_agent_is_also_omitted_from_the_resolved_message() -> None:
-    harness, feelings = ClusterHarness(), ImpactTracker()
+    harness, impact_tracker = ClusterHarness(), ImpactTracker()
     harness.open()
     lie = HypothesisEvidence(SignalId(PAYMENTS, SignalKind.EVENTS), 9_000, LIE)
     harness.submit(
         DIAGNOSIS,
         IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 990, (lie,)),)),
     )
-    found, _ = open_problems(harness.state_machine, SlidingWindow(MANIFEST), {}, feelings=feelings)
+    found, _ = open_problems(
+        harness.state_machine, SlidingWindow(MANIFEST), {}, impact_tracker=impact_tracker
+    )
     harness.recover()
 
-    (end,) = closed_incident_summaries(harness.state_machine, None, feelings)
+    (end,) = closed_incident_summaries(harness.state_machine, None, impact_tracker)
 
     assert end.title == "payments crashed (suspected)"
     assert LIE not in str((found, end))
@@ -256,7 +258,7 @@ def test_a_fault_is_called_the_same_however_many_users_it_hurts() -> None:
 
     state_machine = awaiting_approval().state_machine
     few, many = (
-        open_problems(state_machine, None, {}, RESOURCES, feelings=Counted(it))[0][0]
+        open_problems(state_machine, None, {}, RESOURCES, impact_tracker=Counted(it))[0][0]
         for it in (200, 400)
     )
 

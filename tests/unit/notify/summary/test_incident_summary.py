@@ -99,11 +99,13 @@ def altered(
     harness.submit_from_all(AGENTS[:2], what)
 
 
-def kept(harness: ClusterHarness, feelings: ImpactTracker, directory: Path) -> IncidentHistory:
+def kept(
+    harness: ClusterHarness, impact_tracker: ImpactTracker, directory: Path
+) -> IncidentHistory:
     """Return the incident history from the log and the engine's stored impact data."""
     ledger = write_ledger(harness, directory)
     state_history = StateHistory(ledger.with_name(STATE_HISTORY_FILE_NAME))
-    state_history.keep_beside(feelings.beside)
+    state_history.keep_beside(impact_tracker.beside)
     state_history.close()
     return IncidentHistory(ledger, directory / "cache")
 
@@ -164,18 +166,20 @@ def test_an_alert_keeps_its_own_name_everywhere(tmp_path: Path) -> None:
     harness.submit_from_all(AGENTS[:2], SymptomSourcesCited(CHECKOUT, sources_of(window, seen)))
     harness.submit(DIAGNOSIS, diagnosed(FaultKind.HANG, 300))
 
-    feelings = ImpactTracker()
-    ((problem,), _alarms) = open_problems(harness.state_machine, window, {}, feelings=feelings)
+    impact_tracker = ImpactTracker()
+    ((problem,), _alarms) = open_problems(
+        harness.state_machine, window, {}, impact_tracker=impact_tracker
+    )
     assert (
         problem.title == "The alert “HighErrorRate” about payments is firing; cause not confirmed"
     )
 
     harness.submit_from_all(AGENTS[:2], SymptomSourcesCleared(CHECKOUT, sources_of(window, seen)))
     harness.recover()
-    (end,) = closed_incident_summaries(harness.state_machine, None, feelings)
+    (end,) = closed_incident_summaries(harness.state_machine, None, impact_tracker)
     assert end.title == "The alert “HighErrorRate” about payments fired; cause not confirmed"
 
-    past = kept(harness, feelings, tmp_path)
+    past = kept(harness, impact_tracker, tmp_path)
     assert [it.title for it in past.all()] == ["the alert “HighErrorRate” about payments fired"]
     postmortem = past.postmortem(CHECKOUT)
     assert postmortem.summary.startswith("The alert “HighErrorRate”")
@@ -235,16 +239,18 @@ def test_the_first_line_and_its_remedy_come_from_one_reading(
     for _ in range(harness.rules.limits.attempts):
         harness.elapse(IncidentStep.PLAN)
 
-    feelings = ImpactTracker()
-    ((problem,), _alarms) = open_problems(harness.state_machine, window, {}, feelings=feelings)
+    impact_tracker = ImpactTracker()
+    ((problem,), _alarms) = open_problems(
+        harness.state_machine, window, {}, impact_tracker=impact_tracker
+    )
     assert (problem.title, problem.do) == (f"{title} (suspected)", do)
 
     harness.recover()
-    (end,) = closed_incident_summaries(harness.state_machine, None, feelings)
+    (end,) = closed_incident_summaries(harness.state_machine, None, impact_tracker)
     over = title.replace(" is ", " was ")
     assert end.title == f"{over} (suspected)"
 
-    past = kept(harness, feelings, tmp_path)
+    past = kept(harness, impact_tracker, tmp_path)
     postmortem = past.postmortem(CHECKOUT)
     assert [capitalize_first(it.title) for it in past.all()] == [over]
     assert postmortem.summary.startswith(f"{over} (suspected). ")
@@ -463,56 +469,60 @@ def test_a_clock_that_is_put_back_does_not_end_the_counting() -> None:
 
 
 def test_the_probe_takes_precedence_over_request_counts() -> None:
-    feelings = ImpactTracker()
+    impact_tracker = ImpactTracker()
     for second in range(11):
-        feelings.see(picture(second + 1, 0.25, good=400), ["a"] if second else [])
+        impact_tracker.see(picture(second + 1, 0.25, good=400), ["a"] if second else [])
 
-    assert feelings.of("a", "checkout") == UserImpact("checkout", 600, failed=50, since_ms=1_000)
-    assert feelings.of("b", "checkout") == UserImpact("checkout")
+    assert impact_tracker.of("a", "checkout") == UserImpact(
+        "checkout", 600, failed=50, since_ms=1_000
+    )
+    assert impact_tracker.of("b", "checkout") == UserImpact("checkout")
 
 
 def test_recovery_does_not_reduce_the_reported_impact() -> None:
-    feelings, now = ImpactTracker(), []
+    impact_tracker, now = ImpactTracker(), []
     for second in range(60):
         is_bad = second < 4
-        feelings.see(picture(second + 1, 0.25 * is_bad, 200 if is_bad else 1_000), ["a"])
-        now.append(feelings.of("a", "checkout"))
+        impact_tracker.see(picture(second + 1, 0.25 * is_bad, 200 if is_bad else 1_000), ["a"])
+        now.append(impact_tracker.of("a", "checkout"))
 
     assert {it.permille for it in now[3:]} == {800}
     assert [now[at].healthy_since_ms for at in (10, 59)] == [0, 4_000]
-    assert feelings.end("a", "checkout", is_shared=False).permille == 800
+    assert impact_tracker.end("a", "checkout", is_shared=False).permille == 800
 
 
 def test_the_current_failure_rate_is_reported_and_not_an_old_one() -> None:
-    feelings = ImpactTracker()
+    impact_tracker = ImpactTracker()
     for second in range(600):
-        feelings.see(picture(second + 1, 0.0, 200 if second < 300 else 900), ["a"])
+        impact_tracker.see(picture(second + 1, 0.0, 200 if second < 300 else 900), ["a"])
 
-    assert feelings.of("a", "checkout").permille == 100
-    assert 400 < feelings.end("a", "checkout", is_shared=False).permille < 500
+    assert impact_tracker.of("a", "checkout").permille == 100
+    assert 400 < impact_tracker.end("a", "checkout", is_shared=False).permille < 500
 
 
 def test_an_engine_that_began_in_the_middle_does_not_count_half_of_it() -> None:
-    feelings = ImpactTracker()
+    impact_tracker = ImpactTracker()
     for second in range(11):
-        feelings.see(picture(second + 1, 0.25), ["a"])
+        impact_tracker.see(picture(second + 1, 0.25), ["a"])
 
-    assert feelings.end("a", "checkout", is_shared=False) == UserImpact("checkout", 250)
+    assert impact_tracker.end("a", "checkout", is_shared=False) == UserImpact("checkout", 250)
 
 
 def test_all_messages_report_the_same_impact(tmp_path: Path) -> None:
-    harness, feelings = ClusterHarness(), ImpactTracker()
+    harness, impact_tracker = ClusterHarness(), ImpactTracker()
     harness.open()
-    feelings.see(picture(0, 0.0), [])
+    impact_tracker.see(picture(0, 0.0), [])
     for second in range(30):
         is_bad = second < 4
-        feelings.see(picture(second + 1, 0.25 * is_bad, 200 if is_bad else 1_000), [CHECKOUT])
-    ((problem,), _alarms) = open_problems(harness.state_machine, None, {}, feelings=feelings)
+        impact_tracker.see(picture(second + 1, 0.25 * is_bad, 200 if is_bad else 1_000), [CHECKOUT])
+    ((problem,), _alarms) = open_problems(
+        harness.state_machine, None, {}, impact_tracker=impact_tracker
+    )
     assert problem.title == "checkout requests succeed again; the cause of the failure is unknown"
     harness.recover()
 
-    (end,) = closed_incident_summaries(harness.state_machine, None, feelings)
-    summary = kept(harness, feelings, tmp_path).postmortem(CHECKOUT).incident_summary
+    (end,) = closed_incident_summaries(harness.state_machine, None, impact_tracker)
+    summary = kept(harness, impact_tracker, tmp_path).postmortem(CHECKOUT).incident_summary
 
     assert end.title.startswith("80% of checkout requests failed: ")
     assert end.how.endswith("About 15 user requests failed.")
@@ -522,19 +532,21 @@ def test_all_messages_report_the_same_impact(tmp_path: Path) -> None:
 
 
 def test_a_title_with_a_share_has_no_other_number_below_it() -> None:
-    harness, feelings = ClusterHarness(), ImpactTracker()
+    harness, impact_tracker = ClusterHarness(), ImpactTracker()
     harness.open()
     for second in range(11):
-        feelings.see(picture(second + 1, 0.25, good=400), [CHECKOUT])
+        impact_tracker.see(picture(second + 1, 0.25, good=400), [CHECKOUT])
 
-    ((problem,), _alarms) = open_problems(harness.state_machine, None, {}, feelings=feelings)
+    ((problem,), _alarms) = open_problems(
+        harness.state_machine, None, {}, impact_tracker=impact_tracker
+    )
 
     broken = next(it.words for it in problem.facts if it.label == "Symptom")
     assert broken == "requests from orders to payments fail"
 
 
 def test_remaining_tasks_are_reported_at_the_end() -> None:
-    harness, window, feelings = (
+    harness, window, impact_tracker = (
         ClusterHarness(),
         SlidingWindow(MANIFEST, cadence=UNDECLARED),
         ImpactTracker(),
@@ -544,12 +556,12 @@ def test_remaining_tasks_are_reported_at_the_end() -> None:
     harness.submit(DIAGNOSIS, diagnosed(FaultKind.REFUSED, 950, REFUSED))
     for _ in range(harness.rules.limits.attempts):
         harness.elapse(IncidentStep.PLAN)
-    found, _ = open_problems(harness.state_machine, window, {}, feelings=feelings)
+    found, _ = open_problems(harness.state_machine, window, {}, impact_tracker=impact_tracker)
     grouper = NotificationGrouper()
     grouper.step(EngineStatusReport(1_000, "shop", "00", 0, problems=found), (), 1_000)
     harness.recover()
 
-    over = closed_incident_summaries(harness.state_machine, None, feelings)
+    over = closed_incident_summaries(harness.state_machine, None, impact_tracker)
     (message,) = grouper.step(EngineStatusReport(2_000, "shop", "00", 0, ended=over), (), 2_000)
 
     assert message.headline().endswith(
@@ -569,9 +581,9 @@ def test_an_escalated_incident_is_not_reported_as_resolving_by_itself() -> None:
 
 def test_current_user_impact_comes_from_the_best_available_source() -> None:
     def failing(state: ScreenState) -> int | None:
-        feelings = ImpactTracker()
-        feelings.see(state, ())
-        return feelings.failing
+        impact_tracker = ImpactTracker()
+        impact_tracker.see(state, ())
+        return impact_tracker.failing
 
     assert failing(ScreenState(at_ms=1)) is None
     assert failing(picture(1, 0.25)) == 250
