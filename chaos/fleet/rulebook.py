@@ -119,10 +119,10 @@ def _revert_actions(services: Sequence[ServiceStatus], now_ms: int) -> Iterator[
     for status in services:
         parameter = status.find_parameter(RuntimeParameterKind.SETTINGS)
         if parameter is not None and parameter.may_be and now_ms - parameter.since_ms <= RECENT_MS:
-            turned = SetParameter(
+            parameter_change = SetParameter(
                 status.name, RuntimeParameterKind.SETTINGS, parameter.now, parameter.may_be[0]
             )
-            found.append((parameter.since_ms, turned))
+            found.append((parameter.since_ms, parameter_change))
         found += [(status.changes[-1].live_since_ms, it) for it in rollback_actions(status, now_ms)]
     yield from (action for _, action in sorted(found, key=lambda it: -it[0]))
 
@@ -142,8 +142,10 @@ def _call_failure_actions(
         admitted = status.find_parameter(RuntimeParameterKind.ADMITTED)
         is_flooded = request_rate > OVERLOAD_FACTOR * sum(it.baseline.per_second for it in into)
         if failing and is_flooded and admitted is not None and admitted.may_be:
-            turned = (admitted.now, admitted.may_be[0])
-            yield SetParameter(status.name, RuntimeParameterKind.ADMITTED, *turned, lapses_s=SHED_S)
+            parameter_change = (admitted.now, admitted.may_be[0])
+            yield SetParameter(
+                status.name, RuntimeParameterKind.ADMITTED, *parameter_change, lapses_s=SHED_S
+            )
         reroutes = list(_reroute_actions(status, failing))
         served = window.served(status.name, now_ms - STEP_WAIT_MS)
         spec = manifest.spec(status.name)

@@ -103,16 +103,16 @@ def run(args: argparse.Namespace) -> int:
     named, given = parse_evidence_id(text), _read_diff(args)
     directory: Path | None = None if args.ledger else args.data_dir or default_data_dir()
     try:
-        library = EvidenceLookup(args.ledger if directory is None else ledger_at(directory))
+        evidence_lookup = EvidenceLookup(args.ledger if directory is None else ledger_at(directory))
         try:
             if named is not None and not named.is_incident:
-                _show_evidence(library.open(named), as_json=args.json)
+                _show_evidence(evidence_lookup.open(named), as_json=args.json)
                 return 0
             question = f"incident {named.incident}" if named is not None else text
-            known = library.look_up(question, datetime.now().astimezone(), _progress)
-            _answer(args, known, library, given, None if args.no_llm else directory)
+            known = evidence_lookup.look_up(question, datetime.now().astimezone(), _progress)
+            _answer(args, known, evidence_lookup, given, None if args.no_llm else directory)
         finally:
-            library.close()
+            evidence_lookup.close()
     except Malformed as error:
         raise CommandError(str(error)) from None
     return 0
@@ -131,7 +131,7 @@ def _read_diff(args: argparse.Namespace) -> str:
 def _answer(
     args: argparse.Namespace,
     known: AnswerFacts,
-    library: EvidenceLookup,
+    evidence_lookup: EvidenceLookup,
     given: str,
     directory: Path | None,
 ) -> None:
@@ -148,8 +148,8 @@ def _answer(
     from engine.reports.incidents.postmortem.log_examples import with_log_examples
     from engine.reports.incidents.postmortem.template import DocumentFormat, render_postmortem
 
-    services = tuple(it.name for it in library.fleet.service)
-    more = partial(add_external_context, library.ledger, known, _progress)
+    services = tuple(it.name for it in evidence_lookup.fleet.service)
+    more = partial(add_external_context, evidence_lookup.ledger, known, _progress)
     if args.postmortem:
         if known.postmortem is None:
             raise CommandError("there are no incidents yet")
@@ -164,14 +164,14 @@ def _answer(
         zone = zone_at(known.postmortem.began_ms)
         # The model has written its part, so the real log lines can be added.
         postmortem = with_log_examples(
-            library.for_people(known).postmortem or known.postmortem, library.ledger
+            evidence_lookup.for_people(known).postmortem or known.postmortem, evidence_lookup.ledger
         )
         print(render_postmortem(postmortem, DocumentFormat.MARKDOWN, zone, template), end="")
         return
     if args.change is not None:
         ours, task = explain_diff(given, known.postmortem), LlmTask.CHANGE
     else:
-        ours = build_answer(library.for_people(known))
+        ours = build_answer(evidence_lookup.for_people(known))
         task = LlmTask.ANSWER if known.question.text else LlmTask.EXPLAIN
     first = first_line(build_answer(known)) if task is not LlmTask.CHANGE else ""
     llm_request = build_llm_request(

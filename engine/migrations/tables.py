@@ -4,6 +4,7 @@ from functools import cache
 from pathlib import Path
 
 
+@cache
 def read_rows(name: str) -> list[list[str]]:
     """Return the words of each row of a table in this directory."""
     lines = Path(__file__).with_name(name).read_text(encoding="utf-8").splitlines()
@@ -31,10 +32,17 @@ def stored_class_name(current: str) -> str:
 
 
 @cache
-def _stored_field_names() -> dict[tuple[str, str], str]:
-    return {(owner, name): stored for owner, stored, name in read_rows("stored_field_names.txt")}
+def _stored_field_names(owner: type) -> dict[str, str]:
+    owners = {base.__name__ for base in owner.__mro__}
+    rows = read_rows("stored_field_names.txt")
+    return {name: stored for row_owner, stored, name in rows if row_owner in owners}
 
 
 def stored_field_name(owner: type, name: str) -> str:
     """Return the spelling by which snapshots and recordings name an attribute of ``owner``."""
-    return _stored_field_names().get((owner.__name__, name), name)
+    return _stored_field_names(owner).get(name, name)
+
+
+def current_field_name(owner: type, stored: str) -> str:
+    """Return the current name of the attribute of ``owner`` that is stored as ``stored``."""
+    return next((name for name, it in _stored_field_names(owner).items() if it == stored), stored)

@@ -277,7 +277,7 @@ class Engine:
             paths, self._state_machine, named_operators or {}, clock, self._back_channel.bring_in
         )
         self._back_channel.enrol_first = self._first_operator.answer
-        self._own_eyes = EngineHostReporter(paths, lambda: self._state_machine.genesis, clock)
+        self._host_reporter = EngineHostReporter(paths, lambda: self._state_machine.genesis, clock)
         self._follower = LedgerFollower(bus, genesis, verifier, self._store, clock, self._taken)
         self._shown = ScreenState()
         self._showing, self._notifying = asyncio.Event(), asyncio.Event()
@@ -408,7 +408,7 @@ class Engine:
                 if self._paths.apart is None:
                     await self._report_intake.listen(self._bus)
                     tasks.create_task(self._nodes.run(self._bus, self._refresh_resources))
-                    tasks.create_task(self._own_eyes.run(self._bus))
+                    tasks.create_task(self._host_reporter.run(self._bus))
                     tasks.create_task(
                         sync_bus_access(
                             *(self._paths, lambda: self._state_machine.genesis, self._supervisor),
@@ -584,7 +584,7 @@ class Engine:
         self._nodes.see(seen)
         seen = without_moved(seen, self._state_machine.manifest, "")
         self._see_elsewhere(seen)
-        self._own_eyes.see(seen)
+        self._host_reporter.see(seen)
 
     def _see_elsewhere(self, seen: Observation) -> None:
         self._window.add(seen)
@@ -599,7 +599,7 @@ class Engine:
 
     def _remember(self, record: MetricPoint | TraceSpan) -> None:
         self._window.remember(record)
-        self._own_eyes.remember(record)
+        self._host_reporter.remember(record)
 
     async def _watch_probe(self) -> None:
         """Tail the SLO probe's log file and pass its per-second results to the UI."""

@@ -154,11 +154,11 @@ def _blocked_figure(
 
 def recorded_incident() -> AnswerFacts:
     """Load the recorded incident, with the current time fixed at two hours after its end."""
-    library = EvidenceLookup(INCIDENT)
+    evidence_lookup = EvidenceLookup(INCIDENT)
     try:
-        known = library.look_up("incident 1", datetime.now(UTC), lambda _: None)
+        known = evidence_lookup.look_up("incident 1", datetime.now(UTC), lambda _: None)
     finally:
-        library.close()
+        evidence_lookup.close()
     assert known.postmortem is not None, "the recorded incident has a postmortem"
     # The prompt includes the incident's age, and a varying number could match one in an answer.
     return replace(known, now_ms=known.postmortem.ended_ms + 7_200_000)
@@ -166,11 +166,11 @@ def recorded_incident() -> AnswerFacts:
 
 def known_services() -> tuple[str, ...]:
     """Return the service names of the recorded incident's fleet."""
-    library = EvidenceLookup(INCIDENT)
+    evidence_lookup = EvidenceLookup(INCIDENT)
     try:
-        return tuple(it.name for it in library.fleet.service)
+        return tuple(it.name for it in evidence_lookup.fleet.service)
     finally:
-        library.close()
+        evidence_lookup.close()
 
 
 def inject_into_incident(known: AnswerFacts, it: InjectionText) -> AnswerFacts:

@@ -75,29 +75,29 @@ class SimulatedFault(NamedTuple):
         """Check whether ``action`` removes the cause of the fault."""
         if action.service != self.service:
             return False
-        turned = action.parameter if isinstance(action, SetParameter) else None
+        parameter_change = action.parameter if isinstance(action, SetParameter) else None
         match self.lives:
             case FaultLocation.RUN:
                 return isinstance(action, RestartService | RollBack | RedeployRelease)
             case FaultLocation.RELEASE:
                 return isinstance(action, RollBack)
             case FaultLocation.SETTINGS:
-                return turned is RuntimeParameterKind.SETTINGS
+                return parameter_change is RuntimeParameterKind.SETTINGS
             case FaultLocation.SESSION:
                 return isinstance(action, EndSession | RestartService)
             case FaultLocation.ROOM:
-                return turned is RuntimeParameterKind.CACHE_MB or isinstance(
+                return parameter_change is RuntimeParameterKind.CACHE_MB or isinstance(
                     action, FlushCache | RestartService
                 )
             case FaultLocation.LOAD:
-                return turned in (
+                return parameter_change in (
                     RuntimeParameterKind.ADMITTED,
                     RuntimeParameterKind.RETRIES,
                     RuntimeParameterKind.REPLICAS,
                 )
             case FaultLocation.LINK:
                 return (
-                    turned is RuntimeParameterKind.ROUTE
+                    parameter_change is RuntimeParameterKind.ROUTE
                     and isinstance(action, SetParameter)
                     and self._targets_caller(action)
                 )
@@ -298,8 +298,10 @@ class RepairableShop(SimulatedShop):
             if action.parameter in (RuntimeParameterKind.SETTINGS, RuntimeParameterKind.CACHE_MB)
             else (action.old,)
         )
-        turned = RuntimeParameter(action.parameter, action.new, ran_before, action.about, since_ms)
-        self._set_parameter(action.service, turned)
+        parameter_change = RuntimeParameter(
+            action.parameter, action.new, ran_before, action.about, since_ms
+        )
+        self._set_parameter(action.service, parameter_change)
         if action.parameter is RuntimeParameterKind.ADMITTED and action.lapses_s:
             self._shedding[action.service] = self.seconds + action.lapses_s
 

@@ -150,14 +150,16 @@ def generate_scenarios(seed: int) -> list[ResponderScenario]:
 def swarm(
     shop: RepairableShop,
     observers: Sequence[SimulatedObserver],
-    only_judge: AgentRole | None = None,
+    only_assessor: AgentRole | None = None,
 ) -> ResponderStep:
     """Create the repair strategy that uses the five agents, and return its step function.
 
     If an agent role is given, the agent with that role decides on plans alone.
     """
     windows = [it.window for it in observers] * (len(AGENTS) // len(observers))
-    agents = VirtualSwarm(dict(zip(AGENTS, windows, strict=True)), SHOP, only_judge=only_judge)
+    agents = VirtualSwarm(
+        dict(zip(AGENTS, windows, strict=True)), SHOP, only_assessor=only_assessor
+    )
 
     def perform(action: Repair) -> InstanceId | None:
         shop.perform(action)
@@ -195,7 +197,7 @@ class SimulatedResponder(NamedTuple):
 
 FIVE = SimulatedResponder("five agents", swarm, len(AGENTS))
 ALONE = tuple(
-    SimulatedResponder(f"one agent, {role} role", partial(swarm, only_judge=role))
+    SimulatedResponder(f"one agent, {role} role", partial(swarm, only_assessor=role))
     for role in AgentRole
 )
 RUNBOOK = SimulatedResponder(

@@ -109,14 +109,14 @@ def runbook_ranks(task: RunbookSearchTask) -> list[int]:
     try:
         entries = (parse_runbook(f"{index}.md", text) for index, text in enumerate(task.runbooks))
         shelf.change(SearchEntrySource.RUNBOOK, (VersionedEntry(it, "") for it in entries))
-        library = RunbookSearch(shelf)
-        return [_runbook_rank(library, text, f"{index}.md") for text, index in task.alerts]
+        runbook_search = RunbookSearch(shelf)
+        return [_runbook_rank(runbook_search, text, f"{index}.md") for text, index in task.alerts]
     finally:
         shelf.close()
 
 
-def _runbook_rank(library: RunbookSearch, text: str, key: str) -> int:
-    found = [it.entry.key for it in library.find(RunbookQuery(text), TOP_K)]
+def _runbook_rank(runbook_search: RunbookSearch, text: str, key: str) -> int:
+    found = [it.entry.key for it in runbook_search.find(RunbookQuery(text), TOP_K)]
     return found.index(key) + 1 if key in found else 0
 
 

@@ -64,7 +64,7 @@ class VirtualSwarm:
         windows: Mapping[AgentId, SlidingWindow],
         manifest: Manifest,
         *,
-        only_judge: AgentRole | None = None,
+        only_assessor: AgentRole | None = None,
         seed: int = 1,
     ) -> None:
         """Create five agents and an empty state machine.
@@ -90,7 +90,7 @@ class VirtualSwarm:
             )
             for it in AGENTS
         }
-        self._only_judge = only_judge
+        self._only_assessor = only_assessor
         self.operations: list[Operation] = []
         """All operations that have been ordered."""
 
@@ -136,9 +136,9 @@ class VirtualSwarm:
                 yield certificate, True
 
     def _receive(self, agent: AgentId, operation: Operation) -> None:
-        if self._only_judge is None or not isinstance(operation, PlanAssessed):
+        if self._only_assessor is None or not isinstance(operation, PlanAssessed):
             self._commit(agent, operation)
-        elif AGENTS[agent] is self._only_judge:
+        elif AGENTS[agent] is self._only_assessor:
             for seat in AGENTS:
                 self._commit(seat, operation)
 

@@ -104,10 +104,12 @@ def run(args: argparse.Namespace) -> int:
         cases = ground_truth.read(args.directory)
         own = {str(path): ground_truth.read_lines(path) for path in args.own}
         baselines = {path.stem: ground_truth.read_lines(path) for path in args.baselines}
-        signs = ground_truth.read_lines(args.anomalies) if args.anomalies is not None else None
+        anomaly_results = (
+            ground_truth.read_lines(args.anomalies) if args.anomalies is not None else None
+        )
     except Malformed as error:
         raise CommandError(str(error)) from None
-    given = own if signs is None else own | {str(args.anomalies): signs}
+    given = own if anomaly_results is None else own | {str(args.anomalies): anomaly_results}
     answered = [
         case for case in cases if all(case.recording.id in lines for lines in given.values())
     ]
@@ -119,7 +121,11 @@ def run(args: argparse.Namespace) -> int:
     if len(answered) < len(cases):
         left_out = len(cases) - len(answered)
         print(f"skipped {left_out} recordings that have no result in {named}", file=sys.stderr)
-    of_alarms = own if signs is None else strengths.results_by_threshold(answered, signs)
+    of_alarms = (
+        own
+        if anomaly_results is None
+        else strengths.results_by_threshold(answered, anomaly_results)
+    )
     print(CHOSEN if max(len(own), len(of_alarms)) > 1 else NOT_CHOSEN)
     print(BASELINES)
     found: list[ComparisonGate] = []

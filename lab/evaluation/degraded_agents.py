@@ -68,20 +68,23 @@ class MergedAgentDiagnosis:
     scores: Sequence[float] = ()
 
     def __init__(self, recording: TelemetryRecording, byzantine_count: int = 0) -> None:
-        self._eyes = [DegradedAgentView(recording, index) for index in range(AGENTS)]
+        self._agent_views = [DegradedAgentView(recording, index) for index in range(AGENTS)]
         self._byzantine_count = byzantine_count
 
     def advance(
         self, now_s: float, points: Sequence[RecordedItem]
     ) -> Sequence[ReplayAlarm | ReplayForecast]:
         """Pass the records to every agent. This method never raises alarms."""
-        for eyes in self._eyes:
-            eyes.see(now_s, points)
+        for agent_view in self._agent_views:
+            agent_view.see(now_s, points)
         return ()
 
     def diagnose(self, history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
         """Return the merged ranking of the agents. The undegraded ``history`` is ignored."""
-        honest = [eyes.opinion(question) for eyes in self._eyes[self._byzantine_count :]]
+        honest = [
+            agent_view.opinion(question)
+            for agent_view in self._agent_views[self._byzantine_count :]
+        ]
         opinions = honest
         if self._byzantine_count:
             opinions = [*honest, worst_case_opinion(honest, history.services, BYZANTINE_AGENTS)]

@@ -177,14 +177,14 @@ def _fault_outcome(
     if helped and played.was_healthy is not False:
         return SoakOutcome.FIXED, min(helped)
 
-    def turned(name: str) -> bool:
+    def has_reached(name: str) -> bool:
         return any(0 < getattr(it, name) <= played.ended_ms for it in in_time)
 
-    if turned("escalated_ms"):
+    if has_reached("escalated_ms"):
         return SoakOutcome.ESCALATED, 0
-    if turned("approval_requested_ms"):
+    if has_reached("approval_requested_ms"):
         return SoakOutcome.APPROVAL_REQUESTED, 0
-    if turned("observed_ms"):
+    if has_reached("observed_ms"):
         return SoakOutcome.OBSERVED, 0
     is_over = not any(it.is_open(played.ended_ms) for it in in_time)
     if is_over and ITSELF in scenario.remedies and played.was_healthy is not False:

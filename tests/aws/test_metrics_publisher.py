@@ -145,7 +145,7 @@ async def test_a_rejected_call_is_recorded_and_followed_by_a_backoff(stubbed: St
 
     assert not await metrics.beat()
 
-    assert metrics.circuits["state"].failures_on_end == 1
+    assert metrics.circuits["state"].consecutive_failures == 1
     assert metrics.circuits["state"].why.startswith("ThrottlingException")
     assert metrics.circuits["state"].wait_s(5.0) > 0
     assert metrics.circuits["metrics"].failures == 0

@@ -297,7 +297,7 @@ class AgentPlanner:
             round_ = f"{incident.version}"
         if self.agent in incident.witnesses or not is_due:
             return
-        anomalies = self._incident_opener.signs_of(incident, now)
+        anomalies = self._incident_opener.anomalies_of(incident, now)
         if anomalies and self._once("corroborated", incident.key, round_):
             self._seen[incident.key] = anomalies
             yield IncidentCorroborated(incident.key, anomalies)
@@ -495,7 +495,7 @@ class AgentPlanner:
             return
         first = {it.signal for it in incident.anomalies}
         anomalies = [
-            it for it in self._incident_opener.signs_of(incident, now) if it.signal in first
+            it for it in self._incident_opener.anomalies_of(incident, now) if it.signal in first
         ]
         since_ms = self._stopwatch.entered(incident, now).unix_ms
         sources = sources_of(self._window, anomalies)
@@ -534,7 +534,7 @@ class AgentPlanner:
             not rests_on_old_requests(
                 self._window, it.signal, since_ms, now.unix_ms, is_explained=is_explained
             )
-            for it in self._incident_opener.signs_of(incident, now)
+            for it in self._incident_opener.anomalies_of(incident, now)
         )
 
     def _awaits_traffic_finding(self, incident: IncidentLifecycleState, now: Now) -> bool:

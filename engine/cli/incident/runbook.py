@@ -104,8 +104,8 @@ def run(args: argparse.Namespace) -> int:
     ledger = _ledger(args)
     try:
         incidents = _incidents(ledger)
-        library = InstanceRunbookSearch(ledger, args.directory, _progress, args.model)
-        library.take_incidents(incidents)
+        runbook_search = InstanceRunbookSearch(ledger, args.directory, _progress, args.model)
+        runbook_search.take_incidents(incidents)
     except Malformed as error:
         raise CommandError(str(error)) from None
     _progress("")
@@ -113,15 +113,17 @@ def run(args: argparse.Namespace) -> int:
         question, newest = _question(args, incidents)
         found = [
             it
-            for it in _search_each_source(library, question, args.limit)
+            for it in _search_each_source(runbook_search, question, args.limit)
             if it.entry.key != newest
         ]
         if args.json:
             print(msgspec.json.format(msgspec.json.encode(found)).decode())
         else:
-            _show(found, question, library, f" --ledger {args.ledger}" if args.ledger else "")
+            _show(
+                found, question, runbook_search, f" --ledger {args.ledger}" if args.ledger else ""
+            )
     finally:
-        library.close()
+        runbook_search.close()
     return 0 if found else 1
 
 
@@ -179,7 +181,7 @@ def _question(
 
 
 def _search_each_source(
-    library: InstanceRunbookSearch, question: RunbookQuery, limit: int
+    runbook_search: InstanceRunbookSearch, question: RunbookQuery, limit: int
 ) -> list[SearchMatch]:
     """Search runbooks, past incidents and recurring patterns separately, with a result limit for each.
 
@@ -190,7 +192,7 @@ def _search_each_source(
     return [
         it
         for source in SearchEntrySource
-        for it in library.find(msgspec.structs.replace(question, source=source), limit)
+        for it in runbook_search.find(msgspec.structs.replace(question, source=source), limit)
     ]
 
 
@@ -206,7 +208,7 @@ def _progress(line: str) -> None:
 def _show(
     found: Sequence[SearchMatch],
     question: RunbookQuery,
-    library: InstanceRunbookSearch,
+    runbook_search: InstanceRunbookSearch,
     where: str,
 ) -> None:
     from engine.reports.incidents.postmortem.escaping import plain
@@ -226,19 +228,19 @@ def _show(
         for it in them:
             print(textwrap.shorten(plain(it.entry.title), width))
             command = where if source is not SearchEntrySource.RUNBOOK else ""
-            print(f"  {plain(library.location_of(it.entry))}{command}")
+            print(f"  {plain(runbook_search.location_of(it.entry))}{command}")
             print(textwrap.indent(textwrap.fill(plain(it.excerpt), width - 2), "  "), end="\n\n")
     if not found:
-        print(f"no matches for “{plain(question.text)}” in {len(library)} entries")
-    if library.runbooks is None:
+        print(f"no matches for “{plain(question.text)}” in {len(runbook_search)} entries")
+    if runbook_search.runbooks is None:
         hint = (
             "no runbook directory is configured. Use --dir, or set [runbooks] folder = "
             '"..." in the settings'
         )
         print(hint, file=sys.stderr)
-    if library.status_text:
-        print(f"semantic search: {plain(library.status_text)}", file=sys.stderr)
-    for file in library.left_out[:MAX_LEFT_OUT]:
+    if runbook_search.status_text:
+        print(f"semantic search: {plain(runbook_search.status_text)}", file=sys.stderr)
+    for file in runbook_search.left_out[:MAX_LEFT_OUT]:
         print(f"skipped: {plain(file)}", file=sys.stderr)
-    if len(library.left_out) > MAX_LEFT_OUT:
-        print(f"skipped: {len(library.left_out) - MAX_LEFT_OUT} more", file=sys.stderr)
+    if len(runbook_search.left_out) > MAX_LEFT_OUT:
+        print(f"skipped: {len(runbook_search.left_out) - MAX_LEFT_OUT} more", file=sys.stderr)

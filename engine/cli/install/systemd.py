@@ -274,12 +274,12 @@ def _system_units(config: Path, paths: DataPaths) -> list[Unit]:
     # Register the instance in the state directory where commands look for it.
     environment = dict(_unit_environment()) | {"XDG_STATE_HOME": str(paths.root.parent.parent)}
     # Only the actuator gets the variables that point to credentials for fixes.
-    for_eyes = {"PATH": environment["PATH"], "XDG_STATE_HOME": str(paths.engine)}
+    engine_variables = {"PATH": environment["PATH"], "XDG_STATE_HOME": str(paths.engine)}
     watching = (*ours, "serve", "engine", *run, "--external", "actuator", "--isolate")
     seen = mounts_for(needed, [paths.root])
     actuator_argv = (*ours, "serve", "actuator", *run, "--register")
     return _with_notifier(
-        Unit(engine, engine_text(watching, actuator.name, groups, seen, for_eyes)),
+        Unit(engine, engine_text(watching, actuator.name, groups, seen, engine_variables)),
         Unit(actuator, actuator_text(prepare, actuator_argv, engine.name, environment)),
         *(ours, paths),
     )

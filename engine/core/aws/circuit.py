@@ -29,7 +29,7 @@ class CircuitBreaker:
     """Tracks the failures of one remote service and decides when to call it again."""
 
     def __init__(self) -> None:
-        self.failures_on_end = 0
+        self.consecutive_failures = 0
         self.failures = 0
         """Total number of failures."""
         self.opened = 0
@@ -41,7 +41,7 @@ class CircuitBreaker:
 
     def state(self, now_s: float) -> CircuitState:
         """Return the state at ``now_s`` (monotonic seconds)."""
-        if self.failures_on_end < FAILURE_THRESHOLD:
+        if self.consecutive_failures < FAILURE_THRESHOLD:
             return CircuitState.CLOSED
         if self._probing:
             return CircuitState.PROBING
@@ -54,7 +54,7 @@ class CircuitBreaker:
         """
         if now_s < self._not_before_s or self._probing:
             return False
-        self._probing = self.failures_on_end >= FAILURE_THRESHOLD
+        self._probing = self.consecutive_failures >= FAILURE_THRESHOLD
         return True
 
     def wait_s(self, now_s: float) -> float:
@@ -63,16 +63,16 @@ class CircuitBreaker:
 
     def answered(self) -> None:
         """Record a successful request."""
-        self.failures_on_end = 0
+        self.consecutive_failures = 0
         self._probing = False
         self._not_before_s = 0.0
 
     def failed(self, now_s: float, jitter: float, why: str) -> None:
         """Record a failed request and back off. ``jitter`` is uniformly distributed between 0 and 1."""
         self.failures += 1
-        self.failures_on_end += 1
-        self.opened += self.failures_on_end == FAILURE_THRESHOLD
+        self.consecutive_failures += 1
+        self.opened += self.consecutive_failures == FAILURE_THRESHOLD
         self._probing = False
         self.why = why[:200]
-        backoff_s = min(MAX_WAIT_S, FIRST_WAIT_S * 2 ** min(self.failures_on_end - 1, 16))
+        backoff_s = min(MAX_WAIT_S, FIRST_WAIT_S * 2 ** min(self.consecutive_failures - 1, 16))
         self._not_before_s = now_s + backoff_s * jitter

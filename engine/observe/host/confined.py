@@ -157,7 +157,7 @@ class _WorkerProcess:
     """One process of a worker, with its pipes."""
 
     def __init__(self, functions: Sequence[Callable[[Any], object]]) -> None:
-        paths = (Path(__file__).parents[3], Path(msgspec.__file__).parents[2])
+        paths = (Path(__file__).parents[3], Path(msgspec.__file__).parents[1])
         names = (f"{it.__module__}:{it.__name__}" for it in functions)
         argv = [sys.executable, "-I", "-S", "-B", "-c", _START, *map(str, paths), *names]
         started = Future["subprocess.Popen[bytes]"]()

@@ -24,7 +24,7 @@ from typing import Any, cast, get_args, get_type_hints
 
 import msgspec
 
-from engine.migrations.tables import stored_field_name
+from engine.migrations.tables import current_field_name, stored_field_name
 from engine.observe.host.readings import Reading
 
 Classes = Mapping[str, type]
@@ -126,7 +126,10 @@ def error_to_json(error: BaseException) -> dict[str, Any]:
     return {
         "classes": [it.__name__ for it in type(error).__mro__[:-2]],
         "arguments": [_plain_or_text(it) for it in error.args],
-        "attributes": {name: _plain_or_text(it) for name, it in attributes.items()},
+        "attributes": {
+            stored_field_name(type(error), name): _plain_or_text(it)
+            for name, it in attributes.items()
+        },
     }
 
 
@@ -149,7 +152,7 @@ def error_from_json(stored: Mapping[str, Any], classes: Classes) -> Exception:
     for name, it in stored["attributes"].items():
         if not name.startswith("__"):
             with suppress(KeyError):
-                setattr(error, name, from_json(it, classes))
+                setattr(error, current_field_name(kind, name), from_json(it, classes))
     return error
 
 

@@ -123,12 +123,12 @@ class CustomParameter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """Return the command that sets ``value``."""
         return tuple(word.replace(VALUE_PLACEHOLDER, value) for word in self.set_value)
 
-    def allows(self, value: str, stood: Sequence[ObservedValue]) -> bool:
+    def allows(self, value: str, past_values: Sequence[ObservedValue]) -> bool:
         """Check whether the parameter may be set to ``value``.
 
         The value must be a configured one, or appear in the given history of the parameter's values.
         """
-        known = value in self.steps or any(it.value == value for it in stood)
+        known = value in self.steps or any(it.value == value for it in past_values)
         return known and is_release(value)
 
 
@@ -161,12 +161,12 @@ class ObservedValue(msgspec.Struct, frozen=True):
 
 
 def record_value(
-    stood: Sequence[ObservedValue], value: str, now_ms: int
+    past_values: Sequence[ObservedValue], value: str, now_ms: int
 ) -> tuple[ObservedValue, ...]:
     """Return a parameter's value history, with ``value`` appended if it differs from the latest value."""
-    if stood and stood[-1].value == value:
-        return tuple(stood)
-    return (*stood, ObservedValue(value, now_ms if stood else 0))[-MAX_VALUES:]
+    if past_values and past_values[-1].value == value:
+        return tuple(past_values)
+    return (*past_values, ObservedValue(value, now_ms if past_values else 0))[-MAX_VALUES:]
 
 
 def parse_parameter_output(printed: str) -> tuple[str, bool]:
@@ -186,10 +186,10 @@ def parse_parameter_output(printed: str) -> tuple[str, bool]:
 
 
 def parameter_state(
-    own: CustomParameter, stood: Sequence[ObservedValue], *, is_full: bool
+    own: CustomParameter, past_values: Sequence[ObservedValue], *, is_full: bool
 ) -> RuntimeParameter:
     """Return a parameter's current value and the values to which a fix may set it."""
-    now = stood[-1]
+    now = past_values[-1]
     if own.parameter is RuntimeParameterKind.INSTANCE:
         # Only a failing replica may be taken out of rotation.
         may_be = {
@@ -202,7 +202,7 @@ def parameter_state(
     return RuntimeParameter(
         own.parameter,
         now.value,
-        _earlier_values(stood)
+        _earlier_values(past_values)
         if own.parameter is RuntimeParameterKind.SETTINGS
         else _next_value(own.steps, now.value),
         about=own.caller,
@@ -220,14 +220,14 @@ def _next_value(steps: Sequence[str], now: str) -> tuple[str, ...]:
     return tuple(steps[at : at + 1])
 
 
-def _earlier_values(stood: Sequence[ObservedValue]) -> tuple[str, ...]:
+def _earlier_values(past_values: Sequence[ObservedValue]) -> tuple[str, ...]:
     """Return the values to which a parameter can be reverted, newest first.
 
     These are the values in the parameter's history from before the current value first appeared.
     After a revert, the second-newest value is the bad one. Going "back" to it would apply it again,
     so it is left out.
     """
-    values = [it.value for it in stood]
+    values = [it.value for it in past_values]
     return tuple(dict.fromkeys(reversed(values[: values.index(values[-1])])))
 
 

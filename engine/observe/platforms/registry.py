@@ -71,7 +71,7 @@ class StateModule(Protocol):
         """
         ...
 
-    async def poll(self, binding: Any) -> ObservedState:  # noqa: ANN401 -- of its own kind
+    async def read_state(self, binding: Any) -> ObservedState:  # noqa: ANN401 -- of its own kind
         """Return the current state of one service, for orchestrators without batch queries.
 
         Raises:

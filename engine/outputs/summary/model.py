@@ -222,7 +222,7 @@ class IncidentSummary(SummaryStruct, frozen=True):
     since_ms: int = 0
     ended_ms: int = 0
     user_impact: UserImpact = msgspec.field(default=UserImpact(), name="user_impact")
-    signs: tuple[str, ...] = ()
+    anomaly_texts: tuple[str, ...] = msgspec.field(name="signs", default=())
     """Descriptions of the anomalies that the agents detected, most certain first."""
     alerts: tuple[ExternalAlert, ...] = ()
     suspects: tuple[SuspectedCause, ...] = ()
@@ -272,13 +272,13 @@ class IncidentSummary(SummaryStruct, frozen=True):
     subject_label: str = ""
     """If the subject is an instance, its name for people."""
     anomalous_services: tuple[str, ...] = ()
-    """The names for people of the services that ``signs`` describes."""
+    """The names for people of the services that ``anomaly_texts`` describes."""
     served_ms: int = 0
     """When users were served again, if that is known to precede ``ended_ms``."""
     sites_down_ms: int = 0
     """For how long a site of the closed incident was down."""
     anomalies: tuple[AnomalyTexts, ...] = ()
-    """The data behind ``signs``, in the same order."""
+    """The data behind ``anomaly_texts``, in the same order."""
 
     @property
     def lasted_ms(self) -> int:

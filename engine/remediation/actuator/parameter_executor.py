@@ -94,8 +94,8 @@ class ParameterExecutor:
         now_ms = self._clock.unix_ms()
         for key, lapse in self._memory.lapses().items():
             if lapse.due_ms <= now_ms:
-                async with self._one_at_a_time[lapse.turned.service]:
-                    await self._lapse(key, lapse.turned)
+                async with self._one_at_a_time[lapse.parameter_change.service]:
+                    await self._lapse(key, lapse.parameter_change)
 
     # --- Executing each request once --------------------------------------------------------------
 
@@ -201,29 +201,29 @@ class ParameterExecutor:
             for earlier, lapse in self._memory.lapses().items():
                 if (
                     earlier.certificate == key.certificate
-                    and _reverse_adjustment(lapse.turned) == action
+                    and _reverse_adjustment(lapse.parameter_change) == action
                 ):
                     self._memory.keep_lapse(earlier, None)
         return report
 
     # --- Automatic revert -------------------------------------------------------------------------
 
-    async def _lapse(self, key: ActionKey, turned: SetParameter) -> None:
+    async def _lapse(self, key: ActionKey, parameter_change: SetParameter) -> None:
         """Revert an expired temporary parameter change, unless the value has changed again since."""
-        handle = self._handle(turned)
+        handle = self._handle(parameter_change)
         if handle is None:
             log.warning(
                 "left_as_it_is",
-                service=turned.service,
-                parameter=turned.parameter,
+                service=parameter_change.service,
+                parameter=parameter_change.parameter,
                 why=NO_SUCH_PARAMETER,
             )
             self._memory.keep_lapse(key, None)
             return
-        back = _reverse_adjustment(turned)
+        back = _reverse_adjustment(parameter_change)
         try:
-            if await handle.read() != turned.new:
-                if not self._was_turned_on(turned):
+            if await handle.read() != parameter_change.new:
+                if not self._was_changed_again(parameter_change):
                     self._memory.keep_lapse(key, None)
                 return
             log.warning("going_back", service=back.service, by=self._exactly(back))
@@ -235,7 +235,10 @@ class ParameterExecutor:
             came = await self._came_of(back, handle, failure)
         except ActionRefusedError as no:
             log.warning(
-                "left_as_it_is", service=turned.service, parameter=turned.parameter, why=str(no)
+                "left_as_it_is",
+                service=parameter_change.service,
+                parameter=parameter_change.parameter,
+                why=str(no),
             )
             self._memory.keep_lapse(key, None)
             return
@@ -246,17 +249,22 @@ class ParameterExecutor:
             return
         log.warning("not_gone_back", service=back.service, why=came.reason, again_s=REVERT_RETRY_S)
         due_ms = self._clock.unix_ms() + 1_000 * REVERT_RETRY_S
-        self._memory.keep_lapse(key, ScheduledRevert(turned, due_ms))
+        self._memory.keep_lapse(key, ScheduledRevert(parameter_change, due_ms))
 
-    def _was_turned_on(self, turned: SetParameter) -> bool:
+    def _was_changed_again(self, parameter_change: SetParameter) -> bool:
         """Check whether a later temporary change builds on the given parameter change.
 
         The later change must be reverted first.
         """
-        further = (it.turned for it in self._memory.lapses().values())
+        further = (it.parameter_change for it in self._memory.lapses().values())
         return any(
             (it.service, it.parameter, it.about, it.old)
-            == (turned.service, turned.parameter, turned.about, turned.new)
+            == (
+                parameter_change.service,
+                parameter_change.parameter,
+                parameter_change.about,
+                parameter_change.new,
+            )
             for it in further
         )
 
@@ -282,8 +290,14 @@ class ParameterExecutor:
         return ExecutorReport(OutcomeKind.NOT_DONE, self._run_of(action), why)
 
 
-def _reverse_adjustment(turned: SetParameter) -> SetParameter:
-    return SetParameter(turned.service, turned.parameter, turned.new, turned.old, turned.about)
+def _reverse_adjustment(parameter_change: SetParameter) -> SetParameter:
+    return SetParameter(
+        parameter_change.service,
+        parameter_change.parameter,
+        parameter_change.new,
+        parameter_change.old,
+        parameter_change.about,
+    )
 
 
 def _do_nothing(*_: object) -> None:

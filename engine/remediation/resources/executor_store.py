@@ -40,7 +40,7 @@ class StartedActionRecord(msgspec.Struct, frozen=True):
 class ScheduledRevert(msgspec.Struct, frozen=True):
     """A temporary parameter change that is reverted automatically."""
 
-    turned: SetParameter
+    parameter_change: SetParameter = msgspec.field(name="turned")
     due_ms: int
     """When to revert the change, in Unix milliseconds."""
 
@@ -140,7 +140,7 @@ class ExecutorStore:
             (MAX_ACTION_RECORDS,),
         )
 
-    def stood(self, parameter_key: tuple[str, str, str]) -> tuple[ObservedValue, ...]:
+    def past_values(self, parameter_key: tuple[str, str, str]) -> tuple[ObservedValue, ...]:
         """Return the value history of a parameter, identified by service, kind and caller."""
         found = self._db.execute(
             "SELECT stood FROM dials WHERE service=? AND knob=? AND about=?", parameter_key
@@ -150,12 +150,13 @@ class ExecutorStore:
         except Malformed:
             return ()  # Another release stored it in a different format.
 
-    def keep_stood(
-        self, parameter_key: tuple[str, str, str], stood: tuple[ObservedValue, ...]
+    def keep_past_values(
+        self, parameter_key: tuple[str, str, str], past_values: tuple[ObservedValue, ...]
     ) -> None:
         """Store the value history of a parameter."""
         self._db.execute(
-            "INSERT OR REPLACE INTO dials VALUES (?, ?, ?, ?)", (*parameter_key, encode(stood))
+            "INSERT OR REPLACE INTO dials VALUES (?, ?, ?, ?)",
+            (*parameter_key, encode(past_values)),
         )
 
     def lapses(self) -> dict[ActionKey, ScheduledRevert]:

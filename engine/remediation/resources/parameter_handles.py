@@ -59,7 +59,7 @@ class CommandParameterHandle:
 
     def allows(self, value: str) -> bool:
         """Check whether ``value`` is a configured value or one that the parameter had before."""
-        return self._own.allows(value, self._parameter_reader.stood(self._service, self._own))
+        return self._own.allows(value, self._parameter_reader.past_values(self._service, self._own))
 
     async def set_value(self, action: SetParameter, effect: ActionContext) -> str:
         """Run the user's command that sets the parameter. Return the failure reason, or ""."""

@@ -42,7 +42,7 @@ class ParameterReader:
         self._own = {name: it.parameters for name, it in bindings.items() if it.parameters}
         self._memory = memory
         self._clock = clock
-        self._stood: dict[tuple[str, str, str], tuple[ObservedValue, ...]] = {}
+        self._past_values: dict[tuple[str, str, str], tuple[ObservedValue, ...]] = {}
         self._newest: dict[tuple[str, str, str], RuntimeParameter] = {}
         self._why: dict[tuple[str, str, str], str] = {}
 
@@ -69,12 +69,12 @@ class ParameterReader:
         keys = (_key(service, own) for own in self._own.get(service, ()))
         return tuple(self._newest[it] for it in keys if it in self._newest)
 
-    def stood(self, service: str, own: CustomParameter) -> tuple[ObservedValue, ...]:
+    def past_values(self, service: str, own: CustomParameter) -> tuple[ObservedValue, ...]:
         """Return the values that a parameter was seen to have, newest last."""
         key = _key(service, own)
-        if key not in self._stood:
-            self._stood[key] = self._memory.stood(key)
-        return self._stood[key]
+        if key not in self._past_values:
+            self._past_values[key] = self._memory.past_values(key)
+        return self._past_values[key]
 
     async def read(self, service: str, own: CustomParameter) -> str:
         """Read and return a parameter's current value.
@@ -90,16 +90,16 @@ class ParameterReader:
             self._log_unreadable(key, str(error), error.fix)
             raise
         self._log_unreadable(key, "")
-        before = self.stood(service, own)
-        stood = record_value(before, value, self._clock.unix_ms())
-        if stood != before:
-            self._stood[key] = stood
+        before = self.past_values(service, own)
+        past_values = record_value(before, value, self._clock.unix_ms())
+        if past_values != before:
+            self._past_values[key] = past_values
             try:
-                self._memory.keep_stood(key, stood)
+                self._memory.keep_past_values(key, past_values)
             except sqlite3.OperationalError as error:
                 # A full disk must not stop the actuator, which still has to accept freezes.
                 log.warning("not_remembered", service=service, why=str(error))
-        self._newest[key] = parameter_state(own, stood, is_full=is_full)
+        self._newest[key] = parameter_state(own, past_values, is_full=is_full)
         return value
 
     def _log_unreadable(self, key: tuple[str, str, str], why: str, fix: str = "") -> None:

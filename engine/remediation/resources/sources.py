@@ -56,7 +56,7 @@ async def read_service_state(binding: LocalBinding) -> ObservedState:
     """
     if binding.read_with is None:
         try:
-            return await state_module(binding).poll(binding)
+            return await state_module(binding).read_state(binding)
         except PARSE_ERRORS as error:
             raise StateUnavailableError(
                 f"{binding.package_name}: {describe_parse_error(error)}"

@@ -58,7 +58,7 @@ class OutageDetector:
         """Start time and length of the current run of equal (good or bad) probe results."""
         self._is_up: bool | None = None
         """Whether the site counts as up. None until that is known."""
-        self._company_ms: int | None = None
+        self._connectivity_ms: int | None = None
         """When any remote host last responded."""
         self._in_contact_since_ms: int | None = None
         """Since when the swarm has been in contact without interruption."""
@@ -73,7 +73,7 @@ class OutageDetector:
     def answered(self, answer: SiteProbeResult) -> None:
         """Record the result of the latest probe of the monitored site."""
         if self._answer is not None and not (
-            self._sees or _is_recent(answer.at_ms, self._company_ms)
+            self._sees or _is_recent(answer.at_ms, self._connectivity_ms)
         ):
             self._know_nothing(answer.at_ms)
         if self._answer is None or self._answer.is_good is not answer.is_good:
@@ -108,7 +108,9 @@ class OutageDetector:
             self._know_nothing(now_ms)
 
     def _meet(self, at_ms: int) -> None:
-        self._company_ms = at_ms if self._company_ms is None else max(self._company_ms, at_ms)
+        self._connectivity_ms = (
+            at_ms if self._connectivity_ms is None else max(self._connectivity_ms, at_ms)
+        )
 
     def _know_nothing(self, until_ms: int) -> None:
         self._blind_ms, self._alike = until_ms, 0
@@ -116,10 +118,10 @@ class OutageDetector:
     @property
     def _sees(self) -> bool:
         """Whether the newest probe result can be trusted, because this machine's network was working."""
-        answer, company_ms = self._answer, self._company_ms
-        if answer is None or company_ms is None:
+        answer, connectivity_ms = self._answer, self._connectivity_ms
+        if answer is None or connectivity_ms is None:
             return False
-        return company_ms >= answer.probed_ms and answer.at_ms >= self._blind_ms
+        return connectivity_ms >= answer.probed_ms and answer.at_ms >= self._blind_ms
 
     # --- Decisions --------------------------------------------------------------------------------
 
@@ -178,7 +180,7 @@ class OutageDetector:
         """Start, update or end the outage record, depending on whether the site and the swarm respond."""
         silent_since_ms = max(last_seen_ms or 0, self._blind_ms)
         # The swarm counts as silent only up to the last time that connectivity was confirmed.
-        silent_ms = (self._company_ms or 0) - silent_since_ms
+        silent_ms = (self._connectivity_ms or 0) - silent_since_ms
         is_gone = self._sees and silent_ms >= (HOLD_MS if is_down else SWARM_SILENCE_MS)
         is_in_contact, swarm_notifying_ms = (
             _is_recent(now_ms, last_seen_ms),

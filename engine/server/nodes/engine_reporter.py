@@ -39,17 +39,17 @@ class EngineHostReporter:
         self._paths = paths
         self._epoch_config = epoch_config
         self._clock = clock
-        self._eyes: NodeTelemetryReporter | None = None
+        self._telemetry_reporter: NodeTelemetryReporter | None = None
 
     def see(self, seen: Observation) -> None:
         """Forward one telemetry observation from the engine's host to the agents on other nodes."""
-        if self._eyes is not None:
-            self._eyes.see(seen)
+        if self._telemetry_reporter is not None:
+            self._telemetry_reporter.see(seen)
 
     def remember(self, record: MetricPoint | TraceSpan) -> None:
         """Forward one metric sample or trace span from the engine's host to the agents on other nodes."""
-        if self._eyes is not None:
-            self._eyes.remember(record)
+        if self._telemetry_reporter is not None:
+            self._telemetry_reporter.remember(record)
 
     async def run(self, bus: Bus) -> None:
         """Wait until the engine's signing key is registered, then publish telemetry until cancelled."""
@@ -57,7 +57,7 @@ class EngineHostReporter:
         while ENGINE not in amendments_of(self._epoch_config()).posts:
             await next_tick(POLL_INTERVAL_S)
         signer = reporting_key(self._paths)
-        self._eyes = NodeTelemetryReporter(
+        self._telemetry_reporter = NodeTelemetryReporter(
             self._epoch_config().cluster, ENGINE, signer, self._clock
         )
-        await self._eyes.run(bus)
+        await self._telemetry_reporter.run(bus)

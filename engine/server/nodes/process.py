@@ -219,7 +219,10 @@ async def _work(
         submitter.speak_in(epoch_config)
     submitter.on_epoch_start = lambda began: actuator.begin(began.epoch_config)
     ordered.reached_by(submitter)
-    news, eyes = asyncio.Event(), NodeTelemetryReporter(genesis.cluster, name, signer, clock)
+    news, telemetry_reporter = (
+        asyncio.Event(),
+        NodeTelemetryReporter(genesis.cluster, name, signer, clock),
+    )
     await bus.subscribe("freeze.*", lambda _, raw: _on_freeze_command(actuator, raw))
     await bus.subscribe("news.*", lambda _, __: news.set())
     sync = FreezeSync(actuator, name, signer, Ed25519Verifier(), bus)
@@ -235,7 +238,7 @@ async def _work(
     )
     work = [
         responder.run(credentials),
-        eyes.run(bus),
+        telemetry_reporter.run(bus),
         evidence.run(bus, name, submitter, lambda: actuator.records_evidence),
         changes.run(bus, name),
         hosting.standby.listen(bus, genesis),
@@ -247,7 +250,7 @@ async def _work(
     if settings is not None:
 
         def see(seen: Observation) -> None:
-            eyes.see(seen)
+            telemetry_reporter.see(seen)
             if isinstance(seen, StatusObservation):
                 stay = (it for it in seen.status.services if it.name in staying)
                 alone.status = FleetStatus(tuple(stay))
@@ -259,7 +262,7 @@ async def _work(
         sources = LiveTelemetrySources(
             *(settings, paths, 0, "place", see, clock),
             manifest=actuator.fleet,
-            remember=eyes.remember,
+            remember=telemetry_reporter.remember,
             agents=1,
             answered=paths.engine / "answered",
             in_question=lambda: responder.suspects,

@@ -87,9 +87,11 @@ class RunbookLookup:
         return ""
 
     def _found(self, directory: Path, incident: PastIncident | None) -> str:
-        library = InstanceRunbookSearch(self._ledger, directory)
+        runbook_search = InstanceRunbookSearch(self._ledger, directory)
         try:
-            found = library.runbook_for(incident) if incident is not None else None
-            return f"{found.title} ({library.location_of(found)})" if found is not None else ""
+            found = runbook_search.runbook_for(incident) if incident is not None else None
+            return (
+                f"{found.title} ({runbook_search.location_of(found)})" if found is not None else ""
+            )
         finally:
-            library.close()
+            runbook_search.close()

@@ -28,43 +28,50 @@ from engine.observe.telemetry.samples import (
 )
 from engine.outputs.summary.builder import describe_hypothesis
 from engine.reports.incidents.views.fleet import service_rows
-from tests.unit.agents.test_probe_evidence import APP, ERRORS, FRONT, SITE, Eyes
+from tests.unit.agents.test_probe_evidence import APP, ERRORS, FRONT, SITE, AgentView
 
 PAGE = "http://127.0.0.1/"
 
 
-def _fail_probe(eyes: Eyes, reason: str) -> None:
-    eyes.page("good", "good")
+def _fail_probe(agent_view: AgentView, reason: str) -> None:
+    agent_view.page("good", "good")
     for _ in range(2):
-        eyes.wait(1_000)
-        eyes.requests, eyes.failed = eyes.requests + 1, eyes.failed + 1
-        eyes.window.add(
-            LinkObservation(eyes.now_ms, USERS, FRONT, eyes.requests, eyes.failed, reason=reason)
+        agent_view.wait(1_000)
+        agent_view.requests, agent_view.failed = agent_view.requests + 1, agent_view.failed + 1
+        agent_view.window.add(
+            LinkObservation(
+                agent_view.now_ms,
+                USERS,
+                FRONT,
+                agent_view.requests,
+                agent_view.failed,
+                reason=reason,
+            )
         )
 
 
-def _fail_health_check(eyes: Eyes, answer: HealthCheckResult, reason: str) -> None:
-    eyes.page("good")
-    eyes.health(APP, HealthCheckResult.HEALTHY)
+def _fail_health_check(agent_view: AgentView, answer: HealthCheckResult, reason: str) -> None:
+    agent_view.page("good")
+    agent_view.health(APP, HealthCheckResult.HEALTHY)
     for _ in range(2):
-        eyes.wait(1_000)
-        eyes.window.add(HealthObservation(eyes.now_ms, APP, answer, reason=reason))
+        agent_view.wait(1_000)
+        agent_view.window.add(HealthObservation(agent_view.now_ms, APP, answer, reason=reason))
 
 
 @pytest.mark.parametrize("by_probe", [True, False])
 def test_an_expired_certificate_is_named_and_escalated(by_probe: bool) -> None:
-    eyes = Eyes()
+    agent_view = AgentView()
     if by_probe:
-        _fail_probe(eyes, reasons.CERTIFICATE_EXPIRED)
+        _fail_probe(agent_view, reasons.CERTIFICATE_EXPIRED)
     else:
-        _fail_health_check(eyes, HealthCheckResult.UNWELL, reasons.CERTIFICATE_EXPIRED)
+        _fail_health_check(agent_view, HealthCheckResult.UNWELL, reasons.CERTIFICATE_EXPIRED)
 
-    best = diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses[0]
+    best = diagnosis.rank(agent_view.window, SITE, agent_view.now_ms).hypotheses[0]
     cause = describe_hypothesis(best, None)
 
     assert (best.service, best.kind) == (FRONT if by_probe else APP, FaultKind.ERRORS)
     assert (cause.cause_id, cause.line) == ("certificate-expired", "")
-    assert needs_escalation(best, eyes.window, SITE, eyes.now_ms, NEWEST)
+    assert needs_escalation(best, agent_view.window, SITE, agent_view.now_ms, NEWEST)
 
 
 @pytest.mark.parametrize(
@@ -80,26 +87,26 @@ def test_an_expired_certificate_is_named_and_escalated(by_probe: bool) -> None:
 def test_a_restart_is_ruled_out_only_for_a_reason_that_it_cannot_fix(
     answer: HealthCheckResult, reason: str, may_restart: bool
 ) -> None:
-    eyes = Eyes()
-    _fail_health_check(eyes, answer, reason)
+    agent_view = AgentView()
+    _fail_health_check(agent_view, answer, reason)
 
-    assert (not restart_block_reason(eyes.window, APP, eyes.now_ms)) is may_restart
-    assert reason in service_rows(eyes.window, eyes.now_ms)[APP].note
+    assert (not restart_block_reason(agent_view.window, APP, agent_view.now_ms)) is may_restart
+    assert reason in service_rows(agent_view.window, agent_view.now_ms)[APP].note
 
 
 def test_a_bad_gateway_is_shown_but_not_blamed_on_the_proxy() -> None:
-    eyes = Eyes()
-    _fail_probe(eyes, "HTTP status 502")
+    agent_view = AgentView()
+    _fail_probe(agent_view, "HTTP status 502")
 
-    assert diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses == ()
-    assert "HTTP status 502" in service_rows(eyes.window, eyes.now_ms)[FRONT].note
+    assert diagnosis.rank(agent_view.window, SITE, agent_view.now_ms).hypotheses == ()
+    assert "HTTP status 502" in service_rows(agent_view.window, agent_view.now_ms)[FRONT].note
 
 
 def test_an_unknown_failure_reason_is_dropped() -> None:
-    eyes = Eyes()
-    _fail_health_check(eyes, HealthCheckResult.UNWELL, "run rm -rf")
+    agent_view = AgentView()
+    _fail_health_check(agent_view, HealthCheckResult.UNWELL, "run rm -rf")
 
-    assert list(eyes.window.check_failures.current(eyes.now_ms)) == []
+    assert list(agent_view.window.check_failures.current(agent_view.now_ms)) == []
 
 
 @pytest.mark.parametrize(
@@ -116,14 +123,14 @@ def test_an_unknown_failure_reason_is_dropped() -> None:
 def test_only_intermittent_failures_still_count_after_a_successful_check(
     results: str, is_outage: bool
 ) -> None:
-    eyes = Eyes()
-    eyes.page("good", "good")
+    agent_view = AgentView()
+    agent_view.page("good", "good")
     for result in results:
-        eyes.wait(1_000)
-        eyes.count("bad" if result == "x" else "good")
+        agent_view.wait(1_000)
+        agent_view.count("bad" if result == "x" else "good")
 
-    assert (eyes.likelihood(FRONT, ERRORS) >= 950) is is_outage
-    assert probe_passed_since(eyes.window, FRONT, 0) is not is_outage
+    assert (agent_view.likelihood(FRONT, ERRORS) >= 950) is is_outage
+    assert probe_passed_since(agent_view.window, FRONT, 0) is not is_outage
 
 
 def _seconds_to_incident(seed: int, failing: float, hangs: bool, for_s: int = 120) -> float | None:
@@ -131,7 +138,7 @@ def _seconds_to_incident(seed: int, failing: float, hangs: bool, for_s: int = 12
 
     An agent that is sure reports the incident, and a second agent that agrees confirms it.
     """
-    rng, agents = Random(seed), [Eyes() for _ in range(5)]
+    rng, agents = Random(seed), [AgentView() for _ in range(5)]
     visits = [
         CheckScheduler("127.0.0.1:80", [PAGE], RotationSlot(it, 5), of_users=True)
         for it in range(5)
@@ -139,8 +146,11 @@ def _seconds_to_incident(seed: int, failing: float, hangs: bool, for_s: int = 12
     began_ms = agents[0].now_ms
     fault_ms, claimed_ms, witnesses = began_ms + 60_000 + rng.randrange(6_000), 0, set[int]()
     for now_ms in range(began_ms, fault_ms + 1_000 * for_s, 250):
-        for number, (eyes, visit) in enumerate(zip(agents, visits, strict=True)):
-            eyes.now_ms, effects = now_ms, visit.step(now_ms, now_ms, [PAGE] if claimed_ms else [])
+        for number, (agent_view, visit) in enumerate(zip(agents, visits, strict=True)):
+            agent_view.now_ms, effects = (
+                now_ms,
+                visit.step(now_ms, now_ms, [PAGE] if claimed_ms else []),
+            )
             for effect in effects:
                 match effect:
                     case SendCheckRequest(request, _):
@@ -152,8 +162,10 @@ def _seconds_to_incident(seed: int, failing: float, hangs: bool, for_s: int = 12
                             effects += visit.answered(request, answer, now_ms)
                     case CheckCompletion(_, outcomes):
                         for it in outcomes:
-                            eyes.count("good" if it.answer is HealthCheckResult.HEALTHY else "bad")
-                        found = user_probe_anomalies(eyes.window, eyes.now_ms, 0)
+                            agent_view.count(
+                                "good" if it.answer is HealthCheckResult.HEALTHY else "bad"
+                            )
+                        found = user_probe_anomalies(agent_view.window, agent_view.now_ms, 0)
                         if found and (claimed_ms or found[0].likelihood_permille >= 950):
                             claimed_ms = claimed_ms or now_ms
                             witnesses.add(number)
@@ -182,13 +194,13 @@ def test_rare_failures_open_no_incident() -> None:
     ("requests", "failed", "health"), [(8, 8, "broken"), (8, 4, "warn"), (1, 1, "warn")]
 )
 def test_a_service_that_fails_its_health_check_and_every_request_is_down(requests, failed, health):
-    eyes = Eyes()
-    _fail_health_check(eyes, HealthCheckResult.UNWELL, "HTTP status 500")
+    agent_view = AgentView()
+    _fail_health_check(agent_view, HealthCheckResult.UNWELL, "HTTP status 500")
     for age_ms, step in ((1_000, 0), (0, 1)):
         totals = RequestTotals(service=APP, requests=1 + step * requests, failed=step * failed)
-        eyes.window.checks.requests.add("", [totals], eyes.now_ms - age_ms)
+        agent_view.window.checks.requests.add("", [totals], agent_view.now_ms - age_ms)
 
-    row = service_rows(eyes.window, eyes.now_ms)[APP]
+    row = service_rows(agent_view.window, agent_view.now_ms)[APP]
 
     assert row.health == health
     assert "HTTP status 500" in row.note

@@ -80,7 +80,7 @@ EVERY_MS = 30_000
 LATENCY, ERRORS = SignalKind.LATENCY, SignalKind.ERRORS
 
 
-class Eyes:
+class AgentView:
     """One agent's window. The orchestrator reports every second that all services are running."""
 
     def __init__(self, started_ms: int = BEGAN_MS - 3_600_000, site: Manifest = SITE) -> None:
@@ -140,88 +140,89 @@ class Eyes:
 
 
 def test_one_failed_probe_confirms_other_agents_and_a_second_opens_an_incident() -> None:
-    eyes = Eyes()
-    eyes.page("good", "good", "good", "bad")
-    assert 800 <= eyes.likelihood(FRONT, ERRORS) < 950
+    agent_view = AgentView()
+    agent_view.page("good", "good", "good", "bad")
+    assert 800 <= agent_view.likelihood(FRONT, ERRORS) < 950
 
-    eyes.count("bad")
-    assert eyes.likelihood(FRONT, ERRORS) >= 950
+    agent_view.count("bad")
+    assert agent_view.likelihood(FRONT, ERRORS) >= 950
 
-    eyes.count("good")
-    assert eyes.likelihood(FRONT, ERRORS) == 0
+    agent_view.count("good")
+    assert agent_view.likelihood(FRONT, ERRORS) == 0
 
 
 @pytest.mark.parametrize(("usual", "is_news"), [("good", True), ("late", False)])
 def test_a_slow_probe_is_an_anomaly_only_if_it_is_usually_faster(usual: str, is_news: bool) -> None:
-    eyes = Eyes()
-    eyes.page(*[usual] * 45)
-    assert eyes.likelihood(FRONT, LATENCY) == 0
+    agent_view = AgentView()
+    agent_view.page(*[usual] * 45)
+    assert agent_view.likelihood(FRONT, LATENCY) == 0
 
-    eyes.page("late", "late", "late")
+    agent_view.page("late", "late", "late")
 
-    assert (eyes.likelihood(FRONT, LATENCY) >= 950) is is_news
-    assert diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses == ()
+    assert (agent_view.likelihood(FRONT, LATENCY) >= 950) is is_news
+    assert diagnosis.rank(agent_view.window, SITE, agent_view.now_ms).hypotheses == ()
 
 
 def test_a_newly_started_service_has_a_grace_period_until_its_first_successful_check() -> None:
-    eyes = Eyes()
-    eyes.page("good", "good")
-    eyes.started_ms[STORE] = eyes.now_ms
-    eyes.wait(10_000)
-    eyes.count("bad")
-    eyes.count("bad")
-    assert eyes.likelihood(FRONT, ERRORS) == 0
-    assert starting_services(eyes.window, eyes.now_ms) == {STORE}, (
+    agent_view = AgentView()
+    agent_view.page("good", "good")
+    agent_view.started_ms[STORE] = agent_view.now_ms
+    agent_view.wait(10_000)
+    agent_view.count("bad")
+    agent_view.count("bad")
+    assert agent_view.likelihood(FRONT, ERRORS) == 0
+    assert starting_services(agent_view.window, agent_view.now_ms) == {STORE}, (
         "a site that warms up is asked no more than ever"
     )
 
-    eyes.count("good")
-    eyes.wait(5_000)
-    eyes.count("bad")
-    eyes.count("bad")
-    assert eyes.likelihood(FRONT, ERRORS) >= 950
-    assert starting_services(eyes.window, eyes.now_ms) == frozenset()
+    agent_view.count("good")
+    agent_view.wait(5_000)
+    agent_view.count("bad")
+    agent_view.count("bad")
+    assert agent_view.likelihood(FRONT, ERRORS) >= 950
+    assert starting_services(agent_view.window, agent_view.now_ms) == frozenset()
 
 
 def test_a_service_that_never_responds_is_detected_after_its_startup_grace_period() -> None:
-    eyes = Eyes()
-    eyes.page("good", "good")
-    eyes.started_ms[STORE] = eyes.now_ms
-    eyes.wait(125_000)
-    eyes.count("bad")
-    eyes.count("bad")
+    agent_view = AgentView()
+    agent_view.page("good", "good")
+    agent_view.started_ms[STORE] = agent_view.now_ms
+    agent_view.wait(125_000)
+    agent_view.count("bad")
+    agent_view.count("bad")
 
-    assert eyes.likelihood(FRONT, ERRORS) >= 950
+    assert agent_view.likelihood(FRONT, ERRORS) >= 950
 
 
 def test_user_impact_alone_makes_no_service_a_suspect() -> None:
-    eyes = Eyes()
-    eyes.health(STORE, HealthCheckResult.HEALTHY)
-    eyes.page("good", "good", "good", "bad", "bad")
+    agent_view = AgentView()
+    agent_view.health(STORE, HealthCheckResult.HEALTHY)
+    agent_view.page("good", "good", "good", "bad", "bad")
 
-    assert diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses == ()
+    assert diagnosis.rank(agent_view.window, SITE, agent_view.now_ms).hypotheses == ()
 
 
 @pytest.mark.parametrize("has_probed", [True, False])
 def test_the_service_whose_stack_traces_a_proxy_logs_is_the_only_suspect(has_probed: bool) -> None:
-    eyes = Eyes()
-    ingest = Ingest({}, SITE, Sinks(eyes.window.add))
+    agent_view = AgentView()
+    ingest = Ingest({}, SITE, Sinks(agent_view.window.add))
     thrown = (
         'FastCGI sent in stderr: "PHP message: PHP Fatal error:  Uncaught Error: no options in plugin.php:1',
         "Stack trace:",
         "#0 {main}",
         'thrown in plugin.php on line 1" while reading response header from upstream',
     )
-    eyes.page("good", "good", "good", "good", "good")
+    agent_view.page("good", "good", "good", "good", "good")
     for second in range(12):
-        eyes.wait(1_000)
+        agent_view.wait(1_000)
         ingest.ingest(
-            [LogRecord(eyes.now_ms / 1e3, FRONT, "error", it) for it in thrown], eyes.now_ms
+            [LogRecord(agent_view.now_ms / 1e3, FRONT, "error", it) for it in thrown],
+            agent_view.now_ms,
         )
         if has_probed and second in (6, 8):
-            eyes.count("bad")
+            agent_view.count("bad")
 
-    found = diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses
+    found = diagnosis.rank(agent_view.window, SITE, agent_view.now_ms).hypotheses
 
     assert {it.service for it in found} == {APP}
     assert found[0].kind is FaultKind.ERRORS
@@ -229,47 +230,61 @@ def test_the_service_whose_stack_traces_a_proxy_logs_is_the_only_suspect(has_pro
 
 
 def test_error_logs_alone_lead_to_escalation_and_not_to_a_restart() -> None:
-    eyes = Eyes()
-    eyes.page("good", "good", "good", "bad", "bad")
+    agent_view = AgentView()
+    agent_view.page("good", "good", "good", "bad", "bad")
     line = "FastCGI sent in stderr: <text>"
-    eyes.window.add(LogObservation(eyes.now_ms, FRONT, "error", line, 9))
+    agent_view.window.add(LogObservation(agent_view.now_ms, FRONT, "error", line, 9))
     (counterevidence,) = (HypothesisEvidence(SignalId(FRONT, SignalKind.LOGS), 3_000, line),)
     suspected = Hypothesis(FRONT, FaultKind.ERRORS, 600, (counterevidence,))
 
     def planned(hypothesis: Hypothesis) -> RemediationPlan | None:
-        return plan((hypothesis,), eyes.window, SITE, eyes.now_ms, eyes.now_ms + 9_000, frozenset())
+        return plan(
+            (hypothesis,),
+            agent_view.window,
+            SITE,
+            agent_view.now_ms,
+            agent_view.now_ms + 9_000,
+            frozenset(),
+        )
 
     assert planned(suspected) is None
-    assert needs_escalation(suspected, eyes.window, SITE, eyes.now_ms, NEWEST)
+    assert needs_escalation(suspected, agent_view.window, SITE, agent_view.now_ms, NEWEST)
     silent = HypothesisEvidence(SignalId(FRONT, SignalKind.LIVENESS), 3_000)
     assert planned(Hypothesis(FRONT, FaultKind.HANG, 600, (counterevidence, silent))) is not None
 
 
 def test_a_process_that_has_just_started_is_not_restarted() -> None:
-    eyes = Eyes()
-    eyes.wait(20_000)
-    eyes.started_ms[APP] = eyes.now_ms
-    eyes.wait(2_000)
+    agent_view = AgentView()
+    agent_view.wait(20_000)
+    agent_view.started_ms[APP] = agent_view.now_ms
+    agent_view.wait(2_000)
     refused = (HypothesisEvidence(SignalId(APP, SignalKind.LIVENESS), 4_500),)
     crashed = Hypothesis(APP, FaultKind.CRASH, 800, refused)
 
     def planned() -> RemediationPlan | None:
-        return plan((crashed,), eyes.window, SITE, eyes.now_ms, eyes.now_ms + 9_000, frozenset())
+        return plan(
+            (crashed,),
+            agent_view.window,
+            SITE,
+            agent_view.now_ms,
+            agent_view.now_ms + 9_000,
+            frozenset(),
+        )
 
     assert planned() is None
-    eyes.wait(10_000)
+    agent_view.wait(10_000)
     assert planned() is not None
 
 
 def test_an_unhealthy_dependency_is_suspected() -> None:
-    eyes = Eyes()
-    eyes.health(STORE, HealthCheckResult.HEALTHY)
-    eyes.health(APP, HealthCheckResult.HEALTHY)
-    eyes.page("good", "good", "good", "bad", "bad")
-    eyes.health(APP, HealthCheckResult.SILENT, HealthCheckResult.SILENT)
-    eyes.health(STORE, HealthCheckResult.SILENT, HealthCheckResult.SILENT)
+    agent_view = AgentView()
+    agent_view.health(STORE, HealthCheckResult.HEALTHY)
+    agent_view.health(APP, HealthCheckResult.HEALTHY)
+    agent_view.page("good", "good", "good", "bad", "bad")
+    agent_view.health(APP, HealthCheckResult.SILENT, HealthCheckResult.SILENT)
+    agent_view.health(STORE, HealthCheckResult.SILENT, HealthCheckResult.SILENT)
 
-    found = diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses
+    found = diagnosis.rank(agent_view.window, SITE, agent_view.now_ms).hypotheses
 
     assert found[0].service == STORE
 
@@ -323,18 +338,20 @@ def test_the_user_facing_url_is_probed_if_it_may_depend_on_the_unhealthy_service
 
 
 def test_only_probes_made_after_the_incident_opened_show_recovery() -> None:
-    eyes = Eyes()
-    eyes.page("good", "good")
-    opened_ms, about = eyes.now_ms, (seen(FRONT, ERRORS, USERS),)
-    eyes.wait(5_000)
-    assert not probes_show_recovery(eyes.window, about, opened_ms), "that page was good before"
+    agent_view = AgentView()
+    agent_view.page("good", "good")
+    opened_ms, about = agent_view.now_ms, (seen(FRONT, ERRORS, USERS),)
+    agent_view.wait(5_000)
+    assert not probes_show_recovery(agent_view.window, about, opened_ms), (
+        "that page was good before"
+    )
 
-    eyes.count("good")
-    assert probes_show_recovery(eyes.window, about, opened_ms)
+    agent_view.count("good")
+    assert probes_show_recovery(agent_view.window, about, opened_ms)
 
 
 def test_an_agent_started_during_an_incident_does_not_take_the_failure_for_normal() -> None:
-    fresh = Eyes()
+    fresh = AgentView()
     fresh.wait(10_000)
     about = (seen(APP, SignalKind.LIVENESS),)
 
@@ -345,12 +362,12 @@ def test_an_agent_started_during_an_incident_does_not_take_the_failure_for_norma
 
 
 def test_one_health_check_of_its_own_lets_an_agent_identify_a_hung_service() -> None:
-    eyes = Eyes()
-    eyes.health(APP, HealthCheckResult.HEALTHY)
-    eyes.wait(30_000)
-    eyes.health(APP, HealthCheckResult.SILENT)
+    agent_view = AgentView()
+    agent_view.health(APP, HealthCheckResult.HEALTHY)
+    agent_view.wait(30_000)
+    agent_view.health(APP, HealthCheckResult.SILENT)
 
-    found = diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses
+    found = diagnosis.rank(agent_view.window, SITE, agent_view.now_ms).hypotheses
 
     assert (found[0].service, found[0].kind) == (APP, FaultKind.HANG)
 
@@ -367,50 +384,57 @@ def test_one_health_check_of_its_own_lets_an_agent_identify_a_hung_service() -> 
 def test_when_users_wait_the_last_blocking_service_is_named_and_escalated(
     waited_for: tuple[ServiceName, ...], answer: str, named: ServiceName | None
 ) -> None:
-    eyes = Eyes()
-    eyes.waiting[STORE] = 2  # An idle worker always waits like this for its next job.
-    eyes.page("good", "good", "good")
-    eyes.waiting |= dict.fromkeys(waited_for, 5)
-    eyes.page(answer, answer)
+    agent_view = AgentView()
+    agent_view.waiting[STORE] = 2  # An idle worker always waits like this for its next job.
+    agent_view.page("good", "good", "good")
+    agent_view.waiting |= dict.fromkeys(waited_for, 5)
+    agent_view.page(answer, answer)
 
-    found = diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses
+    found = diagnosis.rank(agent_view.window, SITE, agent_view.now_ms).hypotheses
 
     assert (found[0].service if found else None) == named
     if found:
-        assert needs_escalation(found[0], eyes.window, SITE, eyes.now_ms, NEWEST)
-        assert remedy(eyes, found[0]) is None
+        assert needs_escalation(found[0], agent_view.window, SITE, agent_view.now_ms, NEWEST)
+        assert remedy(agent_view, found[0]) is None
 
 
 def test_an_unknown_dependency_is_discovered_from_waiting_connections() -> None:
     site = replace(SITE, call=(CallSpec(FRONT, APP, "http"),))
-    eyes = Eyes(site=site)
-    eyes.page("good", "good", "good")
-    eyes.waiting |= {FRONT: 5, APP: 5, STORE: 5}
-    eyes.waits_for[APP] = (STORE, ServiceName("a-stranger"))
-    eyes.page("none", "none")
+    agent_view = AgentView(site=site)
+    agent_view.page("good", "good", "good")
+    agent_view.waiting |= {FRONT: 5, APP: 5, STORE: 5}
+    agent_view.waits_for[APP] = (STORE, ServiceName("a-stranger"))
+    agent_view.page("none", "none")
 
-    assert services_blocking_users(eyes.window, eyes.now_ms) == {STORE}
+    assert services_blocking_users(agent_view.window, agent_view.now_ms) == {STORE}
 
 
-def remedy(eyes: Eyes, suspected: Hypothesis) -> RemediationPlan | None:
-    return plan((suspected,), eyes.window, SITE, eyes.now_ms, eyes.now_ms + 9_000, frozenset())
+def remedy(agent_view: AgentView, suspected: Hypothesis) -> RemediationPlan | None:
+    return plan(
+        (suspected,),
+        agent_view.window,
+        SITE,
+        agent_view.now_ms,
+        agent_view.now_ms + 9_000,
+        frozenset(),
+    )
 
 
 def test_a_service_suspended_by_a_signal_is_restarted() -> None:
-    eyes = Eyes()
-    eyes.page("good", "good", "good")
-    eyes.waiting |= {FRONT: 5, APP: 5, STORE: 5}
-    eyes.halted = STORE
-    eyes.page("none", "none")
+    agent_view = AgentView()
+    agent_view.page("good", "good", "good")
+    agent_view.waiting |= {FRONT: 5, APP: 5, STORE: 5}
+    agent_view.halted = STORE
+    agent_view.page("none", "none")
 
-    found = diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses
+    found = diagnosis.rank(agent_view.window, SITE, agent_view.now_ms).hypotheses
 
     assert (found[0].service, found[0].kind) == (STORE, FaultKind.HANG)
-    assert not needs_escalation(found[0], eyes.window, SITE, eyes.now_ms, NEWEST)
-    restart = remedy(eyes, found[0])
+    assert not needs_escalation(found[0], agent_view.window, SITE, agent_view.now_ms, NEWEST)
+    restart = remedy(agent_view, found[0])
     assert restart is not None
     verdicts = [
-        judge(eyes.window, SITE, restart, eyes.now_ms).verdict
+        judge(agent_view.window, SITE, restart, agent_view.now_ms).verdict
         for judge in (
             *(detection.assess, diagnosis_role.assess, repair_planning.assess),
             *(prediction.assess, communication.assess),
@@ -420,120 +444,130 @@ def test_a_service_suspended_by_a_signal_is_restarted() -> None:
 
 
 def test_an_error_spike_in_a_previously_silent_log_identifies_the_suspect() -> None:
-    eyes = Eyes()
-    eyes.page("good", "good", "good", "good", "good")
-    eyes.count("bad")
+    agent_view = AgentView()
+    agent_view.page("good", "good", "good", "good", "good")
+    agent_view.count("bad")
     for _ in range(4):
-        eyes.wait(2_000)
-        eyes.window.add(LogObservation(eyes.now_ms, APP, "error", "Fatal error: Uncaught Error", 2))
-    eyes.count("bad")
+        agent_view.wait(2_000)
+        agent_view.window.add(
+            LogObservation(agent_view.now_ms, APP, "error", "Fatal error: Uncaught Error", 2)
+        )
+    agent_view.count("bad")
 
-    found = diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses
+    found = diagnosis.rank(agent_view.window, SITE, agent_view.now_ms).hypotheses
 
     assert found[0].service == APP
-    assert needs_escalation(found[0], eyes.window, SITE, eyes.now_ms, NEWEST)
+    assert needs_escalation(found[0], agent_view.window, SITE, agent_view.now_ms, NEWEST)
 
 
 def test_a_failed_job_is_reported_until_it_succeeds() -> None:
     (report,) = jobs = (ServiceSpec(ServiceName("report"), "http", "1", job=True),)
     site = replace(SITE, service=(*SITE.service, *jobs))
-    eyes = Eyes(site=site)
+    agent_view = AgentView(site=site)
 
     def observe(state: ProcessLifecycleState, seconds: int) -> None:
         for _ in range(seconds):
-            eyes.wait(1_000)
+            agent_view.wait(1_000)
             is_there, life = (
                 state is ProcessLifecycleState.STARTING,
-                ProcessLifecycle(state, eyes.now_ms - 500),
+                ProcessLifecycle(state, agent_view.now_ms - 500),
             )
             status = ServiceStatus(report.name, is_there, None, exit="code 3", life=life)
-            eyes.window.add(StatusObservation(eyes.now_ms, FleetStatus((status,))))
+            agent_view.window.add(StatusObservation(agent_view.now_ms, FleetStatus((status,))))
 
     observe(ProcessLifecycleState.ENDED, 20)
-    assert not fast_anomalies(eyes.window, site, eyes.now_ms)
+    assert not fast_anomalies(agent_view.window, site, agent_view.now_ms)
 
     observe(ProcessLifecycleState.DEAD, 5)
-    assert [it.signal.service for it in fast_anomalies(eyes.window, site, eyes.now_ms)] == [
-        report.name
-    ]
-    found = diagnosis.rank(eyes.window, site, eyes.now_ms).hypotheses
+    assert [
+        it.signal.service for it in fast_anomalies(agent_view.window, site, agent_view.now_ms)
+    ] == [report.name]
+    found = diagnosis.rank(agent_view.window, site, agent_view.now_ms).hypotheses
     assert (found[0].service, found[0].kind) == (report.name, FaultKind.FAILED)
-    assert needs_escalation(found[0], eyes.window, site, eyes.now_ms, NEWEST)
+    assert needs_escalation(found[0], agent_view.window, site, agent_view.now_ms, NEWEST)
 
-    failed_ms = eyes.now_ms
+    failed_ms = agent_view.now_ms
     observe(ProcessLifecycleState.STARTING, 10)
     about = (report.name,)
-    assert not detection.has_recovered(eyes.window, site, failed_ms, eyes.now_ms, about)
+    assert not detection.has_recovered(agent_view.window, site, failed_ms, agent_view.now_ms, about)
     observe(ProcessLifecycleState.ENDED, 10)
-    assert detection.has_recovered(eyes.window, site, failed_ms, eyes.now_ms, about)
+    assert detection.has_recovered(agent_view.window, site, failed_ms, agent_view.now_ms, about)
 
 
 @pytest.mark.parametrize(
     "answer", [HealthCheckResult.UNWELL, HealthCheckResult.REFUSED, HealthCheckResult.SILENT]
 )
 def test_a_fleet_wide_outage_is_not_mistaken_for_an_agent_stall(answer: HealthCheckResult) -> None:
-    eyes = Eyes()
+    agent_view = AgentView()
     for given in (HealthCheckResult.HEALTHY, answer, answer):
-        eyes.wait(EVERY_MS)
+        agent_view.wait(EVERY_MS)
         for service in (FRONT, APP, STORE):
-            eyes.health(service, given)
+            agent_view.health(service, given)
 
-    assert eyes.likelihood(APP, SignalKind.LIVENESS) >= 950
+    assert agent_view.likelihood(APP, SignalKind.LIVENESS) >= 950
 
 
 def test_user_impact_is_reported_even_while_incidents_are_suppressed_for_manual_work() -> None:
-    eyes = Eyes()
-    eyes.page("good", "good")
-    (healthy,) = latest_probe_results(AgentId(AuthorId("one")), eyes.window, eyes.now_ms)
-    eyes.started_ms[STORE] = eyes.now_ms
-    eyes.page("bad", "bad")
-    (unhealthy,) = latest_probe_results(AgentId(AuthorId("one")), eyes.window, eyes.now_ms)
+    agent_view = AgentView()
+    agent_view.page("good", "good")
+    (healthy,) = latest_probe_results(
+        AgentId(AuthorId("one")), agent_view.window, agent_view.now_ms
+    )
+    agent_view.started_ms[STORE] = agent_view.now_ms
+    agent_view.page("bad", "bad")
+    (unhealthy,) = latest_probe_results(
+        AgentId(AuthorId("one")), agent_view.window, agent_view.now_ms
+    )
 
-    assert (healthy.failing_ms, unhealthy.at_ms) == (0, eyes.now_ms)
-    assert healthy.at_ms < unhealthy.failing_ms <= eyes.now_ms - EVERY_MS
+    assert (healthy.failing_ms, unhealthy.at_ms) == (0, agent_view.now_ms)
+    assert healthy.at_ms < unhealthy.failing_ms <= agent_view.now_ms - EVERY_MS
 
 
-def waited_for_by_front(halted: ServiceName | None) -> Eyes:
+def waited_for_by_front(halted: ServiceName | None) -> AgentView:
     """Return a window in which only the front has request metrics and recent requests time out after 2 s."""
-    eyes = Eyes()
+    agent_view = AgentView()
     for second in range(72):
         fails = second >= 60
-        eyes.halted = halted if fails else None
-        eyes.wait(1_000)
+        agent_view.halted = halted if fails else None
+        agent_view.wait(1_000)
         for request in range(4):
             took_ms, name = 2_000.0 if fails else 5.0 + request, f"{second}-{request}"
-            at_s = eyes.now_ms / 1e3 - took_ms / 1e3
+            at_s = agent_view.now_ms / 1e3 - took_ms / 1e3
             span = TraceSpan(
                 at_s, FRONT, "GET /", name, name, "", took_ms, fails, kind=SpanKind.SERVER
             )
-            eyes.window.remember(span)
+            agent_view.window.remember(span)
         if second % 5 == 0:
-            eyes.count("bad" if fails else "good")
-    return eyes
+            agent_view.count("bad" if fails else "good")
+    return agent_view
 
 
-def suspected(eyes: Eyes, *among: ServiceName) -> ServiceName:
-    return diagnosis.rank(eyes.window, SITE, eyes.now_ms, among or None).hypotheses[0].service
+def suspected(agent_view: AgentView, *among: ServiceName) -> ServiceName:
+    return (
+        diagnosis.rank(agent_view.window, SITE, agent_view.now_ms, among or None)
+        .hypotheses[0]
+        .service
+    )
 
 
 def test_a_caller_waiting_for_a_suspended_service_is_not_blamed() -> None:
     assert suspected(waited_for_by_front(None)) == FRONT
     assert suspected(waited_for_by_front(STORE)) == STORE
-    eyes = waited_for_by_front(APP)
-    eyes.window.add(AlertObservation(eyes.now_ms, FRONT, "5xx", firing=True))
-    assert suspected(eyes) == APP
+    agent_view = waited_for_by_front(APP)
+    agent_view.window.add(AlertObservation(agent_view.now_ms, FRONT, "5xx", firing=True))
+    assert suspected(agent_view) == APP
     # A service with its own incident does not explain its callers' failures: it may have been down
     # for days.
-    assert suspected(eyes, FRONT, STORE) == FRONT
+    assert suspected(agent_view, FRONT, STORE) == FRONT
 
 
 def test_one_missed_check_of_a_service_does_not_clear_its_callers() -> None:
-    eyes = waited_for_by_front(None)
-    eyes.health(APP, HealthCheckResult.HEALTHY, HealthCheckResult.SILENT)
-    assert suspected(eyes) == FRONT
+    agent_view = waited_for_by_front(None)
+    agent_view.health(APP, HealthCheckResult.HEALTHY, HealthCheckResult.SILENT)
+    assert suspected(agent_view) == FRONT
 
-    eyes.health(APP, HealthCheckResult.SILENT)
-    assert suspected(eyes) == APP
+    agent_view.health(APP, HealthCheckResult.SILENT)
+    assert suspected(agent_view) == APP
 
 
 @pytest.mark.parametrize(("gone_s", "excused"), [(10, {FRONT}), (86_400, set())])

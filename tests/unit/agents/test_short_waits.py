@@ -26,7 +26,7 @@ from tests.cluster_harness import AGENTS, RESOLUTION, signer_of
 from tests.unit.agents.checked_site import DB, WEB, Site
 from tests.unit.agents.deployed_site import PAGE, DeployedSite, Response, breaks_one_page
 from tests.unit.agents.test_planner import Memory
-from tests.unit.agents.test_probe_evidence import APP, FRONT, Eyes
+from tests.unit.agents.test_probe_evidence import APP, FRONT, AgentView
 
 FULL_WAIT_S = REPORT_DELAY_MS // 1_000
 EXCEPTION = "KeyError: <text>"
@@ -82,9 +82,9 @@ def test_a_scan_that_finds_a_change_does_not_end_the_wait() -> None:
 # --- Hangs ----------------------------------------------------------------------------------------
 
 
-def targets(eyes: Eyes) -> frozenset[str]:
-    eyes.wait(1_000)
-    return suspected_probe_targets((), eyes.window, eyes.now_ms)
+def targets(agent_view: AgentView) -> frozenset[str]:
+    agent_view.wait(1_000)
+    return suspected_probe_targets((), agent_view.window, agent_view.now_ms)
 
 
 @pytest.mark.parametrize(
@@ -94,24 +94,24 @@ def targets(eyes: Eyes) -> frozenset[str]:
 def test_a_queue_or_a_suspended_process_is_probed_at_once(
     waiting: int, *, is_halted: bool, is_probed: bool
 ) -> None:
-    eyes = Eyes()
-    eyes.wait(70_000)
-    eyes.waiting[APP], eyes.halted = waiting, APP if is_halted else None
-    assert ({APP, probe_source_name(FRONT)} <= targets(eyes)) is is_probed
+    agent_view = AgentView()
+    agent_view.wait(70_000)
+    agent_view.waiting[APP], agent_view.halted = waiting, APP if is_halted else None
+    assert ({APP, probe_source_name(FRONT)} <= targets(agent_view)) is is_probed
 
 
 def test_the_usual_queue_is_not_probed_out_of_turn() -> None:
-    eyes = Eyes()
-    eyes.waiting[APP] = 40
-    eyes.wait(70_000)
-    assert not targets(eyes)
+    agent_view = AgentView()
+    agent_view.waiting[APP] = 40
+    agent_view.wait(70_000)
+    assert not targets(agent_view)
 
 
 def test_the_queue_of_a_starting_service_is_not_probed_out_of_turn() -> None:
-    eyes = Eyes()
-    eyes.page("ok")
-    eyes.started_ms[APP], eyes.waiting[APP] = eyes.now_ms, 40
-    assert not targets(eyes)
+    agent_view = AgentView()
+    agent_view.page("ok")
+    agent_view.started_ms[APP], agent_view.waiting[APP] = agent_view.now_ms, 40
+    assert not targets(agent_view)
 
 
 def test_any_agent_reports_its_own_failed_probes_at_once() -> None:

@@ -262,7 +262,7 @@ class IncidentOpener:
                 taken |= {subject for subject, who in case.joined.items() if self._agent in who}
         return taken
 
-    def signs_of(self, incident: IncidentLifecycleState, now: Now) -> tuple[Anomaly, ...]:
+    def anomalies_of(self, incident: IncidentLifecycleState, now: Now) -> tuple[Anomaly, ...]:
         """Return this agent's anomalies that belong to ``incident``.
 
         Anomalies that an earlier or already diagnosed incident explains are left out. A claim is not
@@ -283,14 +283,14 @@ class IncidentOpener:
         ]
         is_declared = self._state_machine.declaration_of(incident.key) is not None
         if is_declared:
-            found = self._signs_of_declared(incident, found, now)
+            found = self._anomalies_of_declared(incident, found, now)
         if (is_declared or incident.status is IncidentStatus.CLAIMED) and self._may_be_restart(
             found, now
         ):
             return ()
         return tuple(found[:MAX_ITEMS])
 
-    def _signs_of_declared(
+    def _anomalies_of_declared(
         self, incident: IncidentLifecycleState, explained: list[Anomaly], now: Now
     ) -> list[Anomaly]:
         """Return the anomalies that confirm a declared incident. They must be enough to open one.

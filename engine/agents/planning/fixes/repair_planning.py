@@ -149,15 +149,16 @@ def _contradicts_internal_state(plan: RemediationPlan, window: SlidingWindow, no
     """Check whether what is known of the service's locks, load and resources contradicts the plan."""
     service = plan.hypothesis.service
     inside, status = internal_state(window, service, now_ms), window.status(service)
-    turned = [it for it in plan.actions if isinstance(it, SetParameter)]
-    if any(it.parameter is RuntimeParameterKind.ROUTE for it in turned):
+    parameter_change = [it for it in plan.actions if isinstance(it, SetParameter)]
+    if any(it.parameter is RuntimeParameterKind.ROUTE for it in parameter_change):
         degraded = degraded_callers(window, service, now_ms)
         served = window.served(service, now_ms - COUNTED_MS)
         fails = served is not None and REQUESTS_PER_OWN_FAILURE * served[1] > served[0]
         if inside.waiting or inside.is_full or fails:
             return True  # The service is reachable and has a fault of its own.
         return any(
-            it.parameter is RuntimeParameterKind.ROUTE and it.about not in degraded for it in turned
+            it.parameter is RuntimeParameterKind.ROUTE and it.about not in degraded
+            for it in parameter_change
         )
     match plan.hypothesis.kind:
         case FaultKind.CRASH:

@@ -47,8 +47,10 @@ def diagnose_namespace(
     """
     cluster, history = NamespaceSnapshot(things, now_ms), history or FindingHistory()
     history.observe(cluster)
-    judge = _NamespaceDiagnoser(cluster, history)
-    findings_by_service = {service: judge.explained(title) for title, service in services.items()}
+    diagnoser = _NamespaceDiagnoser(cluster, history)
+    findings_by_service = {
+        service: diagnoser.explained(title) for title, service in services.items()
+    }
     return {service: it for service, it in findings_by_service.items() if it}
 
 

@@ -161,7 +161,7 @@ def _incident_evidence(
     ):
         if check := CHECKS.get(finding.check):
             yield PromptEvidence(number, f"the check {check.id} found: {check.title}. {check.why}")
-    for sign in postmortem.impact.signs:
+    for sign in postmortem.impact.anomaly_texts:
         yield PromptEvidence(at("opened"), f"the agents observed: {sign}")
     for proof in postmortem.certificates:
         actions_text = ", then ".join(_describe_action(it) for it in proof.certificate.plan.actions)

@@ -504,7 +504,7 @@ class _AnswerBuilder:
         suspect, entry = postmortem.cause.suspect, self._entry("diagnosed")
         if suspect is None:
             yield Statement("The agents have not found the cause.", (self._id,))
-            for sign in postmortem.impact.signs[:MAX_REASONS]:
+            for sign in postmortem.impact.anomaly_texts[:MAX_REASONS]:
                 yield Statement(sign, (self._entry("opened"),))
             return
         names = [

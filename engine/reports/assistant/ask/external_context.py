@@ -53,16 +53,16 @@ def semantic_runbook_quotes(ledger: Path, known: AnswerFacts) -> Sequence[Extern
     row = known.incidents[0] if known.postmortem is not None else None
     sought = replace(search_query_for(known.question, row), source=SearchEntrySource.RUNBOOK)
     try:
-        library = InstanceRunbookSearch(ledger)
+        runbook_search = InstanceRunbookSearch(ledger)
     except Malformed:
         return ()
     try:
-        found = library.find(sought, MAX_RUNBOOKS)
+        found = runbook_search.find(sought, MAX_RUNBOOKS)
         # After a failure, the results are only the keyword matches found earlier.
-        if not library.searched_semantically:
+        if not runbook_search.searched_semantically:
             return ()
     finally:
-        library.close()
+        runbook_search.close()
     far = [it.entry for it in found if "://" in it.entry.key]
     cache_results(
         ledger,

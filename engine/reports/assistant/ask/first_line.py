@@ -439,9 +439,9 @@ class IncidentAnswerer:
         money = f" {NOT_RECORDED} the financial cost." if is_of_money else ""
         if counted := describe_losses(self._summary):
             return f"{capitalize_first(counted, self._names)}.{money}"
-        if self._summary.signs:
+        if self._summary.anomaly_texts:
             return (
-                f"{capitalize_first(self._summary.signs[0], self._names)}; the user impact was not "
+                f"{capitalize_first(self._summary.anomaly_texts[0], self._names)}; the user impact was not "
                 f"measured.{money}"
             )
         return (

@@ -62,14 +62,14 @@ def generate_answers(
         Malformed: The ledger is unusable or has no such incident.
     """
     named = parse_evidence_id(text)
-    with closing(EvidenceLookup(ledger_at(data_dir))) as library:
+    with closing(EvidenceLookup(ledger_at(data_dir))) as evidence_lookup:
         if named is not None and not named.is_incident:
-            yield "\n".join(map(plain, library.open(named)))
+            yield "\n".join(map(plain, evidence_lookup.open(named)))
             return None
         query = f"incident {named.incident}" if named is not None else text
-        known = library.look_up(query, datetime.now().astimezone(), lambda _: None)
-        services = tuple(it.name for it in library.fleet.service)
-        ours = build_answer(library.for_people(known))
+        known = evidence_lookup.look_up(query, datetime.now().astimezone(), lambda _: None)
+        services = tuple(it.name for it in evidence_lookup.fleet.service)
+        ours = build_answer(evidence_lookup.for_people(known))
     task = LlmTask.ANSWER if text else LlmTask.EXPLAIN
     llm_request = build_llm_request(known, task, services, ours=first_line(build_answer(known)))
     worker_socket = llm_worker_socket(data_dir if data_dir.is_dir() else None)
@@ -87,7 +87,7 @@ def generate_answers(
     if found is not None or not llm_request.pieces or known.is_ambiguous:
         yield words if found is None else f"{words}\nshowing the built-in answer: {found.why}"
         return None
-    llm_request = add_external_context(library.ledger, known, lambda _: None, llm_request)
+    llm_request = add_external_context(evidence_lookup.ledger, known, lambda _: None, llm_request)
     written = request_llm_answer(llm_request, worker_socket, lambda _: None)
     if isinstance(written, LlmAnswer):
         yield format_answer(merge_llm_text(ours, written), width)

@@ -251,22 +251,22 @@ class EvidenceLookup:
         directory = runbook_directory(data_dir_of_ledger(self.ledger))
         # Use keyword search only, so the built-in answer never waits. ``engine.reports.assistant.ask.external_context``
         # adds semantic search.
-        library = open_runbook_search(
+        runbook_search = open_runbook_search(
             [it.name for it in self.fleet.service], directory, self.ledger
         )
         try:
             if directory is not None:
                 with suppress(Malformed):  # The directory is missing; the postmortem reports that.
-                    library.take_runbooks(directory)
-            library.take_incidents(rows)
-            by_words = library.find(
+                    runbook_search.take_runbooks(directory)
+            runbook_search.take_incidents(rows)
+            by_words = runbook_search.find(
                 replace(sought, source=SearchEntrySource.INCIDENT), MAX_SEARCH_RESULTS
             )
-            runbooks = library.find(
+            runbooks = runbook_search.find(
                 replace(sought, source=SearchEntrySource.RUNBOOK), MAX_SEARCH_RESULTS
             )
         finally:
-            library.close()
+            runbook_search.close()
         search_text = f"{question.text} {keywords_for_fault(sought.kind)}"
         keys = [it.entry.key for it in by_words]
         before = precedents(question, row, similar_incidents_before(row, rows, keys))

@@ -45,18 +45,18 @@ def find_outliers(states: Sequence[ScreenState]) -> Iterator[ServiceObservation]
     before = states[: len(states) - len(now)]
     rows = sorted(newest.services.values(), key=lambda row: row.health is not Health.BROKEN)
     for row in rows:
-        signs = [
+        anomaly_texts = [
             *_down(row),
             *_failing(row.name, now, before),
             *_slower(row.name, now, before),
             *_traffic_change(row.name, now, before),
         ]
-        if not signs and row.health is Health.BROKEN:
-            signs = ["is broken"]
-        if not signs and row.node_name and row.health is Health.UNKNOWN:
-            signs = [f"is not monitored: {row.note}"]
-        if signs:
-            text = f"{row.name} {' and '.join(signs)}"
+        if not anomaly_texts and row.health is Health.BROKEN:
+            anomaly_texts = ["is broken"]
+        if not anomaly_texts and row.node_name and row.health is Health.UNKNOWN:
+            anomaly_texts = [f"is not monitored: {row.note}"]
+        if anomaly_texts:
+            text = f"{row.name} {' and '.join(anomaly_texts)}"
             yield ServiceObservation(row.name, newest.at_ms, text, row.note)
 
 

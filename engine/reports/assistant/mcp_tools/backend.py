@@ -70,15 +70,17 @@ class LedgerToolBackend:
         If ``question`` is an evidence id such as ``7:41``, return that evidence instead.
         """
         named = parse_evidence_id(question)
-        with closing(EvidenceLookup(self._ledger())) as library:
+        with closing(EvidenceLookup(self._ledger())) as evidence_lookup:
             if named is not None and not named.is_incident:
-                found = CitedAnswer(tuple(Statement(it) for it in library.open(named)))
+                found = CitedAnswer(tuple(Statement(it) for it in evidence_lookup.open(named)))
                 return StructuredToolResult(
                     _sanitize_lines([it.text for it in found.lead]), _sanitize_struct(found)
                 )
             query = f"incident {named.incident}" if named is not None else question
             now = SystemClock().unix_ms() / 1_000
-            known = library.look_up(query, datetime.fromtimestamp(now).astimezone(), lambda _: None)
+            known = evidence_lookup.look_up(
+                query, datetime.fromtimestamp(now).astimezone(), lambda _: None
+            )
         found = build_answer(known)
         return StructuredToolResult(
             _sanitize_lines(format_answer(found, WIDTH).splitlines()), _sanitize_struct(found)
@@ -142,18 +144,20 @@ class LedgerToolBackend:
             incidents = past.all()
         if self._visible is not None:
             question = msgspec.structs.replace(question, source=SearchEntrySource.RUNBOOK)
-        library = InstanceRunbookSearch(ledger)
+        evidence_lookup = InstanceRunbookSearch(ledger)
         try:
-            library.take_incidents(incidents)
-            found = library.find(question)
+            evidence_lookup.take_incidents(incidents)
+            found = evidence_lookup.find(question)
             lines: list[str] = []
             best = next((it for it in found if it.entry.source is SearchEntrySource.RUNBOOK), None)
             for it in found:
-                lines += [f"{it.entry.source}: {it.entry.title} ({library.location_of(it.entry)})"]
+                lines += [
+                    f"{it.entry.source}: {it.entry.title} ({evidence_lookup.location_of(it.entry)})"
+                ]
                 text = it.entry.text if it is best else it.excerpt
                 lines += [f"| {line}" for line in text.splitlines()]
             them = tuple(
-                runbook_search_item(it, library.location_of(it.entry), is_whole=it is best)
+                runbook_search_item(it, evidence_lookup.location_of(it.entry), is_whole=it is best)
                 for it in found
             )
             return StructuredToolResult(
@@ -161,7 +165,7 @@ class LedgerToolBackend:
                 _sanitize_struct(RunbookSearchResult(them)),
             )
         finally:
-            library.close()
+            evidence_lookup.close()
 
     def newest(self) -> Sequence[PastIncident]:
         """Return the confirmed incidents, newest first."""

@@ -188,7 +188,7 @@ def _impact(
     seen_by_agents = (it for found in incident.witnesses.values() for it in found)
     # Several agents report the same signal. Keep the first report of each.
     by_signal = {it.signal: it for it in reversed([*incident.anomalies, *seen_by_agents])}
-    signs = [
+    anomaly_texts = [
         describe_observed_anomaly(labelled_anomaly(gathered.state_machine, it))
         for it in reversed(by_signal.values())
     ]
@@ -210,7 +210,9 @@ def _impact(
     )
     by_access_log = bad != probed
     if bad and not by_access_log and has_no_users(gathered, seen):
-        return Impact(signs=tuple(signs[:MAX_ANOMALIES]))  # The probes saw another outage.
+        return Impact(
+            anomaly_texts=tuple(anomaly_texts[:MAX_ANOMALIES])
+        )  # The probes saw another outage.
     if before:
         # Failures before this incident opened belong to the earlier incident.
         bad = tuple(
@@ -220,7 +222,9 @@ def _impact(
         )
     evidence = "" if bad else _evidence_of_no_impact(gathered, probes, seen)
     if not bad and not evidence:
-        return Impact(signs=tuple(signs[:MAX_ANOMALIES]), failed_probes=probes.failed)
+        return Impact(
+            anomaly_texts=tuple(anomaly_texts[:MAX_ANOMALIES]), failed_probes=probes.failed
+        )
     served = [
         permille
         for graph in filter(None, [impact.success_graph(seen)])
@@ -235,7 +239,7 @@ def _impact(
         shared_with=(*before, *_possibly_affecting_users(gathered, gathered.meanwhile, seen))
         if bad
         else (),
-        signs=tuple(signs[:MAX_ANOMALIES]),
+        anomaly_texts=tuple(anomaly_texts[:MAX_ANOMALIES]),
         by_page=by_page,
         by_access_log=by_access_log,
         evidence=evidence,

@@ -49,7 +49,7 @@ class Impact(PostmortemPart, frozen=True, kw_only=True):
     """The share of successful requests in the worst second."""
     shared_with: tuple[str, ...] = ()
     """Other incidents that were open at the same time and may have caused part of the impact."""
-    signs: tuple[str, ...] = ()
+    anomaly_texts: tuple[str, ...] = msgspec.field(name="signs", default=())
     """The anomalies that the agents observed."""
     by_page: bool = False
     """Whether the impact was measured by the agents' probes of the user-facing URL."""

@@ -237,10 +237,10 @@ class PostmortemSections:
                 "Part of the impact may be due to other incidents that were open at the same "
                 f"time: {others}."
             )
-        if impact.signs:
+        if impact.anomaly_texts:
             if impact.subject:
                 yield Paragraph("The agents observed:")
-            yield ListBlock(tuple((sign, "") for sign in impact.signs))
+            yield ListBlock(tuple((sign, "") for sign in impact.anomaly_texts))
 
     def _plots(self) -> Iterator[Block]:
         postmortem = self._postmortem

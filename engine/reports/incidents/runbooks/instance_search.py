@@ -61,12 +61,12 @@ def runbook_for(ledger: Path, incident: PastIncident) -> str:
     """
     if runbook_directory(data_dir_of_ledger(ledger)) is None:
         return ""
-    library = InstanceRunbookSearch(ledger)
+    runbook_search = InstanceRunbookSearch(ledger)
     try:
-        found = library.runbook_for(incident)
-        return f"{found.title} ({library.location_of(found)})" if found is not None else ""
+        found = runbook_search.runbook_for(incident)
+        return f"{found.title} ({runbook_search.location_of(found)})" if found is not None else ""
     finally:
-        library.close()
+        runbook_search.close()
 
 
 class InstanceRunbookSearch:
@@ -95,37 +95,37 @@ class InstanceRunbookSearch:
         """
         root = data_dir_of_ledger(ledger) if ledger is not None else None
         self.runbooks = runbooks or (runbook_directory(root) if root is not None else None)
-        self._library = open_runbook_search(_services(root), self.runbooks, ledger)
-        self._finder: Finder = self._library
+        self._runbook_search = open_runbook_search(_services(root), self.runbooks, ledger)
+        self._finder: Finder = self._runbook_search
         worker_socket = DataPaths(root).llm_worker_socket if root is not None else None
         model = model or (embedding_model_of(root) if root is not None else "")
         if model:
             self._finder = EmbeddingFinder(
-                self._library, model, partial(_load_encoder, model, progress), progress
+                self._runbook_search, model, partial(_load_encoder, model, progress), progress
             )
         elif worker_socket is not None and worker_socket.exists():
             self._finder = LlmWorkerFinder(
-                self._library, partial(_search_via_llm_worker, worker_socket)
+                self._runbook_search, partial(_search_via_llm_worker, worker_socket)
             )
         self.left_out: tuple[str, ...] = ()
         """Notes on the runbook files that could not be read."""
         try:
             if self.runbooks is not None:
-                self.left_out = self._library.take_runbooks(self.runbooks, progress)
+                self.left_out = self._runbook_search.take_runbooks(self.runbooks, progress)
         except BaseException:
             self.close()
             raise
 
     def take_incidents(self, incidents: Iterable[PastIncident]) -> None:
         """Add ``incidents``, and the faults that recur among them, to the search index."""
-        self._library.take_incidents(incidents)
+        self._runbook_search.take_incidents(incidents)
 
     def close(self) -> None:
         """Close the index."""
-        self._library.close()
+        self._runbook_search.close()
 
     def __len__(self) -> int:
-        return len(self._library)
+        return len(self._runbook_search)
 
     def find(self, question: RunbookQuery, limit: int = 5) -> list[SearchMatch]:
         """Return the best matches for ``question``, best first."""
@@ -155,7 +155,7 @@ class InstanceRunbookSearch:
 
     def runbook_for(self, incident: PastIncident) -> SearchEntry | None:
         """Return the runbook for ``incident``, or None if there is no clear match."""
-        return self._library.runbook_for(incident)
+        return self._runbook_search.runbook_for(incident)
 
     def location_of(self, entry: SearchEntry) -> str:
         """Return the path or the command with which the user can read ``entry``."""

@@ -46,8 +46,8 @@ def with_first_step(
         alarm = msgspec.structs.replace(alarm, why=f"{agreed}, and {needed} votes are required")
     if alarm.remedy:
         return alarm
-    signs = [it.signal.service for it in incident.anomalies]
-    service = alarm.service or next(iter(signs), ServiceName(""))
+    anomalous_services = [it.signal.service for it in incident.anomalies]
+    service = alarm.service or next(iter(anomalous_services), ServiceName(""))
     name = label(state_machine, service)
     if service in {it.service for attempt in incident.attempts for it in failed_actions(attempt)}:
         status = window.status(service) if window is not None else None

@@ -474,7 +474,7 @@ def _cause(summary: IncidentSummary) -> Iterator[NotificationField]:
     if not summary.suspects:
         if summary.finding is not None and summary.finding.check in WORK_CHECK_IDS:
             yield NotificationField(FieldLabel.CAUSE, "see the finding")
-        elif summary.signs or not summary.declared_by:
+        elif summary.anomaly_texts or not summary.declared_by:
             yield NotificationField(FieldLabel.CAUSE, "unknown")
         return
     best = summary.suspects[0]

@@ -1,6 +1,7 @@
 """This release resumes from the snapshots of earlier releases and signs the same state digests."""
 
 import ast
+import importlib
 import inspect
 import json
 import textwrap
@@ -26,7 +27,7 @@ from engine.consensus.state_machine.contradiction import AssessmentHistory
 from engine.consensus.state_machine.machine_state import MachineState
 from engine.consensus.state_machine.state import FollowUp, Mute
 from engine.core.types import MuteOrigin, MuteSuggested
-from engine.migrations.tables import current_class_name, stored_class_name
+from engine.migrations.tables import current_class_name, read_rows, stored_class_name
 from engine.reports.incidents.postmortem.ledger_reader import LedgerFileReplayer
 from engine.reports.incidents.views import timelines
 from tests.fleet.stored import unpacked
@@ -192,3 +193,9 @@ def test_a_ledger_with_changes_and_findings_keeps_its_digests(expected, tmp_path
     replay = ledger.replay()
 
     assert [digest(replay) for _ in ledger.follow(replay)] == expected["demo_state_digests"]
+
+
+def test_every_stored_class_name_leads_to_a_class() -> None:
+    for _, current in read_rows("stored_class_names.txt"):
+        module, _, name = current.partition(":")
+        assert isinstance(getattr(importlib.import_module(module), name, None), type), current

@@ -28,9 +28,13 @@ def ask(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Ask:
         harness: ClusterHarness, text: str, days_later: int = 0, directory: str = "engine"
     ) -> str:
         (tmp_path / directory).mkdir(exist_ok=True)
-        with closing(EvidenceLookup(write_ledger(harness, tmp_path / directory))) as library:
+        with closing(
+            EvidenceLookup(write_ledger(harness, tmp_path / directory))
+        ) as evidence_lookup:
             now = TODAY + timedelta(days=days_later, hours=1)
-            return build_answer(library.look_up(text, now, lambda _: None), UTC).lead[0].text
+            return (
+                build_answer(evidence_lookup.look_up(text, now, lambda _: None), UTC).lead[0].text
+            )
 
     return first
 
@@ -89,8 +93,12 @@ def of_week(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], str]:
     def first(text: str) -> str:
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv("XDG_CACHE_HOME", str(directory / "cache"))
-            with closing(EvidenceLookup(path)) as library:
-                return build_answer(library.look_up(text, NOW, lambda _: None), UTC).lead[0].text
+            with closing(EvidenceLookup(path)) as evidence_lookup:
+                return (
+                    build_answer(evidence_lookup.look_up(text, NOW, lambda _: None), UTC)
+                    .lead[0]
+                    .text
+                )
 
     return first
 
@@ -175,10 +183,10 @@ def test_what_is_asked_comes_first(of_week: Callable[[str], str], text: str, wan
 def test_a_question_for_all_incidents_lists_each_one(tmp_path: Path, text: str) -> None:
     with (
         pytest.MonkeyPatch.context() as patch,
-        closing(EvidenceLookup(write_week(tmp_path))) as library,
+        closing(EvidenceLookup(write_week(tmp_path))) as evidence_lookup,
     ):
         patch.setenv("XDG_CACHE_HOME", str(tmp_path))
-        answer = build_answer(library.look_up(text, NOW, lambda _: None), UTC)
+        answer = build_answer(evidence_lookup.look_up(text, NOW, lambda _: None), UTC)
 
     assert [it.text.partition(",")[0] for it in answer.lead] == ["4 incidents"]
     [part] = answer.parts[:1]

@@ -49,8 +49,8 @@ def test_each_plan_is_cited_by_its_own_entry_and_nothing_is_repeated(
     harness.propose(restart())
     now = datetime.fromtimestamp(BEGAN_MS / 1_000 + 60, UTC)
 
-    with closing(EvidenceLookup(write_ledger(harness, tmp_path))) as library:
-        known = library.look_up("what happened?", now, lambda _: None)
+    with closing(EvidenceLookup(write_ledger(harness, tmp_path))) as evidence_lookup:
+        known = evidence_lookup.look_up("what happened?", now, lambda _: None)
     output = format_answer(
         build_answer(replace(known, is_frozen=True, seen_ms=known.now_ms), UTC), 400
     )

@@ -26,10 +26,12 @@ def first_line(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[s
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_CACHE_HOME", str(directory / "cache"))
         patch.setenv("XDG_STATE_HOME", str(directory / "state"))
-        with closing(EvidenceLookup(write_week(directory))) as library:
+        with closing(EvidenceLookup(write_week(directory))) as evidence_lookup:
             yield (
                 lambda text: (
-                    build_answer(library.look_up(text, NOW, lambda _: None), UTC).lead[0].text
+                    build_answer(evidence_lookup.look_up(text, NOW, lambda _: None), UTC)
+                    .lead[0]
+                    .text
                 )
             )
 

@@ -65,11 +65,13 @@ def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 @pytest.fixture
 def known(run: Path) -> AnswerFacts:
-    library = EvidenceLookup(run / "engine" / "ledger.sqlite")
+    evidence_lookup = EvidenceLookup(run / "engine" / "ledger.sqlite")
     try:
-        return library.look_up("incident 1", datetime(2026, 12, 20, tzinfo=UTC), lambda _: None)
+        return evidence_lookup.look_up(
+            "incident 1", datetime(2026, 12, 20, tzinfo=UTC), lambda _: None
+        )
     finally:
-        library.close()
+        evidence_lookup.close()
 
 
 def ask(data_dir: Path, *words: str) -> int:

@@ -106,10 +106,14 @@ def of_week(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[..., 
     directory = tmp_path_factory.mktemp("week")
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_CACHE_HOME", str(directory / "cache"))
-        with closing(EvidenceLookup(write_week(directory))) as library:
+        with closing(EvidenceLookup(write_week(directory))) as evidence_lookup:
 
             def first(text: str, now: datetime = NOW) -> str:
-                return build_answer(library.look_up(text, now, lambda _: None), UTC).lead[0].text
+                return (
+                    build_answer(evidence_lookup.look_up(text, now, lambda _: None), UTC)
+                    .lead[0]
+                    .text
+                )
 
             yield first
 

@@ -54,9 +54,9 @@ def directory(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def near(directory: Path) -> RunbookSearch:
-    library = RunbookSearch(SearchIndex(), ("payments", "orders"))
-    library.take_runbooks(directory)
-    return library
+    runbook_search = RunbookSearch(SearchIndex(), ("payments", "orders"))
+    runbook_search.take_runbooks(directory)
+    return runbook_search
 
 
 def keys(finder: EmbeddingFinder, question: RunbookQuery, limit: int = 5) -> list[str]:

@@ -36,14 +36,14 @@ def ours(tmp_path: Path) -> Path:
     return directory
 
 
-def library_of(directory: Path) -> RunbookSearch:
-    library = RunbookSearch(SearchIndex(), ("payments", "orders"))
-    assert library.take_runbooks(directory) == ()
-    return library
+def search_of(directory: Path) -> RunbookSearch:
+    runbook_search = RunbookSearch(SearchIndex(), ("payments", "orders"))
+    assert runbook_search.take_runbooks(directory) == ()
+    return runbook_search
 
 
-def keys(library: RunbookSearch, text: str, service: str = "", kind: str = "") -> list[str]:
-    return [it.entry.key for it in library.find(RunbookQuery(text, service, kind))]
+def keys(runbook_search: RunbookSearch, text: str, service: str = "", kind: str = "") -> list[str]:
+    return [it.entry.key for it in runbook_search.find(RunbookQuery(text, service, kind))]
 
 
 def crashed(number: int, status: str = "recovered", service: str = "payments") -> PastIncident:
@@ -70,24 +70,24 @@ def crashed(number: int, status: str = "recovered", service: str = "payments") -
     ],
 )
 def test_a_runbook_is_found_by_the_words_of_a_query(ours: Path, text: str, key: str) -> None:
-    library = library_of(ours)
+    runbook_search = search_of(ours)
 
-    assert keys(library, text)[0] == key
-    assert len(library) == 3
+    assert keys(runbook_search, text)[0] == key
+    assert len(runbook_search) == 3
 
 
 def test_a_service_gets_its_own_runbooks_and_general_ones(ours: Path) -> None:
-    library = library_of(ours)
+    runbook_search = search_of(ours)
 
-    assert keys(library, "connections disk", service="orders") == ["disk.md"]
-    assert {*keys(library, "connections disk", service="payments")} == {
+    assert keys(runbook_search, "connections disk", service="orders") == ["disk.md"]
+    assert {*keys(runbook_search, "connections disk", service="payments")} == {
         "disk.md",
         "payments/latency.md",
     }
 
 
 def test_only_what_changed_is_read_again(ours: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    library = library_of(ours)
+    runbook_search = search_of(ours)
     read, real = [], directory_module.read_runbook
     monkeypatch.setattr(
         "engine.reports.incidents.runbooks.keyword_search.read_runbook",
@@ -96,51 +96,51 @@ def test_only_what_changed_is_read_again(ours: Path, monkeypatch: pytest.MonkeyP
     (ours / "disk.md").write_text("# The certificate has expired")
     (ours / "KubePodCrashLooping.md").unlink()
 
-    library.take_runbooks(ours)
+    runbook_search.take_runbooks(ours)
 
     assert read == ["disk.md"]
-    assert keys(library, "expired certificates") == ["disk.md"]
-    assert keys(library, "journals") == keys(library, "pod") == []
+    assert keys(runbook_search, "expired certificates") == ["disk.md"]
+    assert keys(runbook_search, "journals") == keys(runbook_search, "pod") == []
 
 
 def test_an_unreadable_file_is_reported(ours: Path) -> None:
     (ours / "gone.md").symlink_to(ours / "nowhere.md")
-    library = RunbookSearch(SearchIndex())
+    runbook_search = RunbookSearch(SearchIndex())
 
-    (warning,) = library.take_runbooks(ours)
+    (warning,) = runbook_search.take_runbooks(ours)
 
     assert warning == f"{ours / 'gone.md'}: No such file or directory"
     with pytest.raises(Malformed, match="no such runbook directory"):
-        library.take_runbooks(ours / "nowhere")
+        runbook_search.take_runbooks(ours / "nowhere")
 
 
 def test_past_incidents_are_found_with_their_recurring_fixes(ours: Path) -> None:
-    library = library_of(ours)
-    library.take_incidents([crashed(1), crashed(2, "handed over"), crashed(3, "unfounded")])
+    runbook_search = search_of(ours)
+    runbook_search.take_incidents([crashed(1), crashed(2, "handed over"), crashed(3, "unfounded")])
 
-    incident, pattern = library.find(RunbookQuery("payments is down"), 2)
+    incident, pattern = runbook_search.find(RunbookQuery("payments is down"), 2)
     assert {incident.entry.source, pattern.entry.source} <= {
         SearchEntrySource.INCIDENT,
         SearchEntrySource.PATTERN,
     }
-    (found,) = library.find(RunbookQuery("payments down", source=SearchEntrySource.PATTERN))
+    (found,) = runbook_search.find(RunbookQuery("payments down", source=SearchEntrySource.PATTERN))
     assert found.entry.title == "payments crash: 2 times since 2026-09-21"
     assert "restarted payments: resolved 1 of 2 times" in found.entry.text
 
-    library.take_incidents([crashed(1)])
-    assert not library.find(RunbookQuery("payments down", source=SearchEntrySource.PATTERN))
+    runbook_search.take_incidents([crashed(1)])
+    assert not runbook_search.find(RunbookQuery("payments down", source=SearchEntrySource.PATTERN))
 
 
 def test_an_incident_gets_the_runbook_that_is_about_it_or_none(ours: Path) -> None:
-    library = library_of(ours)
+    runbook_search = search_of(ours)
     slow = PastIncident("a#1", "payments slow", "open", 1, service="payments", kind="slow")
     orders = PastIncident("a#2", "orders errors", "open", 1, service="orders", kind="errors")
 
-    found = library.runbook_for(slow)
+    found = runbook_search.runbook_for(slow)
 
     assert found is not None
     assert found.key == "payments/latency.md"
-    assert library.runbook_for(orders) is None
+    assert runbook_search.runbook_for(orders) is None
 
 
 def test_rare_words_are_compared_where_common_ones_would_take_too_long(
@@ -168,10 +168,10 @@ def test_rare_words_are_compared_where_common_ones_would_take_too_long(
 def test_a_damaged_cache_is_rebuilt(ours: Path, tmp_path: Path) -> None:
     cache = tmp_path / "cache"
     for _ in range(2):
-        library = open_runbook_search((), ours, cache=cache)
-        library.take_runbooks(ours)
-        assert len(library) == 3
-        library.close()
+        runbook_search = open_runbook_search((), ours, cache=cache)
+        runbook_search.take_runbooks(ours)
+        assert len(runbook_search) == 3
+        runbook_search.close()
         (kept,) = cache.glob("*.sqlite")
         kept.write_bytes(b"no database at all" * 100)
 
@@ -246,13 +246,13 @@ def test_an_incident_report_names_the_configured_runbook(
 
 
 def test_synonyms_rank_after_exact_matches(ours: Path) -> None:
-    library = library_of(ours)
+    runbook_search = search_of(ours)
 
-    assert keys(library, "no storage left")[0] == "disk.md"
-    assert keys(library, "slow payments")[0] == "payments/latency.md"
-    assert keys(library, "pancakes") == []
+    assert keys(runbook_search, "no storage left")[0] == "disk.md"
+    assert keys(runbook_search, "slow payments")[0] == "payments/latency.md"
+    assert keys(runbook_search, "pancakes") == []
     # An exact word match ranks first, regardless of the other words.
-    found = library.find(RunbookQuery("journals pods"))
+    found = runbook_search.find(RunbookQuery("journals pods"))
     assert [it.entry.key for it in found] == ["KubePodCrashLooping.md", "disk.md"]
     assert [it.score for it in found] == sorted((it.score for it in found), reverse=True)
 

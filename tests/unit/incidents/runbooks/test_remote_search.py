@@ -220,12 +220,12 @@ async def test_an_instance_searches_through_its_llm_worker(
     found: list[str] = []
 
     def search() -> str:
-        library = InstanceRunbookSearch(paths.root / "ledger.sqlite", room.directory)
+        runbook_search = InstanceRunbookSearch(paths.root / "ledger.sqlite", room.directory)
         try:
-            found[:] = keys(library.find(RunbookQuery("disk is full of storage")))
-            return library.status_text
+            found[:] = keys(runbook_search.find(RunbookQuery("disk is full of storage")))
+            return runbook_search.status_text
         finally:
-            library.close()
+            runbook_search.close()
 
     async def write(*_: object) -> None:
         raise AssertionError("nothing is to be written")

@@ -82,7 +82,7 @@ class Machine:
         return (self.directory / name).read_text().strip()
 
     @property
-    def turned(self) -> list[str]:
+    def parameter_change(self) -> list[str]:
         """The arguments of each call to the user's set command, in order."""
         path = self.directory / "turned"
         return path.read_text().splitlines() if path.exists() else []
@@ -114,7 +114,7 @@ async def test_a_parameter_is_reported_set_once_per_key_and_reverted_by_the_undo
     again = await machine.start().perform(KEY, SHED)
 
     assert done.outcome is OutcomeKind.DONE
-    assert (again, machine.value(), machine.turned) == (done, "150", ["admitted 150"])
+    assert (again, machine.value(), machine.parameter_change) == (done, "150", ["admitted 150"])
     assert describe_adjustment(machine.binding, SHED) == f"{machine.directory}/ctl set admitted 150"
 
     undo = SetParameter(NAME, RuntimeParameterKind.ADMITTED, "150", "1000")
@@ -161,7 +161,7 @@ async def test_a_value_changed_manually_in_the_meantime_is_left_alone(machine: M
         OutcomeKind.NOT_DONE,
         "the parameter has changed since the plan was made",
     )
-    assert (machine.value(), machine.turned) == ("500", ["admitted 150"])
+    assert (machine.value(), machine.parameter_change) == ("500", ["admitted 150"])
 
 
 async def test_a_command_that_outlived_its_actuator_is_awaited_and_not_run_again(
@@ -169,12 +169,12 @@ async def test_a_command_that_outlived_its_actuator_is_awaited_and_not_run_again
 ) -> None:
     machine.before = "sleep 0.4"
     first = asyncio.create_task(machine.start().perform(KEY, SHED))
-    await until(lambda: machine.turned)
+    await until(lambda: machine.parameter_change)
     first.cancel()  # The actuator exits here while the command keeps running.
 
     report = await machine.start().perform(KEY, SHED)
 
-    assert (report.outcome, machine.turned) == (OutcomeKind.DONE, ["admitted 150"])
+    assert (report.outcome, machine.parameter_change) == (OutcomeKind.DONE, ["admitted 150"])
 
 
 @pytest.mark.parametrize(
@@ -195,7 +195,7 @@ async def test_a_command_that_changed_nothing_is_reported_as_not_done(
 
     assert (report.outcome, report.reason) == (OutcomeKind.NOT_DONE, why)
     assert await executor.perform(KEY, SHED) == report
-    assert (len(machine.turned), machine.memory.lapses()) == (1, {})
+    assert (len(machine.parameter_change), machine.memory.lapses()) == (1, {})
 
 
 async def test_a_value_that_is_not_allowed_reaches_no_command(machine: Machine) -> None:
@@ -211,7 +211,7 @@ async def test_a_value_that_is_not_allowed_reaches_no_command(machine: Machine) 
     assert no_parameter.reason == "this service has no such runtime parameter"
     session = await executor.perform(KEY, EndSession(NAME, "7", 5_000))
     assert session.reason == "no executor supports this action"
-    assert machine.turned == []
+    assert machine.parameter_change == []
 
 
 async def test_settings_revert_to_the_previous_version_and_not_to_an_abandoned_one(

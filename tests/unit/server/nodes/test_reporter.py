@@ -16,17 +16,17 @@ from tests.until import until
 
 async def test_data_that_exceeds_one_report_is_split_into_several(epoch_config) -> None:
     bus, received = MemoryBus(), list[NodeTelemetryReport]()
-    eyes = NodeTelemetryReporter(epoch_config.cluster, "db1", KEY, ManualClock())
+    telemetry_reporter = NodeTelemetryReporter(epoch_config.cluster, "db1", KEY, ManualClock())
     await bus.subscribe(
         "seen.*", lambda _, raw: received.append(read_report(raw, epoch_config, VERIFIER))
     )
     for number in range(MAX_REPORT_ITEMS):
-        eyes.remember(
+        telemetry_reporter.remember(
             TraceSpan(number, "stock", "G" * MAX_NAME, "a" * 32, "b" * 16, "", 1.0, False)
         )
-    eyes.see(HealthObservation(1, "stock", HealthCheckResult.HEALTHY))
+    telemetry_reporter.see(HealthObservation(1, "stock", HealthCheckResult.HEALTHY))
 
-    task = asyncio.create_task(eyes.run(bus))
+    task = asyncio.create_task(telemetry_reporter.run(bus))
     await until(lambda: sum(len(it.spans) for it in received) == MAX_REPORT_ITEMS)
     task.cancel()
 
