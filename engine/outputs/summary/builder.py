@@ -218,7 +218,7 @@ def build_summary(
         since_ms=seen.since_ms,
         ended_ms=seen.ended_ms,
         user_impact=impact,
-        signs=tuple(it.full for it in anomalies),
+        anomaly_texts=tuple(it.full for it in anomalies),
         anomalies=anomalies,
         anomalous_services=tuple(
             dict.fromkeys(label(state_machine, it.signal.service) for it in ranked_anomalies)
