@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, NamedTuple
 
+from engine.migrations.command_lines import current_arguments
 from infra.deploy.cost import GATEWAY, SERVICE
 
 Template = dict[str, Any]
@@ -75,13 +76,14 @@ def workloads_of(stack: str, template: Template) -> list[EcsWorkload]:
             continue
         properties = resource.get("Properties") or {}
         containers = referred(properties.get("TaskDefinition")).get("ContainerDefinitions") or [{}]
-        command = containers[0].get("Command") or [""]
+        # A deployed template can be from an earlier release.
+        command = current_arguments(containers[0].get("Command") or [""])
         found.append(
             EcsWorkload(
                 f"{stack}.{logical}",
                 str(referred(properties.get("Cluster")).get("ClusterName", "")),
                 str(properties.get("ServiceName", "")),
-                str(command[0]),
+                str(command[1] if command[0] == "serve" else command[0]),
                 int(properties.get("DesiredCount", 1)),
             )
         )

@@ -122,7 +122,7 @@ def test_small_costs_under_50_dollars_with_polling(assemblies):
 def test_the_image_has_the_settings_where_the_engine_reads_them(assemblies, name):
     tasks = resources(assemblies[name], "ECS::TaskDefinition")
     commands = (it["Properties"]["ContainerDefinitions"][0]["Command"] for it in tasks)
-    [path] = (it[it.index("--config") + 1] for it in commands if it[1] == "engine")
+    [path] = (it[it.index("--config") + 1] for it in commands if it[:2] == ["serve", "engine"])
     [dockerfile] = assemblies[name].glob("asset.*/Dockerfile")
 
     assert "shop/orders" in (dockerfile.parent / Path(path).relative_to("/app")).read_text()

@@ -214,14 +214,11 @@ async def test_a_command_runs_as_a_separate_process_whose_output_is_kept(
 
 ORDERING = """
 import asyncio, os, signal, sys
-import asyncio
-import signal
-import sys
 from pathlib import Path
 from infra.deploy.deployer import LocalDeployer
-from tests.deploy.test_engine_deployer import order
+from tests.deploy.test_engine_deployer import deploy_command
 from engine.stream.deploy_commands import DeployVerb
-assert asyncio.run(LocalDeployer(Path(sys.argv[1])).order(order(DeployVerb.HEALTH))) == ""
+assert asyncio.run(LocalDeployer(Path(sys.argv[1])).submit(deploy_command(DeployVerb.HEALTH))) == ""
 os.kill(os.getpid(), signal.SIGKILL)
 """
 

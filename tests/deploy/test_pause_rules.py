@@ -77,3 +77,13 @@ def test_a_manually_stopped_actuator_is_not_a_pause() -> None:
 @given(st.dictionaries(st.text(max_size=4), st.integers(0, 2), min_size=1))
 def test_paused_means_that_every_desired_count_is_zero(wanted: dict[str, int]) -> None:
     assert (pause_state_of(wanted) is PauseState.WHOLE) == (not any(wanted.values()))
+
+
+@pytest.mark.parametrize("command", [["bus", "--run-dir", "/data"], ["serve", "bus"]])
+def test_a_task_has_its_role_in_the_template_of_any_release(command: list[str]) -> None:
+    resources = {
+        "Task": {"Properties": {"ContainerDefinitions": [{"Command": command}]}},
+        "Service": {"Type": "AWS::ECS::Service", "Properties": {"TaskDefinition": {"Ref": "Task"}}},
+    }
+
+    assert [it.role for it in workloads_of("stack", {"Resources": resources})] == ["bus"]

@@ -93,7 +93,7 @@ from engine.consensus.ledger.snapshot import digest_of_state
 from tests.laws.test_state_machine_laws import play
 from tests.laws.test_snapshots import entries_of
 harness = play(7, 60)
-replay = Replay(harness.new_council())
+replay = Replay(harness.new_state_machine())
 for entry in entries_of(harness):
     replay.apply(entry)
 print(digest_of_state(replay.state()).hex())

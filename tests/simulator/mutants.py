@@ -435,14 +435,14 @@ MUTANTS = (
     Mutant(
         "a policy lasts for one epoch",
         PendingEpoch.ordered_so_far.fget,
-        "due = amendments_of(self.constitution)",
+        "due = amendments_of(self.epoch_config)",
         "due = Amendments()",
         epoch_changes.test_a_policy_carries_over_to_later_epochs,
     ),
     Mutant(
-        "a charter is believed",
+        "an epoch configuration is believed",
         epoch_proof.next_committee,
-        "check_stable(StableCheckpoint(*charter.base, began.proof), committee)",
+        "check_stable(StableCheckpoint(*epoch_config.base, began.proof), committee)",
         "pass",
         epochs.test_an_epoch_configuration_needs_a_quorum_of_the_old_epoch,
     ),
@@ -463,7 +463,7 @@ MUTANTS = (
     Mutant(
         "a replaced key votes on",
         Replica._begin_epoch,
-        "if charter.agent_keys()[me] != old.signer.public_key:",
+        "if epoch_config.agent_keys()[me] != old.signer.public_key:",
         "if False:",
         epochs.test_the_replaced_machine_learns_it_and_takes_no_further_part,
     ),

@@ -29,7 +29,7 @@ class ClusterSite(DeployedSite):
             OrchestratorFinding(it, "Deployment web", self.now_ms, serves=True, is_new_release=True)
             for it in problems
         )
-        self.rollout = {"coming": ReleaseChange("2", self.now_ms), "complaints": tuple(found)}
+        self.rollout = {"coming": ReleaseChange("2", self.now_ms), "findings": tuple(found)}
         return self.change()
 
     def deploy_without_saved_state(self, kind, name, release):
@@ -143,7 +143,7 @@ def test_a_recreated_workload_whose_new_claim_has_no_class_is_rolled_back():
     missing = OrchestratorFinding(
         OrchestratorFindingKind.MISSING, "StorageClass fast", site.now_ms, is_new_release=True
     )
-    site.rollout = {"complaints": (missing,)}
+    site.rollout = {"findings": (missing,)}
 
     site.run_until(site.proposed, 120)
 
@@ -161,7 +161,7 @@ def test_only_the_verdict_on_a_release_is_awaited_if_a_finding_blocks_requests(f
     site.traffic.per_s = 0  # As in a cluster, only the probe shows the failure.
     site.change(WEB, kind, version="")
     found = OrchestratorFinding(flaw, "Service web", site.now_ms, serves=serves)
-    site.rollout = {"complaints": (found,)}
+    site.rollout = {"findings": (found,)}
     site.fail_users()
 
     site.run_until(lambda: site.incidents, 30)
@@ -180,7 +180,7 @@ def test_only_the_verdict_on_a_release_is_awaited_if_a_finding_blocks_requests(f
 def test_a_finding_stays_the_cause_if_only_the_kind_of_fault_is_uncertain(other, is_sure):
     site = ClusterSite()
     found = OrchestratorFinding(OrchestratorFindingKind.FINDS_NO_POD, "Service web", site.now_ms)
-    site.rollout = {"complaints": (found,)}
+    site.rollout = {"findings": (found,)}
     site.fail_users()
     site.run_until(lambda: site.incidents and site.incidents[0].last_diagnosis, 30)
     diagnoses = next(it.diagnoses for it in reversed(site.incidents[0].attempts) if it.diagnoses)
@@ -204,7 +204,7 @@ def test_a_blamed_release_that_only_its_repository_can_revert_is_escalated_while
     missing = OrchestratorFinding(
         OrchestratorFindingKind.NO_IMAGE, "Deployment web", site.now_ms, is_new_release=True
     )
-    site.rollout = {"complaints": (missing,)}
+    site.rollout = {"findings": (missing,)}
     site.run_until(lambda: site.incidents and site.incidents[-1].last_diagnosis, 120)
 
     site.run(30)
@@ -223,7 +223,7 @@ def test_an_unhealthy_template_is_rolled_back_before_the_grace_period_of_its_pod
     missing = OrchestratorFinding(
         OrchestratorFindingKind.MISSING, "StorageClass fast", site.now_ms, is_new_release=True
     )
-    site.rollout = {"complaints": (missing,)}
+    site.rollout = {"findings": (missing,)}
     site.run_until(lambda: site.incidents and site.incidents[-1].last_diagnosis, 120)
 
     site.run(10)
@@ -240,7 +240,7 @@ def test_only_a_newer_policy_that_blocks_a_dependency_excuses_a_release(is_polic
     policy = OrchestratorFinding(
         OrchestratorFindingKind.SHUTS_OUT, "NetworkPolicy closed", since_ms, serves=True
     )
-    site.workload, site.rollout = REDIS, {"complaints": (policy,)}
+    site.workload, site.rollout = REDIS, {"findings": (policy,)}
     site.traffic.respond, site.probe_failure = lambda *_: (500, 40), status_reason(500)
 
     site.run(60, step_s=2)

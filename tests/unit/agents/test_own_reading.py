@@ -59,7 +59,7 @@ def test_an_operators_plan_waits_for_the_reading_too(window, monkeypatch):
     for other_guard in ("missing_readings", "safety_objection"):
         monkeypatch.setattr(requested_plans, other_guard, lambda *_: "")
     request = SimpleNamespace(plan=PLAN, is_from_operator=True)
-    view = SimpleNamespace(window=window, now_ms=NOW_MS, machine=None, incident=None)
+    view = SimpleNamespace(window=window, now_ms=NOW_MS, state_machine=None, incident=None)
 
     def vote():
         return requested_plans.assess_request(None, request, view).judgement.verdict.name

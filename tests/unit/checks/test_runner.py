@@ -18,7 +18,6 @@ from engine.observe.checks.host.read import dns
 from engine.observe.checks.model import (
     CheckedObject,
     CheckFinding,
-    CollectorStatus,
     FindingSeverity,
 )
 from engine.observe.checks.runner import CheckScheduler
@@ -244,8 +243,3 @@ def test_a_full_stop_in_an_error_does_not_begin_its_remedy():
 
     builder.record(disks, CollectorResult(), 1_000)
     assert builder.report(0).collectors[0].problem == ""
-
-
-def test_the_error_of_an_older_node_is_split_at_its_first_sentence():
-    status = CollectorStatus(name="disks", checks=(), error="It is denied. Grant access.")
-    assert (status.problem, status.remedy) == ("It is denied", "Grant access")

@@ -75,7 +75,12 @@ class Site:
 
     async def offers(self, **settings: Any) -> tuple[LlmConfig, dict[ModelTier, ChatOffer]]:
         prices = {"cheap": PAID, "strong": PAID}
-        defaults = {"model": "cheap", "strong": "strong", "harness": PARAMETER, "price": prices}
+        defaults = {
+            "model": "cheap",
+            "fallback_model": "strong",
+            "harness": PARAMETER,
+            "price": prices,
+        }
         config = LlmConfig(bedrock=True, **cast("Any", defaults | settings))
         priced, _ = await priced_models(config, create_model_clients(config, cast("Any", None)))
         return config, HarnessRouting(config).applied_to(chat_offers(priced))

@@ -101,7 +101,7 @@ async def test_an_acknowledgement_of_the_repeated_alert_is_received(tmp_path: Pa
         newest = it.office.pagerduty.alerts[-1]["incident_key"]
         it.office.pagerduty.answer(newest, "Ben")
         listening = vars(it.notifier)["_ears"]["PagerDuty"]
-        ((message, key),) = vars(listening)["_standing"]().items()
+        ((message, key),) = vars(listening)["_open_alert_keys"]().items()
         await listening.ask_about(message, key)
         await it.play(80, open_problem())
 

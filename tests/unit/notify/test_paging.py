@@ -324,11 +324,13 @@ async def test_a_silent_engine_is_an_alarm(tmp_path: Path) -> None:
 async def test_quiet_hours_hold_back_only_automatically_fixed_incidents(tmp_path: Path) -> None:
     async with notifier_harness(tmp_path, 'mail = "ana@example.com"', 'zone = "UTC"') as it:
         dispatcher = vars(it.notifier)["_dispatcher"]
-        vars(dispatcher)["_tell"] = replace(vars(dispatcher)["_tell"], quiet="00:00-23:59")
+        vars(dispatcher)["_notify_config"] = replace(
+            vars(dispatcher)["_notify_config"], quiet="00:00-23:59"
+        )
         await it.play(5, open_problem())
         await it.play(120)
         assert len(it.office.mail.mails) == 1
-        vars(dispatcher)["_tell"] = replace(vars(dispatcher)["_tell"], quiet="")
+        vars(dispatcher)["_notify_config"] = replace(vars(dispatcher)["_notify_config"], quiet="")
         await it.play(2)
 
         assert len(it.office.mail.mails) == 2

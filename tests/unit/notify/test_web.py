@@ -452,7 +452,7 @@ async def test_a_note_sent_before_the_first_engine_report_appears_on_the_page(
 
         assert it.notifier.pages is not None
         found = vars(it.notifier.pages)["_sheets"].find(name)
-        assert [one.text for one in found.summary] == ["ana: the disk is on its way"]
+        assert [one.text for one in found.notes] == ["ana: the disk is on its way"]
 
 
 async def test_unauthorised_clients_learn_nothing_and_do_not_lock_others_out(

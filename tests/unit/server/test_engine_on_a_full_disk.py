@@ -32,7 +32,7 @@ async def test_the_notifier_learns_of_an_incident_that_the_engine_cannot_store(
     async def send(_informer: object, situation: EngineStatusReport) -> None:
         sent.append(situation)
 
-    monkeypatch.setattr("engine.server.views.notifier_client.NotifierClient.tell", send)
+    monkeypatch.setattr("engine.server.views.notifier_client.NotifierClient.send_status", send)
     harness, paths = ClusterHarness(), DataPaths(tmp_path / "run").make()
     harness.open()
     entries = Notary(harness, paths.root).entries

@@ -74,7 +74,7 @@ def broken(
 @pytest.mark.parametrize(
     ("fault", "row"),
     [
-        ({"way_ms": 300.0}, CusumKey("pay", LATE_IN)),
+        ({"network_ms": 300.0}, CusumKey("pay", LATE_IN)),
         ({"work_ms": 900.0}, CusumKey("pay", LATE_WORK)),
         ({"error": True}, CusumKey("pay", FAILED, "pay")),
         ({"calls_bank": False}, CusumKey("pay", MISSING, "pay to bank")),
@@ -87,7 +87,7 @@ def test_a_request_type_that_almost_always_fails_is_broken(
 
 
 def test_a_request_type_that_fails_occasionally_is_not_broken() -> None:
-    assert not broken({"way_ms": 300.0}, every=3)
+    assert not broken({"network_ms": 300.0}, every=3)
 
 
 def test_nothing_is_broken_where_nothing_changes() -> None:

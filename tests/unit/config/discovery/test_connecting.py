@@ -9,7 +9,6 @@ import msgspec
 import pytest
 
 from engine.cli.connect import command as connect
-from engine.config.discovery import scan
 from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.open_ports import with_open_ports
 from engine.config.discovery.prometheus_metrics import Metrics
@@ -33,6 +32,7 @@ from engine.observe.platforms.discovered import (
     kind_of,
     one_line,
 )
+from engine.observe.platforms.discovery_options import TOOLS
 from engine.observe.telemetry.service_names import ServiceNames
 
 ORDERS = DiscoveredService(
@@ -278,11 +278,6 @@ def test_finding_no_calls_is_reported_with_the_consequence_and_the_fix() -> None
     assert [*calls_lines([CALL], [ORDERS, cart])] == [*calls_lines([CALL])]
 
 
-def test_the_command_offers_every_supported_tool() -> None:
-    # The command keeps its own list so that ``--help`` imports nothing.
-    assert connect.TOOLS == scan.TOOLS
-
-
 def test_the_first_large_enough_range_of_consecutive_free_ports_is_chosen() -> None:
     assert free_ports([], 6) == 4318
     assert free_ports([4318, 4320, 4325], 6) == 4326
@@ -330,7 +325,7 @@ def test_sockets_are_read_as_the_kernel_lists_them() -> None:
 async def test_only_databases_get_a_tcp_health_check() -> None:
     server = await asyncio.start_server(lambda _, writer: writer.close(), "127.0.0.1", 0)
     port = server.sockets[0].getsockname()[1]
-    shared = {"place": "p", "resource": {}, "ports": (port,)}
+    shared = {"location": "p", "resource": {}, "ports": (port,)}
     async with server:
         found = await with_open_ports(
             (
@@ -341,3 +336,8 @@ async def test_only_databases_get_a_tcp_health_check() -> None:
         )
 
     assert [it.health for it in found] == [f"tcp://127.0.0.1:{port}", "", ""]
+
+
+def test_the_command_offers_every_supported_tool() -> None:
+    # The command keeps its own list so that ``--help`` imports nothing.
+    assert connect.TOOLS == TOOLS

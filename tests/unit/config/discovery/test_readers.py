@@ -15,6 +15,7 @@ from engine.integrations.kubernetes import inventory as from_kubernetes
 from engine.integrations.supervisord import inventory as from_supervisord
 from engine.integrations.systemd import inventory as from_systemd
 from engine.observe.platforms.discovered import CallEvidence, DiscoveredService
+from engine.observe.platforms.names import is_local_host
 
 RECORDED = Path(__file__).parent / "recorded"
 PASSWORD = "hunter2-Tr0ub4dor"
@@ -215,8 +216,8 @@ def test_a_context_is_named_with_account_and_server_and_without_passwords() -> N
 
     assert str(context) == "prod at k8s.example.com as me, namespace shop"
     assert context is not None
-    assert not from_kubernetes.is_local_host(context.server)
-    assert from_kubernetes.is_local_host("127.0.0.1")
+    assert not is_local_host(context.server)
+    assert is_local_host("127.0.0.1")
     assert from_kubernetes.context_of({"current-context": "", "contexts": None}) is None
 
 

@@ -273,5 +273,5 @@ async def test_a_follower_catches_up_until_its_last_entry_and_again_after_a_paus
         await until(lambda: not it.follower.is_catching_up)
         assert it.delivered == log.entries
 
-        monkeypatch.setattr("engine.consensus.ledger.follower.PAUSE_NS", 0)
+        monkeypatch.setattr("engine.consensus.ledger.follower.SILENCE_NS", 0)
         await until(lambda: it.follower.is_catching_up)

@@ -119,7 +119,7 @@ def test_without_a_probe_no_user_impact_is_claimed(tmp_path: Path) -> None:
     assert "No data" in render_postmortem(it, DocumentFormat.TEXT)
 
 
-def state_history(*pages: tuple[int, Health, int]) -> list[ScreenState]:
+def states_of(*pages: tuple[int, Health, int]) -> list[ScreenState]:
     """Return one state per second, with each probe result in ``pages`` lasting until the next."""
     found = []
     for (second, health, since), (until, *_) in zip(pages, [*pages[1:], (60, 0, 0)], strict=True):
@@ -132,7 +132,7 @@ def state_history(*pages: tuple[int, Health, int]) -> list[ScreenState]:
     return found
 
 
-FAILED = state_history((-29, Health.OK, -600), (-20, Health.BROKEN, -22), (8, Health.OK, 7))
+FAILED = states_of((-29, Health.OK, -600), (-20, Health.BROKEN, -22), (8, Health.OK, 7))
 
 
 def test_probe_results_give_the_duration_of_user_impact(tmp_path: Path) -> None:
@@ -190,7 +190,7 @@ def test_the_timeline_has_an_early_recovery_only_if_enough_agents_report_it(
 def test_there_is_no_time_to_detect_if_nothing_failed_before(tmp_path: Path) -> None:
     harness = fixed_crash(probe=False)
     state_history = StateHistory(write_ledger(harness, tmp_path).with_name(STATE_HISTORY_FILE_NAME))
-    for state in state_history((-29, Health.OK, -600), (3, Health.BROKEN, 2), (8, Health.OK, 7)):
+    for state in states_of((-29, Health.OK, -600), (3, Health.BROKEN, 2), (8, Health.OK, 7)):
         state_history.see(state, state.at_ms * 1_000_000)
     state_history.close()
 

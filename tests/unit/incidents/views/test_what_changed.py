@@ -433,7 +433,7 @@ def test_an_undo_that_the_actuator_refused_is_not_recommended(failing: FailingSi
     facts(failing, history(failing.blamed(undo_command="git checkout old")))
     why = "the undo would overwrite data.db"
     refused = IncidentAction(ChangeInitiator.SWARM, WEB, "tried", why=why, is_refused_undo=True)
-    summary = replace(*failing.impact.last_summaries.values(), deeds=(refused,))
+    summary = replace(*failing.impact.last_summaries.values(), actions=(refused,))
 
     assert undo_step(summary).endswith(why)
     assert "git checkout" not in str(

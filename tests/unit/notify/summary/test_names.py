@@ -39,7 +39,7 @@ def test_commands_and_plans_name_the_node_of_an_instance():
     ],
 )
 def test_a_finding_names_its_node_once_and_keeps_quotations(service, summary, statement):
-    node = FLEET.spec(service).node_name
+    node = FLEET.spec(service).node
     found = ShownFinding("1", "c", FindingObject("", ""), summary, service=service, node=node)
     assert labelled_finding(FLEET, labelled_finding(FLEET, found)).statement == statement
 

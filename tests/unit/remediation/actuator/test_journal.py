@@ -23,7 +23,7 @@ from pathlib import Path
 from engine.remediation.actuator.journal import ActionJournal
 from engine.core.interfaces import ExecutorReport
 from engine.core.types import OutcomeKind
-from tests.unit.remediation.actuator.test_journal import KEY, ORDER, walk
+from tests.unit.remediation.actuator.test_journal import walk
 journal = ActionJournal(Path(sys.argv[1]))
 for step in walk(journal)[: int(sys.argv[2])]:
     step()

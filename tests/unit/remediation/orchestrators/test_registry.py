@@ -39,13 +39,13 @@ def _parts(kind: type[OrchestratorBinding]) -> dict[str, list[str]]:
     has_log = kind.keeps_log and _directory(kind) != "systemd"
     return {
         "find": ["questions", *(["remote_host"] if kind.may_be_far else [])],
-        "read": ["look" if is_alone else "source"],
+        "read": ["read_state" if is_alone else "source"],
         "change": [
             "change",
             *(["replicas", "scale"] if grows else []),
             *(["activate"] if kind.definition_noun else []),
         ],
-        "rights": ["rights"],
+        "permissions": ["permissions"],
         "logs": ["follow"] if has_log else [],
     }
 
@@ -58,7 +58,7 @@ def test_each_orchestrators_functions_match_the_registrys_signatures(
         "find": registry.DiscoveryModule,
         "read": registry.StateModule,
         "change": registry.ChangeModule,
-        "rights": registry.PermissionsModule,
+        "permissions": registry.PermissionsModule,
         "logs": registry.LogsModule,
     }
     for part, functions in _parts(kind).items():

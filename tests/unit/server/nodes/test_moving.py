@@ -64,9 +64,10 @@ def test_a_replaced_agent_returns_to_the_engine_host(
 
     monkeypatch.setattr(move_agents, "fetch_config_status", fetch_status)
     parser = argparse.ArgumentParser()
-    agent.add_arguments(parser)
+    agent.add_replace_arguments(parser)
+    parser.set_defaults(command="admin replace-agent")
 
-    assert agent.run(parser.parse_args(["replace", COMMUNICATION])) == 0
+    assert agent.run(parser.parse_args([COMMUNICATION])) == 0
 
     assert hosted_at(paths, "db1") == {}
     assert [it.node for it in moved] == [""] * move_count

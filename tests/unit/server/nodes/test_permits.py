@@ -51,7 +51,7 @@ def test_a_dead_service_is_restarted_if_the_fleet_permits_it() -> None:
         {"fleet": replace(FLEET, permit=(replace(PERMIT, repair="roll-back"),))},
         {"now": NOW + 1},
         {"done": [DID, DID]},
-        {"place": "db2"},
+        {"node": "db2"},
         {"gone": {"stock": NOW - 1_000}},
         {"status": replace(DEAD, life=ProcessLifecycle(ProcessLifecycleState.STOPPED, 0))},
         {"status": replace(DEAD, life=ProcessLifecycle(ProcessLifecycleState.DEAD, 0, again=True))},
