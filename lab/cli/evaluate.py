@@ -85,7 +85,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 class _Job(NamedTuple):
     """A recording to replay, with the method to use and the fault's onset time if it is given."""
 
-    index: int
+    position: int
     """The position of this recording's line in the output file."""
     directory: Path
     method: str
@@ -96,7 +96,7 @@ class _Job(NamedTuple):
 class _ReplayResult(NamedTuple):
     """The result of a replay job: an output line or an error message."""
 
-    index: int
+    position: int
     line: bytes
     error: str
 
@@ -117,7 +117,7 @@ def run(args: argparse.Namespace) -> int:
     started_s = time.monotonic()
     workers = min(args.jobs or os.cpu_count() or 1, len(jobs))
     for done, played in enumerate(parallel_map(_replay_recording, jobs, workers), start=1):
-        lines[played.index] = played.line
+        lines[played.position] = played.line
         if played.error:
             errors.append(played.error)
             _clear_progress()
@@ -217,8 +217,8 @@ def _replay_recording(job: _Job) -> _ReplayResult:
         recording = replace(recordings.read(job.directory), slo=job.slo)
         line = play(recording, METHODS[job.method], job.fault_start_s)
     except Malformed as error:
-        return _ReplayResult(job.index, b"", str(error))
-    return _ReplayResult(job.index, msgspec.json.encode(line), "")
+        return _ReplayResult(job.position, b"", str(error))
+    return _ReplayResult(job.position, msgspec.json.encode(line), "")
 
 
 # --- output ---------------------------------------------------------------------------------------
