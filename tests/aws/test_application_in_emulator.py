@@ -58,7 +58,7 @@ pytestmark = [
     pytest.mark.asyncio(loop_scope="module"),
 ]
 QUIET = ("--no-color", "--ci", "--no-notices")
-ACTUATOR = "main.py\0actuator"
+ACTUATOR = "main.py\0serve\0actuator"
 WATCHED = "lab.aws_emulator.watched_service"
 NAMES = ResourceNames(load_environment("local"))
 REPOSITORY = Path(__file__).resolve().parents[2]

@@ -28,11 +28,16 @@ name = "web"
 release = "1"
 resource = { type = "systemd", unit = "web.service" }
 """
-INSTALL = (
-    "from pathlib import Path; from engine.cli.install.systemd import install_units;"
-    "from engine.cli.common.prompts import TerminalPrompter;"
-    f"raise SystemExit(install_units(Path('{CONFIG}'), TerminalPrompter(take_defaults=True)))"
-)
+INSTALL = f"""
+from pathlib import Path
+if Path("engine/cli/install").is_dir():
+    from engine.cli.install.systemd import install_units
+    from engine.cli.common.prompts import TerminalPrompter
+else:  # An earlier release.
+    from engine.cli.install_systemd import install_units
+    from engine.cli.prompts import TerminalPrompter
+raise SystemExit(install_units(Path("{CONFIG}"), TerminalPrompter(take_defaults=True)))
+"""
 SYSTEM_CALLS = """
 import ctypes as _ctypes, os as _os
 _libc = _ctypes.CDLL(None)

@@ -49,7 +49,7 @@ FAULTS = {
         "counter",
         timeout_s=90,
         hurts=lambda it: (
-            not (it.package_name / "leak").exists()
+            not (it.directory / "leak").exists()
         ),  # The service deletes this file at startup.
     ),
     "hang": Fault(lambda it: it.hang("counter"), "counter"),
@@ -75,7 +75,7 @@ JOB = Fault(
     "closing",
     "nobody was paged",  # No paging target is configured.
     PostOffice.do_job,
-    hurts=lambda it: "the till is open" in (it.package_name / "closing.log").read_text(),
+    hurts=lambda it: "the till is open" in (it.directory / "closing.log").read_text(),
 )
 """Faults for supervisord only. A Compose project has no manually started jobs."""
 
