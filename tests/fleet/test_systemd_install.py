@@ -151,7 +151,7 @@ def test_an_upgrade_from_the_previous_release_restarts_the_actuator_and_a_fix_ru
     host.install()
     host.unpack()
     before = host.doctor()
-    assert "runs an older release" in before
+    assert "release is too old for this client" in before
     assert "share one user" in before
 
     assert f"format {NEWEST.label} is in effect" in host.shell("ic admin upgrade --timeout 240")
