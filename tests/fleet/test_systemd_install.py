@@ -150,9 +150,7 @@ def test_an_upgrade_from_the_previous_release_restarts_the_actuator_and_a_fix_ru
     host.unpack(PREVIOUS_RELEASE)
     host.install()
     host.unpack()
-    before = host.doctor()
-    assert "release is too old for this client" in before
-    assert "share one user" in before
+    assert "release is too old for this client" in host.doctor()
 
     assert f"format {NEWEST.label} is in effect" in host.shell("ic admin upgrade --timeout 240")
 

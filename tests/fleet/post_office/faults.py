@@ -57,16 +57,16 @@ FAULTS = {
     "disk": Fault(PostOffice.fill_disk, "counter", "a disk is full", PostOffice.free_disk),
     "lock": Fault(PostOffice.lock_book, "counter", "blocked by a lock", PostOffice.unlock_book),
     "credential": Fault(
-        lambda it: it.bank.escalation_text(401, "API key expired"),
+        lambda it: it.bank.set_response(401, "API key expired"),
         "rates",
         "a password or key is rejected",
-        lambda it: it.bank.escalation_text(200, "100"),
+        lambda it: it.bank.set_response(200, "100"),
     ),
     "dependency": Fault(
-        lambda it: it.bank.escalation_text(500, "Internal Server Error"),
+        lambda it: it.bank.set_response(500, "Internal Server Error"),
         "rates",
         "returns errors",
-        lambda it: it.bank.escalation_text(200, "100"),
+        lambda it: it.bank.set_response(200, "100"),
     ),
 }
 
