@@ -287,6 +287,10 @@ class ProgramParser(OneLineParser):
         if command is None:
             if words[0] in GROUPS:
                 _group_parser(words[0]).parse_args(words[1:2])  # Exits with help or an error.
+            if grouped := [it.name for it in COMMANDS if it.name.endswith(f" {words[0]}")]:
+                self.error(
+                    f"there is no command {words[0]!r}. Did you mean {' or '.join(grouped)}?"
+                )
             known = ", ".join(name for names in HEADINGS.values() for name in names)
             self.error(f"argument COMMAND: invalid choice: {words[0]!r} (choose from {known})")
         parser, path = command_parser(command)

@@ -332,7 +332,7 @@ class FaultSimulation:
             rules = replace(
                 DRILL_RULES,
                 limits=Limits(attempts=1 + item.at_ms % 5),
-                spans=PlanLifetimes(auto_ms=30_000 + item.at_ms),
+                plan_ttl=PlanLifetimes(auto_ms=30_000 + item.at_ms),
             )
             order = PolicyChanged(CommandId(f"configure {item.at_ms}"), rules.encoded)
             self.operator.write(order)

@@ -274,7 +274,7 @@ def _objection_to_file(block: str, beside: list[str], directory: Path) -> str:
             read_settings(file)
         elif "service" in keys:
             read_settings(file)
-        elif keys and keys <= {*Rules.__struct_fields__, "plan_ttl"}:
+        elif keys and keys <= {*Rules.__struct_fields__}:
             read_rules(file)
         elif keys & {"slo", "objective"}:
             read_manifest(file)

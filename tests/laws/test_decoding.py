@@ -199,8 +199,8 @@ def test_missing_file_is_named(tmp_path: Path, name: str) -> None:
 @given(
     st.builds(
         Rules,
-        spans=st.builds(
-            type(Rules().spans), auto_ms=st.integers(100, 10**6), undo_ms=st.integers(100, 10**6)
+        plan_ttl=st.builds(
+            type(Rules().plan_ttl), auto_ms=st.integers(100, 10**6), undo_ms=st.integers(100, 10**6)
         ),
         limits=st.builds(type(Rules().limits), attempts=st.integers(1, 1_000)),
     )

@@ -245,11 +245,10 @@ async def _restart_with_this_release(client: OperatorClient, timeout_s: float) -
     try:
         answer = await client.ask(SwitchReleaseRequest(*client.request_header(), release))
     except CommandError as error:
-        if "tag" not in str(error):
-            raise
         raise CommandError(
-            "the engine runs a release that cannot restart itself. Stop it, start it "
-            "with this release (it resumes where it stopped), and run this command again"
+            f"the engine did not restart itself ({error}). If it runs another copy of the program, "
+            "as after a move to a newer Python, stop it, start it with this one (it resumes where "
+            "it stopped), and run this command again"
         ) from None
     if '"anew":true' not in answer:
         return

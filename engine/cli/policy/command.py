@@ -34,6 +34,7 @@ from engine.consensus.cluster.policy import (
     EscalationConfig,
     Rules,
     describe_policy_changes,
+    policy_tables,
     read_rules,
 )
 from engine.core.codec import Malformed
@@ -186,8 +187,7 @@ def format_policy_status(status: PolicyStatus) -> Iterator[str]:
     """Yield lines that describe the effective policy, when it took effect, and any pending change."""
     yield f"active      {status.policy.hex()[:12]}: {status.rules.in_words()}"
     yield f"since       epoch {status.since_epoch}, ledger entry {status.since_entry}"
-    sections: dict[str, dict[str, object]] = msgspec.to_builtins(status.rules)
-    for section, values in sections.items():
+    for section, values in policy_tables(status.rules).items():
         if section != "handover":
             yield f"{section:<11} " + ", ".join(f"{name} {it}" for name, it in values.items())
     yield "handover    as set when the instance was created; see its policy.toml"

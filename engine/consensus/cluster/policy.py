@@ -127,7 +127,7 @@ class Rules(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Whether fixes of each risk level are only reported, need approval or run automatically."""
     limits: Limits = Limits()
     """The limits on the number of actions."""
-    spans: PlanLifetimes = PlanLifetimes()
+    plan_ttl: PlanLifetimes = msgspec.field(name="spans", default=PlanLifetimes())
     """How long a plan for a fix stays valid after the agents agree on it."""
     timeouts: StepTimeouts = msgspec.field(name="patience", default=StepTimeouts())
     """How long an agent waits for each step of an incident."""
@@ -155,10 +155,16 @@ class Rules(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return f"low {modes.low}, medium {modes.medium}, high {modes.high}"
 
 
+def policy_tables(rules: Rules) -> dict[str, dict[str, object]]:
+    """Return the values of ``rules`` by table, with the names that a policy file has."""
+    names = standard_names("policy")[()]
+    tables: dict[str, dict[str, object]] = msgspec.to_builtins(rules)
+    return {names.get(name, name): values for name, values in tables.items()}
+
+
 def describe_policy_changes(before: Rules, after: Rules) -> tuple[str, ...]:
     """Describe each changed setting, such as ``automation.medium auto (was ask)``. Ignore escalation."""
-    old: dict[str, dict[str, object]] = msgspec.to_builtins(before.ordered)
-    new: dict[str, dict[str, object]] = msgspec.to_builtins(after.ordered)
+    old, new = policy_tables(before.ordered), policy_tables(after.ordered)
     return tuple(
         f"{section}.{name} {value} (was {old[section][name]})"
         for section, values in new.items()
@@ -223,9 +229,8 @@ def read_rules(path: Path, default_mode: Policy | None = None) -> Rules:
 def write_rules(rules: Rules, path: Path) -> None:
     """Write ``rules`` as TOML that ``read_rules`` reads back as the same value."""
     lines: list[str] = []
-    names = standard_names("policy")[()]
-    for section, values in msgspec.to_builtins(rules).items():
-        lines.append(f"[{names.get(section, section)}]")
+    for section, values in policy_tables(rules).items():
+        lines.append(f"[{section}]")
         # Strings, numbers and lists of strings have the same syntax in TOML and JSON.
         lines += [f"{k} = {json.dumps(v, ensure_ascii=False)}" for k, v in values.items()]
         lines.append("")

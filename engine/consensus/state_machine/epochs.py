@@ -239,7 +239,7 @@ def _plan_relevant_policy(
         fleet = msgspec.structs.replace(fleet, service=services)
     return (
         effective_policy.rules.automation,
-        effective_policy.rules.spans,
+        effective_policy.rules.plan_ttl,
         effective_policy.catalogue,
         fleet,
     )

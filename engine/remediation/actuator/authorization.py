@@ -189,7 +189,7 @@ def execution_objection(
         return "the policy is set to observe for this risk level"
     if mode is Policy.ASK and body.approval == NO_DIGEST:
         return "the policy requires approval, and the plan is not approved"
-    if body.not_after_ms > conditions.now_ms + rules.spans.of(mode):
+    if body.not_after_ms > conditions.now_ms + rules.plan_ttl.of(mode):
         return "the plan expires later than the policy allows"
     return ""
 
@@ -205,7 +205,7 @@ def _undo_timing_objection(rules: Rules, conditions: ExecutionConditions) -> str
         return "a newer action has run on the same service"
     # f faulty agents could hold back one honest agent's statement and add their own much later.
     is_current = conditions.by_operator or conditions.is_continued
-    if not is_current and conditions.now_ms > conditions.begun_ms + rules.spans.undo_ms:
+    if not is_current and conditions.now_ms > conditions.begun_ms + rules.plan_ttl.undo_ms:
         return "the agents' time limit for an undo has passed; an operator can still request it"
     return ""
 

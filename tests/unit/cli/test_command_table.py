@@ -39,3 +39,10 @@ def test_the_examples_and_the_help_parse(command: main.Command) -> None:
         assert parse(example.partition("  #")[0]).command == command.name
     with pytest.raises(SystemExit, match="0"):
         parse(f"{command.name} --help")
+
+
+def test_a_command_without_its_group_is_pointed_to(capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit, match="2"):
+        parse("backup prod.backup")
+
+    assert "Did you mean admin backup?" in capsys.readouterr().err

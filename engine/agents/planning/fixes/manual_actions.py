@@ -69,7 +69,7 @@ def offered_plans(
     if reason := missing_readings(name, window, now_ms) or _held(name, window):
         return OfferedPlans(reason=reason)
     # Stay below the maximum lifetime, because the signers' clocks may be behind this one.
-    not_after_ms = now_ms + state_machine.rules.spans.of(Policy.ASK) * 9 // 10
+    not_after_ms = now_ms + state_machine.rules.plan_ttl.of(Policy.ASK) * 9 // 10
     plans, reasons = [], []
     for action in possible_actions(name, window, now_ms):
         plan = action_catalogue.plan(

@@ -178,7 +178,7 @@ def plan_ttl_ms(
     incident: IncidentLifecycleState | None = None,
 ) -> int:
     """Return the maximum lifetime of a plan, which is longer if the plan needs approval."""
-    return state_machine.rules.spans.of(state_machine.mode(plan, incident))
+    return state_machine.rules.plan_ttl.of(state_machine.mode(plan, incident))
 
 
 def has_valid_expiry(

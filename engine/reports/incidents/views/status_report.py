@@ -78,6 +78,8 @@ def status_lines(state: ScreenState) -> Iterator[str]:
     yield from (f"{it} Run: {COMMAND} doctor" for it in system_map.stale)
     if state.swarm is not None and not state.swarm.ready:
         yield "The agents have no quorum, so no incident can open."
+    if state.swarm is not None and state.swarm.frozen:
+        yield f"Automation is frozen, so no fix runs. Run: {COMMAND} unfreeze"
     yield ""
     for line in system_map.lines:
         name, detail = line_texts(state, line)
@@ -116,6 +118,7 @@ def status_object(state: ScreenState, error: str = "") -> dict[str, object]:
         "error": error,
         "at_ms": state.at_ms,
         "stale": system_map.stale,
+        "is_frozen": state.swarm is not None and state.swarm.frozen,
         "sites": [
             entry("site", it.name) | {key: getattr(it, key) for key in columns}
             for it in sites_in_order(state)

@@ -166,7 +166,7 @@ def test_a_policy_takes_effect_in_its_epoch_and_no_earlier() -> None:
         (DRILL_RULES, IncidentStatus.DECIDED),
         (Rules(automation=Automation(low=Policy.OBSERVE)), IncidentStatus.OBSERVED),
         (
-            msgspec.structs.replace(ASKS, spans=PlanLifetimes(ask_ms=1_000)),
+            msgspec.structs.replace(ASKS, plan_ttl=PlanLifetimes(ask_ms=1_000)),
             IncidentStatus.AWAITING_APPROVAL,
         ),
     ],

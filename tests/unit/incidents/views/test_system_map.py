@@ -124,6 +124,15 @@ def test_the_one_failing_site_of_100_is_in_view_and_its_name_stays_text():
     assert {f"site:{name}>nginx", f"web>external:{BANK}"} <= floor_rows(state).links.keys()
 
 
+def test_status_shows_a_freeze():
+    state = shown(report())
+    frozen = replace(state, swarm=replace(state.swarm, frozen=True))
+
+    assert [status_object(it)["is_frozen"] for it in (state, frozen)] == [False, True]
+    (line,) = set(status_lines(frozen)) - set(status_lines(state))
+    assert line.startswith("Automation is frozen")
+
+
 def test_status_ends_with_what_was_left_out():
     assert list(status_lines(shown(report())))[-1] == "  caddy: Its configuration cannot be read."
 

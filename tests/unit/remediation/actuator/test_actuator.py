@@ -366,7 +366,7 @@ async def test_a_plan_approved_for_lack_of_a_track_record_gets_the_approval_plan
     harness.submit(OPERATOR, FleetReplaced(CommandId("fleet"), encode(fleet)))
     machine.actuator.begin(harness.begin_epoch())
     assert not machine.actuator.another_fleet.is_set(), "trust alone binds nothing to other hands"
-    machine.clock.now_ms = NOT_AFTER_MS - machine.rules.spans.ask_ms
+    machine.clock.now_ms = NOT_AFTER_MS - machine.rules.plan_ttl.ask_ms
     harness.open()
     harness.decide(restart())
     harness.approve()
@@ -545,7 +545,7 @@ async def test_what_is_being_undone_is_not_done_again(machine: Machine) -> None:
 async def test_agents_cannot_fire_an_undo_long_after_the_action(machine: Machine) -> None:
     request = await acted_roll_back(machine)
     machine.harness.worsen()
-    machine.clock.now_ms += machine.rules.spans.undo_ms + 1
+    machine.clock.now_ms += machine.rules.plan_ttl.undo_ms + 1
 
     await machine.execute(undo_order(machine.harness, request.certificate))
 
