@@ -89,7 +89,7 @@ class ConsoleApp(App[ExitChoice]):
     """The terminal UI for one engine.
 
     Args:
-        place: Where to find the engine, its token and the operator's key.
+        source: Where to find the engine, its token and the operator's key.
         started_by_up: Whether to ask on exit if the instance should be stopped.
         keymap: The user's custom keys, by action.
         zone: Time zone of displayed times. Defaults to local time.

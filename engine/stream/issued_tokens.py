@@ -31,7 +31,7 @@ class IssuedTokens:
 
     Args:
         root: The file with the root token, which signs all other tokens.
-        folder: The directory with each token's claims and, by default, the token itself.
+        directory: The directory with each token's claims and, by default, the token itself.
         revoked: The revocation list, with a token ID and its expiry time on each line.
     """
 

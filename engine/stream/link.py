@@ -110,7 +110,7 @@ class StreamLink:
         on_event: Called in the event loop once per event, in order.
         clock: Provides the timestamps from which clients compute the age of the data.
         rng: Provides the jitter of the retry delay.
-        wish: The requested update rate and event lanes.
+        subscription: The requested update rate and event lanes.
         max_delay_s: The longest wait between two attempts.
     """
 

@@ -1,7 +1,7 @@
 """Load generator for ``lab bench stream``: one process with minimal raw-socket clients.
 
 Usage: ``stream_load.py JSON``, with the fields of ``StreamLoadConfig``. It prints one
-``StreamLoadResult`` as JSON. If the field ``standing`` is set, it instead measures and prints again
+``StreamLoadResult`` as JSON. If the field ``is_persistent`` is set, it instead measures and prints again
 for each line on stdin.
 """
 

@@ -40,7 +40,7 @@ class Panels:
     """The panels, side drawers, captions and playback bar that are drawn on top of the 3D scene.
 
     Args:
-        ground: The parent widget.
+        container: The parent widget.
         session: The source of the displayed data.
         drawer: The details drawer at the right edge.
         bar: The playback bar at the bottom.

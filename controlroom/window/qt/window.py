@@ -42,7 +42,7 @@ class ControlRoomWindow(QMainWindow):
 
     Args:
         session: The data to display.
-        place: The engine for which commands are signed.
+        source: The engine for which commands are signed.
         feed: The connection to a live engine, or None for a recording.
         keys: The user's custom keys, by action.
         drawing: The render settings.

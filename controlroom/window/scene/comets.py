@@ -113,7 +113,7 @@ def draw(
     """Draw the messages in flight at ``t_s`` and return their head positions, shape ``(m, 3)``.
 
     Args:
-        rows: The result of ``MessageTable.under_way``.
+        rows: The result of ``MessageTable.in_flight``.
         at: The agents' positions, shape ``(n, 3)``.
         t_s: The render time.
         splats: Output buffer for tails, halos and flashes.

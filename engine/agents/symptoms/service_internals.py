@@ -119,7 +119,7 @@ def _load_factor(window: SlidingWindow, service: ServiceName, now_ms: int) -> fl
 def _healthy_call_rate(series: LinkSeries, now_ms: int) -> float:
     """Return a link's calls per second during recent healthy periods, or 0 without enough data.
 
-    The baseline (``LinkSeries.habit``) is not used, because it adapts to a lasting overload.
+    The baseline (``LinkSeries.baseline``) is not used, because it adapts to a lasting overload.
     """
     healthy_steps = [
         step

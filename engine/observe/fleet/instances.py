@@ -16,7 +16,7 @@ from engine.observe.fleet.manifest import MAX_CACHED_MANIFESTS, Manifest, Servic
 SEVERAL_HOSTS_SINCE = (5, 3)
 """The format from which instances share their trust, and calls between nodes are learned."""
 ENGINE_NODE = "engine"
-"""The name under which people see the engine's own machine, whose ``place`` is empty."""
+"""The name under which people see the engine's own machine, whose ``node`` is empty."""
 
 
 class _Index(NamedTuple):

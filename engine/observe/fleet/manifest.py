@@ -67,7 +67,7 @@ class ManifestSection(msgspec.Struct, frozen=True, forbid_unknown_fields=True, o
 
 
 EVERY_REPAIR = "*"
-"""Wildcard key in ``may`` for all actions that are not listed by name."""
+"""Wildcard key in ``modes`` for all actions that are not listed by name."""
 
 
 class ServiceSpec(ManifestSection, frozen=True):

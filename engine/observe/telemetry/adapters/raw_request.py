@@ -19,7 +19,7 @@ MAX_BODY_BYTES = 4 << 20
 MAX_UNPACKED_BYTES = 16 << 20
 """Maximum size of a request body after decompression. Protects against compression bombs."""
 USUAL_PARTS = 256
-"""Allowance of parts per record (see ``otlp.most_parts_in``). A span with 30 attributes has 160."""
+"""Allowance of parts per record (see ``otlp.max_parts_in``). A span with 30 attributes has 160."""
 USUAL_BYTES = 8_192
 PARTS_PER_RECORD = 32
 """Number of extra parts that take as long to parse as one record."""
