@@ -300,7 +300,7 @@ class OpenLog:
 
     def _detect_transcoder(self) -> Utf8Transcoder | None:
         head = os.pread(self._descriptor, HEAD_BYTES, 0)
-        if len(head) == HEAD_BYTES:
+        if len(head) == HEAD_BYTES or b"\n" in head[1:]:  # A whole line can be shorter than that.
             self._transcoder = Utf8Transcoder(head)
             self._offset -= self._offset % self._transcoder.width
         return self._transcoder

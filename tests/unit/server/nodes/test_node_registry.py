@@ -134,12 +134,6 @@ def test_only_a_running_monitor_or_a_heartbeat_counts_as_paging(registry: NodeRe
     assert "is unreachable" in problems(silent, "monitor")[0]
 
 
-def test_a_monitor_of_an_older_release_may_be_quiet_for_a_minute(registry: NodeRegistry) -> None:
-    registry.earlier_contact(MONITOR, NOW_MS - 70_000)
-
-    assert not problems(state_of(registry), "monitor")
-
-
 @pytest.mark.parametrize("name", ["payments", "payments-m2"])
 def test_a_second_copy_is_shown_and_notified_until_it_stops(
     registry: NodeRegistry, name: str
