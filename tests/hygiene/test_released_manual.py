@@ -27,6 +27,7 @@ from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
 from engine.observe.checks.printing import InspectionStatus
 from engine.observe.checks.registry import CHECKS
+from engine.observe.checks.sites.walk_causes import WALK_CAUSES
 from engine.observe.checks.synthetic.heartbeats import JobState, after_ping, ping_path
 from engine.observe.telemetry.adapters.api_request import ApiRequest
 from engine.observe.telemetry.adapters.raw_request import PATHS
@@ -181,6 +182,10 @@ def test_each_check_keeps_its_id():
     assert missing(RELEASED["checks"], CHECKS) == []
 
 
+def test_each_cause_of_a_walk_keeps_its_id():
+    assert missing(RELEASED["walk_causes"], WALK_CAUSES) == []
+
+
 def test_a_postmortem_template_can_use_each_variable(program, tmp_path):
     template = tmp_path / "template.md"
     template.write_text(" ".join(f"${name}" for name in RELEASED["template_variables"]))
@@ -207,6 +212,7 @@ def test_the_mcp_server_lists_each_tool(program):
 
 
 # --- exit codes -----------------------------------------------------------------------------------
+# Those of `demo` and of `freeze` on a node are in test_tour.py and test_node_commands.py.
 
 
 def test_the_outcomes_keep_their_exit_codes():
@@ -238,6 +244,13 @@ def test_a_command_without_a_result_keeps_its_exit_code(program, words, code):
 
     assert done.returncode == code, done.stderr
     assert "internal error" not in done.stderr
+
+
+def test_doctor_exits_with_1_if_something_is_missing(program, tmp_path):
+    done = program("doctor", "--plain", "--data-dir", tmp_path)
+
+    assert re.search(r"(?m)^missing +engine", done.stdout)
+    assert done.returncode == 1
 
 
 # --- routes ---------------------------------------------------------------------------------------
