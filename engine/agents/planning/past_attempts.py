@@ -186,7 +186,7 @@ def recovered_before_action(
     affected = {*services, *(it for name in services for it in window.manifest.callers_of(name))}
     results = [window.health_ms(it) for it in services]
     for link, series in window.links.items():
-        if link[1] in services or (link[1] in affected and window.is_own_page(link)):
+        if link[1] in services or (link[1] in affected and window.is_probe_link(link)):
             steps = [it for it in series.steps(0, 1 << 62) if it.counts.requests]
             bad = [
                 it.end_ms

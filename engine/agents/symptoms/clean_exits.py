@@ -85,7 +85,7 @@ def misses_stopped(
 
 
 def _fails(window: SlidingWindow, link: Link, series: LinkSeries, now_ms: int) -> bool:
-    if window.is_own_page(link):
+    if window.is_probe_link(link):
         return not probe_passes(series, now_ms)
     counts = series.counts(now_ms - SPAN_MS, now_ms)
     return series.failures(counts) >= max(MIN_FAILURES, MIN_FAILURE_SHARE * counts.attempts)

@@ -108,7 +108,7 @@ def own_error_spike(window: SlidingWindow, service: ServiceName, now_ms: int) ->
 
     Return None if the service has request metrics or if a dependency explains the spike.
     """
-    into = [link for link in window.links if link[1] == service and not window.is_own_page(link)]
+    into = [link for link in window.links if link[1] == service and not window.is_probe_link(link)]
     if any(window.is_link_current(link, now_ms) for link in into):
         return None  # Request metrics already show the impact. The agent's probe does not, as it covers one URL only.
     log_count = find_error_spike(window, service, now_ms)

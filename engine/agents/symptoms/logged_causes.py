@@ -96,7 +96,7 @@ def _is_from_earlier_outage(
     if window.dead_for(service, now_ms)[0]:
         return False  # A service that is down cannot repeat the line.
     for link, series in window.links.items():
-        if not window.is_own_page(link):
+        if not window.is_probe_link(link):
             continue
         steps = (it for it in series.steps(now_ms - NEW_LINE_MS, now_ms) if it.counts.requests)
         phases = [(fails, next(run).end_ms) for fails, run in groupby(steps, _has_failed)]

@@ -65,7 +65,7 @@ def _may_be_stale(window: SlidingWindow, found: OrchestratorFinding, now_ms: int
     if found.kind not in _UNHEALTHY or user_impact_since_ms(window, now_ms) is not None:
         return False
     for link, series in window.links.items():
-        if not window.is_own_page(link):
+        if not window.is_probe_link(link):
             continue
         steps = series.steps(now_ms - 2 * HEALTH_CHECK_MS, now_ms)
         failed = 0

@@ -131,7 +131,7 @@ def is_seen_by_own_probe(window: SlidingWindow, anomaly: Anomaly, now_ms: int) -
     if signal.kind is SignalKind.LIVENESS:
         return len(window.bad_answers(signal.service, 0, now_ms)) > 1
     link = (signal.caller, signal.service)
-    return link in window.links and window.is_own_page(link)
+    return link in window.links and window.is_probe_link(link)
 
 
 def _possible_dependents(services: Collection[ServiceName], manifest: Manifest) -> set[ServiceName]:
@@ -214,7 +214,7 @@ def user_probe_anomalies(
     """
     found = []
     for (caller, callee), series in window.links.items():
-        if not window.is_own_page((caller, callee)):
+        if not window.is_probe_link((caller, callee)):
             continue
         since_ms = max(over_ms, calm.get(callee, 0))
         answers = recent_streak(series, since_ms, now_ms)
@@ -246,7 +246,7 @@ def probe_passed_since(window: SlidingWindow, service: ServiceName, since_ms: in
     if series is None or (series.last_ms or 0) <= since_ms:
         return False
     newest = series.newest  # If there is only one result so far, it was a success.
-    if newest is None or not window.is_own_page(link):
+    if newest is None or not window.is_probe_link(link):
         return True
     return not newest.counts.errors and _intermittent(series, 0, newest.end_ms) is None
 
@@ -261,7 +261,7 @@ def user_impact_since_ms(
     streaks = [
         recent_streak(it, 0, now_ms)
         for link, it in window.links.items()
-        if window.is_own_page(link)
+        if window.is_probe_link(link)
     ]
     logged = [it.onset_ms for it in window.checks.critical(now_ms) if it.shows_failed_requests]
     probed = (it.probed_ms if observed else it.since_ms for it in streaks if it.errors)
@@ -275,7 +275,7 @@ def latest_probe_results(
     found = []
     for (caller, callee), series in window.links.items():
         newest = series.newest
-        if newest is None or not window.is_own_page((caller, callee)):
+        if newest is None or not window.is_probe_link((caller, callee)):
             continue
         answers = recent_streak(series, 0, now_ms)
         failing_ms = answers.probed_ms if answers.errors else 0
@@ -290,7 +290,7 @@ def services_blocking_users(window: SlidingWindow, now_ms: int) -> frozenset[Ser
     probed_services = {
         callee
         for (caller, callee), series in window.links.items()
-        if window.is_own_page((caller, callee)) and _is_waited_for(series, now_ms)
+        if window.is_probe_link((caller, callee)) and _is_waited_for(series, now_ms)
     }
     calls = {(it.caller, it.callee) for it in window.manifest.call}
     # A rare call may be unknown until it is seen waiting.

@@ -241,7 +241,7 @@ def _is_link_normal(
     now_ms: int,
 ) -> bool:
     """Check whether a link's traffic, failures and latency are at their usual levels."""
-    if window.is_own_page(link):
+    if window.is_probe_link(link):
         return probe_passes(series, now_ms)
     if not window.cadence.calls_ms and not window.is_link_current(link, now_ms):
         return True  # There is no traffic or no telemetry, so there is no evidence either way.

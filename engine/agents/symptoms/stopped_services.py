@@ -112,7 +112,7 @@ def _failed_before(
         or not _took_site_down(window, service, now_ms)
     ):
         return True
-    probes = {link[1]: it for link, it in window.links.items() if window.is_own_page(link)}
+    probes = {link[1]: it for link, it in window.links.items() if window.is_probe_link(link)}
     onsets = {name: it.failing_since_ms for name, it in probes.items() if it.failing_since_ms}
     if earlier or any(name in needing and it >= from_ms for name, it in onsets.items()):
         probes = {name: it for name, it in probes.items() if onsets.get(name, now_ms) >= chronic_ms}

@@ -1,5 +1,6 @@
 """Rewrites the settings files and systemd units of an earlier release with current names."""
 
+import itertools
 import os
 import stat
 import subprocess
@@ -20,7 +21,6 @@ from engine.migrations.units import with_current_arguments
 from engine.server.agent.agent_replacement import MAIN
 
 RELOAD_TIMEOUT_S = 60
-_NOT_OWN = "it is a link, is read-only, or another user controls it"
 
 
 def rewrite_names(paths: DataPaths) -> None:
@@ -51,18 +51,26 @@ def _rewrite_settings(file: Path, backups: Path) -> None:
         if not name:
             continue
         path = file.parent / name
-        former = toml_text(path)
-        current = with_current_names(former, kind)
-        if current == former:
-            continue
-        if not _is_own_file(path):
-            print(f"{path} keeps its former names, which still work: {_NOT_OWN}")
-            continue
-        backups.mkdir(mode=0o700, parents=True, exist_ok=True)
-        original = backups / f"{kind}.toml"
-        replace_file(original, former, mode=PRIVATE, durable=True)
-        replace_toml(path, current)
-        print(f"rewrote {path} with current names. The original is {original}")
+        try:
+            _rewrite_file(path, kind, backups)
+        except (OSError, Malformed) as error:
+            print(f"{path} keeps its former names, which still work: {error}")
+
+
+def _rewrite_file(path: Path, kind: FileKind, backups: Path) -> None:
+    former = toml_text(path)
+    current = with_current_names(former, kind)
+    if current == former:
+        return
+    if not _is_own_file(path):
+        raise PermissionError("it is a link, is read-only, or another user controls it")
+    backups.mkdir(mode=0o700, parents=True, exist_ok=True)
+    original, numbers = backups / f"{kind}.toml", itertools.count(2)
+    while original.exists():  # A rollback needs the first original.
+        original = backups / f"{kind}-{next(numbers)}.toml"
+    replace_file(original, former, mode=PRIVATE, durable=True)
+    replace_toml(path, current)
+    print(f"rewrote {path} with current names. The original is {original}")
 
 
 def _is_own_file(path: Path) -> bool:

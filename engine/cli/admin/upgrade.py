@@ -114,13 +114,7 @@ async def _upgrade_local(paths: DataPaths, timeout_s: float, *, force: bool, res
         if restart and not force:
             await _require_current_nodes(paths)
         _back_up(paths, catalogue, force=force)
-    try:
-        client = OperatorClient(paths)
-    except KeyFileError as error:
-        raise CommandError(
-            f"{str(error).rstrip('.')}. An admin must sign the upgrade. If the admin's key is on "
-            f"another machine, run there: {COMMAND} admin upgrade --connect ENGINE"
-        ) from None
+    client = _admin_client(paths)
     if restart:
         await _restart_installed_units(paths, client, timeout_s)
         await _restart_with_this_release(client, timeout_s)
@@ -278,16 +272,30 @@ async def _require_current_agents(client: OperatorClient, timeout_s: float) -> N
         await asyncio.sleep(POLL_INTERVAL_S)
 
 
+def _admin_client(paths: DataPaths) -> OperatorClient:
+    try:
+        return OperatorClient(paths)
+    except KeyFileError as error:
+        raise CommandError(
+            f"{str(error).rstrip('.')}. An admin must sign the upgrade. If the admin's key is on "
+            f"another machine, run there: {COMMAND} admin upgrade --connect ENGINE"
+        ) from None
+
+
 async def _require_current_nodes(paths: DataPaths) -> None:
     """Raise ``CommandError`` if the running engine lists a node that has not reported this release."""
-    state, _ = await read_state(EngineLocator(paths.root))
-    if state is not None:
-        rows = state.nodes.values()
-        nodes = [it.name for it in rows if it.name != ENGINE and it.version != version_running()]
-    else:  # Without the engine's state, no node is known to run this release.
-        status = await fetch_config_status(OperatorClient(paths))
-        nodes = [it for it in status.posts if it != ENGINE]
-    if nodes:
+    state, reason = await read_state(EngineLocator(paths.root))
+    if state is None:
+        status = await fetch_config_status(_admin_client(paths))
+        if nodes := [it for it in status.posts if it != ENGINE]:
+            raise CommandError(
+                f"cannot check the release of {', '.join(sorted(nodes))}: "
+                f"{reason.rstrip('.') or 'the engine sent no state'}. Nothing was changed. "
+                "If these nodes run this release, add --force"
+            )
+        return
+    rows = state.nodes.values()
+    if nodes := [it.name for it in rows if it.name != ENGINE and it.version != version_running()]:
         raise CommandError(
             f"these nodes are unreachable or run another release: {', '.join(sorted(nodes))}. An "
             f"older release cannot read format {NEWEST.label} and would stop fixing services, so "

@@ -59,6 +59,8 @@ def toml_text(path: Path) -> str:
 def replace_toml(path: Path, text: str) -> None:
     """Write settings to a private file, keeping the encoding, line endings and owner of an existing one.
 
+    UTF-16 gets this machine's byte order.
+
     Raises:
         OSError: The file cannot be written.
     """

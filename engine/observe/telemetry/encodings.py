@@ -15,8 +15,9 @@ class Utf8Transcoder:
 
     def __init__(self, head: bytes) -> None:
         """Create a converter for the file that starts with ``head``, wherever reading begins."""
-        # A log that was truncated under its writer begins with a hole of zeros.
-        encoding = json.detect_encoding(head) if any(head) else "utf-8"
+        # Other zeros are a stray byte, or the hole of a log that was truncated under its writer.
+        is_wide = head[0] >= 0xFE or head.count(0) == 2
+        encoding = json.detect_encoding(head) if is_wide else "utf-8"
         self._decoder = codecs.getincrementaldecoder(encoding)("replace")
         self._decoder.decode(head)
         _, self._byte_order = self._decoder.getstate()

@@ -35,7 +35,7 @@ class KnownCause(msgspec.Struct, frozen=True):
     """Whether a release's settings can cause it, in which case a rollback fixes it."""
     may_pass: bool = False
     """Whether it is often transient, so that a single occurrence is ignored."""
-    restart_fixes: bool = msgspec.field(name="restart_fixes", default=False)
+    restart_fixes: bool = False
     """Whether a restart fixes it, at least temporarily, so that it need not be escalated."""
 
 

@@ -494,7 +494,7 @@ class SlidingWindow:
         callers = self.manifest.callers_of(service)
         pages = ((USERS, it) for it in (service, *callers))
         return any(map(self.has_health_checks, callers)) or any(
-            it in self._links and self.is_own_page(it) for it in pages
+            it in self._links and self.is_probe_link(it) for it in pages
         )
 
     def _add_answer(self, seen: HealthObservation) -> None:
@@ -548,7 +548,7 @@ class SlidingWindow:
 
     def _add_page(self, link: Link, series: LinkSeries) -> None:
         """Mark the user-facing service as serving if this agent's latest probe request succeeded."""
-        newest = series.newest if self.is_own_page(link) else None
+        newest = series.newest if self.is_probe_link(link) else None
         if newest is not None and newest.counts.requests and not newest.counts.errors:
             requested_ms = newest.end_ms - newest.counts.busy_ms
             self._serves(link[1], requested_ms, newest.end_ms, newest.begin_ms)
@@ -610,7 +610,7 @@ class SlidingWindow:
         age_ms = self.status_age_ms(now_ms, service)
         return age_ms is not None and age_ms <= STALE_MS
 
-    def is_own_page(self, link: Link) -> bool:
+    def is_probe_link(self, link: Link) -> bool:
         """Check whether the (caller, callee) pair ``link`` counts this agent's own probe requests.
 
         These are its requests to the user-facing URL. A probe based on a Prometheus query does not count.
@@ -623,7 +623,7 @@ class SlidingWindow:
     def is_link_current(self, link: Link, now_ms: int) -> bool:
         """Check whether the call counts for the (caller, callee) pair ``link`` are up to date."""
         last_seen_ms = self._links[link].last_ms
-        max_age_ms = CHECK_VALID_MS if self.is_own_page(link) else STALE_MS
+        max_age_ms = CHECK_VALID_MS if self.is_probe_link(link) else STALE_MS
         return last_seen_ms is not None and now_ms - last_seen_ms <= max_age_ms
 
     def lag_ms(self, services: Collection[ServiceName]) -> int:
@@ -654,7 +654,7 @@ class SlidingWindow:
         if not lost or (links_ms is not None and links_ms <= STALE_MS):
             return False
         # An agent with a working probe still has current data.
-        if any(self.is_own_page(it) and self.is_link_current(it, now_ms) for it in self._links):
+        if any(self.is_probe_link(it) and self.is_link_current(it, now_ms) for it in self._links):
             return False
         return not any(
             it and now_ms - it[-1].at_ms <= CHECK_VALID_MS for it in self._health.values()

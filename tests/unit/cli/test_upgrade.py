@@ -84,7 +84,7 @@ async def test_nodes_of_an_unknown_release_stop_the_upgrade(
     instance = with_nodes(tmp_path, monkeypatch, DB1, WEB1)
     monkeypatch.setattr(upgrade, "read_state", no_state)
     async with instance.running():
-        with pytest.raises(CommandError, match="another release: db1, web1"):
+        with pytest.raises(CommandError, match="release of db1, web1: the engine runs an older"):
             await run_upgrade(instance)
 
     assert instance.state_machine.effective_policy.catalogue == THIRD

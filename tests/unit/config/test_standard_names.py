@@ -205,6 +205,20 @@ def test_an_upgrade_rewrites_the_settings_and_the_units_of_this_program(
     assert (paths.upgrade_backups / "settings.toml").read_text() == spelled(SETTINGS, OLD)
 
 
+def test_a_second_upgrade_keeps_the_first_original(tmp_path, monkeypatch):
+    paths, file = DataPaths(tmp_path / "data").make(), tmp_path / "settings.toml"
+    paths.settings_origin.write_text(f"{file}\n")
+    monkeypatch.setattr(rewrite_names, "SYSTEM", tmp_path)
+    texts = [f'[tell]\nzone = "{it}"\n[[service]]\nname = "a"\n' for it in ("UTC", "Asia/Tokyo")]
+
+    for text in texts:
+        file.write_text(text)
+        rewrite_names.rewrite_names(paths)
+
+    names = ("settings.toml", "settings-2.toml")
+    assert [(paths.upgrade_backups / it).read_text() for it in names] == texts
+
+
 @pytest.mark.parametrize("kind", ["link", "read-only", "dotted keys"])
 def test_an_upgrade_leaves_settings_that_it_cannot_safely_rewrite(
     kind: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
@@ -223,4 +237,4 @@ def test_an_upgrade_leaves_settings_that_it_cannot_safely_rewrite(
     rewrite_names.rewrite_names(paths)
 
     assert (file.read_text(), file.lstat().st_mode) == before
-    assert "former names, which still work" in capsys.readouterr().out
+    assert f"{file} keeps its former names, which still work" in capsys.readouterr().out

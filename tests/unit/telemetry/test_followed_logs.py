@@ -114,7 +114,10 @@ def test_a_wide_character_log_is_followed_from_its_end_and_after_a_burst(tmp_pat
     assert log.poll() == [("info", "ready"), ("info", "served")]
 
 
-@pytest.mark.parametrize(("hole", "encoding"), [(0, "utf-16-le"), (0, "utf-16-be"), (64, "utf-8")])
+@pytest.mark.parametrize(
+    ("hole", "encoding"),
+    [(0, "utf-16-le"), (0, "utf-16-be"), (1, "utf-8"), (3, "utf-8"), (64, "utf-8")],
+)
 def test_a_log_without_a_mark_is_read(tmp_path: Path, hole: int, encoding: str) -> None:
     log = Followed(tmp_path, LogFormat.PLAIN)
     log.path.write_bytes(bytes(hole) + "INFO ready\nERROR disk is full\n".encode(encoding))

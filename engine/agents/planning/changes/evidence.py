@@ -152,7 +152,7 @@ class EvidenceCollector:
         broken = [it for it in sites if self._has_broken(it, readings, now_ms)]
         skipped = self._probes_of_other_projects(now_ms)
         calls = self._follow_calls(readings, now_ms, set() if sites else skipped)
-        probes = tuple(it for link, it in calls.items() if window.is_own_page(link))
+        probes = tuple(it for link, it in calls.items() if window.is_probe_link(link))
         broke_check = self._passed_before and len(failing) > 1 and not self._has_worked
         if (broken and self._unrouted_ms) or (
             broke_check and self._visitors_fail(readings, now_ms)
@@ -186,7 +186,7 @@ class EvidenceCollector:
             start_ms=self._start_ms(readings),
             has_crashed=has_exited
             and (last_exit(window, service) not in KILLED or around.is_out_of_memory),
-            calls=tuple(it for link, it in calls.items() if not window.is_own_page(link)),
+            calls=tuple(it for link, it in calls.items() if not window.is_probe_link(link)),
             probes=probes,
             checks=Period(readings.settled_ms, now_ms, len(answers), failed),
             failing_checks_ms=now_ms - erring_ms if erring_ms and len(failing) > 1 else 0,
@@ -262,7 +262,9 @@ class EvidenceCollector:
         """
         window = self._window
         onsets = failing_other_projects(window, self._service, now_ms)
-        pairs = {(link, it) for link in self._links() if window.is_own_page(link) for it in onsets}
+        pairs = {
+            (link, it) for link in self._links() if window.is_probe_link(link) for it in onsets
+        }
         self._unaffected = (self._unaffected & pairs) | {
             (link, other)
             for link, other in pairs
@@ -384,7 +386,7 @@ class EvidenceCollector:
         }
         view = window.life(self._service)
         is_starting = view is not None and not view.erring_ms and view.is_coming(step.end_ms)
-        is_probe = window.is_own_page(link)
+        is_probe = window.is_probe_link(link)
         is_unanswered = not reasons or reasons <= _UNANSWERED if is_probe else is_starting
         failed = min(counts.errors, counts.requests)
         return Period(

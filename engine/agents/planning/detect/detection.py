@@ -121,7 +121,7 @@ def fast_anomalies(
         calm = suppressed_until_ms(window, manifest, now_ms)
         requests = suppressed_until_ms(window, manifest, now_ms, of_requests=True)
         for link, series in window.links.items():
-            if window.is_own_page(link):
+            if window.is_probe_link(link):
                 continue  # The agent's own probes are too few to compute a share.
             found += _link_anomalies(
                 window, link, series, now_ms, over_ms, requests.get(link[1], 0)

@@ -132,7 +132,7 @@ def measure_impact(
     probes = {
         link[1]: recent_streak(series, 0, now_ms)
         for link, series in window.links.items()
-        if window.is_own_page(link) and window.is_link_current(link, now_ms)
+        if window.is_probe_link(link) and window.is_link_current(link, now_ms)
     }
     streaks = [streak for service, streak in probes.items() if service in services]
     probe_fails = any(it.errors for it in streaks)
@@ -167,7 +167,7 @@ def _count_requests(
     ]
     if not counted:  # Metrics would count the requests of an access log a second time.
         for link, series in window.links.items():
-            if is_external_caller(link[0], window.manifest) and not window.is_own_page(link):
+            if is_external_caller(link[0], window.manifest) and not window.is_probe_link(link):
                 counts = series.counts(from_ms, now_ms)
                 counted.append((link[1], counts.attempts, series.failures(counts), counts.late))
     own = [it for it in counted if it[0] in services]

@@ -342,7 +342,7 @@ class RecoveryEvidence:
         signals = (it.signal for it in incident.anomalies if it.signal.kind is SignalKind.ERRORS)
         links = ((it.caller, it.service) for it in signals)
         return {
-            it[1] for it in links if it in self._window.links and not self._window.is_own_page(it)
+            it[1] for it in links if it in self._window.links and not self._window.is_probe_link(it)
         }
 
     def _last_failed_call_ms(self, service: ServiceName, now_ms: int) -> int:

@@ -144,20 +144,18 @@ class LedgerToolBackend:
             incidents = past.all()
         if self._visible is not None:
             question = msgspec.structs.replace(question, source=SearchEntrySource.RUNBOOK)
-        evidence_lookup = InstanceRunbookSearch(ledger)
+        search = InstanceRunbookSearch(ledger)
         try:
-            evidence_lookup.take_incidents(incidents)
-            found = evidence_lookup.find(question)
+            search.take_incidents(incidents)
+            found = search.find(question)
             lines: list[str] = []
             best = next((it for it in found if it.entry.source is SearchEntrySource.RUNBOOK), None)
             for it in found:
-                lines += [
-                    f"{it.entry.source}: {it.entry.title} ({evidence_lookup.location_of(it.entry)})"
-                ]
+                lines += [f"{it.entry.source}: {it.entry.title} ({search.location_of(it.entry)})"]
                 text = it.entry.text if it is best else it.excerpt
                 lines += [f"| {line}" for line in text.splitlines()]
             them = tuple(
-                runbook_search_item(it, evidence_lookup.location_of(it.entry), is_whole=it is best)
+                runbook_search_item(it, search.location_of(it.entry), is_whole=it is best)
                 for it in found
             )
             return StructuredToolResult(
@@ -165,7 +163,7 @@ class LedgerToolBackend:
                 _sanitize_struct(RunbookSearchResult(them)),
             )
         finally:
-            evidence_lookup.close()
+            search.close()
 
     def newest(self) -> Sequence[PastIncident]:
         """Return the confirmed incidents, newest first."""

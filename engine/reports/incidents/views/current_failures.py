@@ -65,7 +65,7 @@ def current_failures(
     services = causes_of(incident) | initial_services(incident, state_machine.manifest)
     found = list(_checks(incident, state_machine, window, services, opened_ms, now_ms))
     failing = impact_tracker.failing if impact_tracker is not None else None
-    has_probe = any(map(window.is_own_page, window.links))
+    has_probe = any(map(window.is_probe_link, window.links))
     if not has_probe and (failing or 0) >= MIN_FAILING_PERMILLE:
         impact = summary.user_impact
         is_confirmed = not impact.healthy_since_ms and incident.status not in _REPAIRING

@@ -169,7 +169,7 @@ def _service_row(
     into = [
         _recent_counts(series, now_ms)
         for link, series in window.links.items()
-        if link[1] == spec.name and not window.is_own_page(link)
+        if link[1] == spec.name and not window.is_probe_link(link)
     ]
     together = _sum(into)
     health, note = _health(spec.name, status, window, now_ms)

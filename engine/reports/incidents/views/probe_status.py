@@ -84,7 +84,9 @@ class UserProbeTracker:
             self._since, self._last_success_ms = {}, {}
             self._tried.clear()
         self._updated_ms = now_ms
-        probed_links = {it: series for it, series in window.links.items() if window.is_own_page(it)}
+        probed_links = {
+            it: series for it, series in window.links.items() if window.is_probe_link(it)
+        }
         self._since = {it: since for it, since in self._since.items() if it in probed_links}
         self._last_success_ms = {
             it: at_ms for it, at_ms in self._last_success_ms.items() if it in probed_links
