@@ -287,9 +287,9 @@ async def _require_current_nodes(paths: DataPaths) -> None:
     state, reason = await read_state(EngineLocator(paths.root))
     if state is None:
         status = await fetch_config_status(_admin_client(paths))
-        if nodes := [it for it in status.posts if it != ENGINE]:
+        if members := [it for it in status.posts if it != ENGINE]:
             raise CommandError(
-                f"cannot check the release of {', '.join(sorted(nodes))}: "
+                f"cannot check the release of {', '.join(sorted(members))}: "
                 f"{reason.rstrip('.') or 'the engine sent no state'}. Nothing was changed. "
                 "If these nodes run this release, add --force"
             )
