@@ -36,7 +36,7 @@ class PastIncident(StreamRow, frozen=True):
     """Description of the action taken, or an empty string if there was none."""
     words: tuple[str, ...] = ()
     """Operators' notes, and the log lines that were evidence against the suspected service."""
-    cause_id: str = msgspec.field(default="", name="cause_id")
+    cause_id: str = ""
     """The problem according to the service's log, if that is more specific than ``kind``."""
     noted: str = ""
     """The most recent note by an operator."""

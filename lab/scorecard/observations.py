@@ -84,7 +84,7 @@ class _ListedIncident(msgspec.Struct):
     key: str
     service: str = ""
     kind: str = ""
-    cause_id: str = msgspec.field(name="told", default="")
+    cause_id: str = ""
     cause_status: str = ""
     finding: _ListedFinding | None = None
     what_changed: _WhatChanged | None = None

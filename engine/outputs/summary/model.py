@@ -60,7 +60,7 @@ class SuspectedCause(SummaryStruct, frozen=True):
     permille: int = 0
     is_sure: bool = False
     """Whether the cause is certain enough to be reported as a fact."""
-    cause_id: str = msgspec.field(default="", name="cause_id")
+    cause_id: str = ""
     """The cause that a log line indicates, as an id in ``engine.observe.telemetry.known_causes``."""
     line: str = ""
     """The log line that indicates or supports the cause, with placeholders for variable parts."""

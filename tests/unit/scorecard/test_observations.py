@@ -15,6 +15,7 @@ from engine.stream.changes import ShownChange, WhatChanged
 from engine.stream.findings import FindingObject, ShownFinding
 from engine.stream.past_incidents import PastIncident
 from engine.stream.state import TimelineEntry
+from lab.scorecard import observations
 from lab.scorecard.observations import Observations
 from lab.scorecard.recording import ChangeRecord, WarningRecord
 
@@ -104,3 +105,16 @@ def test_a_listed_finding_of_an_orchestrator_gives_its_kind_and_its_object(kind)
     seen.add_diagnoses(msgspec.json.encode([msgspec.structs.asdict(row)]))
     incident = seen.incidents["a#1"]
     assert (incident.orchestrator_cause, incident.orchestrator_object) == (kind, "service:index")
+
+
+@pytest.mark.parametrize(
+    ("reader", "writer"),
+    [
+        (observations._ListedIncident, PastIncident),
+        (observations._ListedChange, ShownChange),
+        (observations._ListedFinding, ShownFinding),
+        (observations._WhatChanged, WhatChanged),
+    ],
+)
+def test_the_product_writes_each_key_that_is_read(reader, writer):
+    assert set(reader.__struct_encode_fields__) <= set(writer.__struct_encode_fields__)

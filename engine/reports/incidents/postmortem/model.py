@@ -83,7 +83,7 @@ class PostmortemSuspect(PostmortemPart, frozen=True, kw_only=True):
     kind: str
     probability: float
     reasons: tuple[EvidenceItem, ...] = ()
-    cause_id: str = msgspec.field(default="", name="cause_id")
+    cause_id: str = ""
     """The ID of a cause found in the log that is more specific than ``kind``, such as ``certificate-expired``."""
 
 
