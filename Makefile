@@ -102,13 +102,16 @@ test-tier: $(EVERYTHING) screen
 		LIVE="$(LIVE)" COMPUTING_FILES="$(COMPUTING_FILES)" COMPUTING_MARKS="$(COMPUTING_MARKS)" || code=$$?; exit $$code
 
 # Two files run at a time, but only one fleet with agents (marker `world`): two of those starve each other on two cores.
+# The whole demo (marker `alone`) needs both cores: beside a busy test, its shop can fail requests without a fault.
 # The CDK's validator takes seconds to start, and tests/aws/test_assembly.py already runs it on the same stacks.
 test-fleet: export CDK_VALIDATION := false
 test-fleet: export NODE_COMPILE_CACHE := $(CURDIR)/build/node
 test-fleet: $(EVERYTHING)
 	@mkdir -p build
 	@echo "== tests with real processes"
-	@$(BIN)/python -m pytest -m "fleet and not night" -n 2 --dist loadgroup --junitxml=build/tests-fleet.xml $(LIVE)
+	@code=0; $(BIN)/python -m pytest -m "fleet and alone" --junitxml=build/tests-alone.xml $(LIVE) || code=$$?; \
+	$(BIN)/python -m pytest -m "fleet and not night and not alone" -n 2 --dist loadgroup \
+		--junitxml=build/tests-fleet.xml $(LIVE) || code=$$?; exit $$code
 
 # Installs the servers and tools without which tests would be skipped.
 test-full full-tools: export PATH := $(CURDIR)/build/tools/bin:$(PATH)

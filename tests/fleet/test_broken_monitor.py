@@ -16,7 +16,7 @@ from tests.fleet.namespaces import CGROUPS, processes_of, unified_cgroup_of
 from tests.tls_sites import NAME, Authority
 from tests.until import wait_until
 
-pytestmark = [pytest.mark.fleet, pytest.mark.timeout(900), *NEEDS]
+pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.timeout(900), *NEEDS]
 
 ACTUATOR, NOTIFIER = (UNIT.replace(".", f"-{it}.") for it in ("actuator", "notifier"))
 CACHE = f"{HOME}/.local/cache"

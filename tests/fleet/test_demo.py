@@ -23,7 +23,7 @@ from tests.fleet.commands import ROOT, Up, command
 from tests.fleet.shop import eventually
 from tests.until import until
 
-pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.fleet, pytest.mark.alone, pytest.mark.timeout(600)]
 
 AGENTS = tuple(
     AgentId(AuthorId(f"{role}-1"))

@@ -143,7 +143,7 @@ def test_the_line_with_helm_names_values_that_the_chart_takes() -> None:
 
 
 @pytest.mark.fleet
-@pytest.mark.world
+@pytest.mark.alone
 @pytest.mark.timeout(900)
 def test_one_line_runs_the_demo_from_an_empty_directory(
     wheel: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -179,7 +179,7 @@ def test_one_line_runs_the_demo_from_an_empty_directory(
 
 
 @pytest.mark.fleet
-@pytest.mark.world
+@pytest.mark.alone
 @pytest.mark.timeout(1200)
 def test_the_tour_runs_from_a_git_url_and_ends_with_its_results(tmp_path):
     program = by_uvx(install_commands()["uv"], f"git+file://{ROOT}")
