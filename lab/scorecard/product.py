@@ -44,7 +44,7 @@ STREAM_HZ = 2
 PAGER_PATH = "/ntfy/"
 OUTPUTS = ("*.json", "*.jsonl", "connect.log", "engine.log")
 """The files in a run's directory that hold what the product has printed or sent."""
-STORED_OUTPUTS = ("ledger.sqlite*", "changes.sqlite*", "*.log")
+STORED_OUTPUTS = ("ledger.sqlite*", "changes.sqlite*", "*.log", "*.err*")
 """The files of the data directory that must hold no secret. The actuator's saved copies may."""
 
 

@@ -132,12 +132,13 @@ def test_a_slow_fault_runs_on_after_a_warning_and_is_invalid_if_it_never_does_ha
 def test_a_secret_is_searched_in_outputs_and_ledgers_but_not_in_saved_copies(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     data = "state/incident-commander/incident-commander"
-    for name in ("webhooks.jsonl", f"{data}/agents/a/ledger.sqlite-wal", f"{data}/actuator/copy"):
+    stored = ("agents/a/ledger.sqlite-wal", "actuator/actuator.err", "actuator/copy")
+    for name in ("webhooks.jsonl", *(f"{data}/{it}" for it in stored)):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text("PASSWORD=made-up-1234")
     (tmp_path / "changes.json").write_text("PASSWORD=***")
     found = Product(tmp_path).outputs_with(["made-up-1234"])
-    assert found == ("ledger.sqlite-wal", "webhooks.jsonl")
+    assert found == ("actuator.err", "ledger.sqlite-wal", "webhooks.jsonl")
 
 
 def test_a_result_from_before_changes_were_scored_still_prints():
