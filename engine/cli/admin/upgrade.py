@@ -284,14 +284,14 @@ def _admin_client(paths: DataPaths) -> OperatorClient:
 
 async def _require_current_nodes(paths: DataPaths) -> None:
     """Raise ``CommandError`` if the running engine lists a node that has not reported this release."""
-    state, reason = await read_state(EngineLocator(paths.root))
+    state, _ = await read_state(EngineLocator(paths.root))
     if state is None:
         status = await fetch_config_status(_admin_client(paths))
         if members := [it for it in status.posts if it != ENGINE]:
             raise CommandError(
-                f"cannot check the release of {', '.join(sorted(members))}: "
-                f"{reason.rstrip('.') or 'the engine sent no state'}. Nothing was changed. "
-                "If these nodes run this release, add --force"
+                f"cannot check the release of {', '.join(sorted(members))}, because the engine is "
+                "too old or sent no state. Nothing was changed. Install this release on these "
+                "nodes, then add --force, which also upgrades if the backup fails"
             )
         return
     rows = state.nodes.values()

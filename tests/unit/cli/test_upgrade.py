@@ -79,12 +79,12 @@ async def test_nodes_of_an_unknown_release_stop_the_upgrade(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def no_state(*_: object) -> tuple[None, str]:
-        return None, "the engine runs an older release"
+        return None, ""
 
     instance = with_nodes(tmp_path, monkeypatch, DB1, WEB1)
     monkeypatch.setattr(upgrade, "read_state", no_state)
     async with instance.running():
-        with pytest.raises(CommandError, match="release of db1, web1: the engine runs an older"):
+        with pytest.raises(CommandError, match="cannot check the release of db1, web1"):
             await run_upgrade(instance)
 
     assert instance.state_machine.effective_policy.catalogue == THIRD
