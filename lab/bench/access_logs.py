@@ -112,16 +112,17 @@ def _collector_s(log: Path, seconds: list[bytes]) -> float:
         for lines in seconds:
             file.write(lines)
             now_ms += 1_000
-            began_s = _cpu_s()
+            began_s = checks_cpu_s()
             result = collector.collect(CheckContext(now_ms=now_ms))
-            cpu_s += _cpu_s() - began_s
+            cpu_s += checks_cpu_s() - began_s
     collector.close()
     if (counted := sum(it.requests for it in result.traffic)) != SECONDS * LINES_PER_S:
         raise ValueError(f"the collector counted {counted} of {SECONDS * LINES_PER_S} requests")
     return cpu_s
 
 
-def _cpu_s() -> float:
+def checks_cpu_s() -> float:
+    """Return the CPU time of this process and of its confined parser."""
     worker = read_process_stat(pid) if (pid := LOG_PARSER.pid) else None
     return process_time() + (worker.cpu_ticks / os.sysconf("SC_CLK_TCK") if worker else 0)
 

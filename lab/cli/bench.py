@@ -52,6 +52,8 @@ MAP = "map"
 """The time to map a host. ``--list`` leaves it out, because it needs nginx."""
 NODES = "nodes"
 """The cost of 5 and 50 nodes. ``--list`` leaves it out, because it needs nginx and namespaces."""
+WIRE = "wire"
+"""The cost of counting requests on the wire. ``--list`` leaves it out, because it needs root and wrk."""
 ABLATION = "ablation"
 """The ablation study. It has no target, takes long, and is for developers who change the rules."""
 DURATIONS = {
@@ -65,6 +67,7 @@ DURATIONS = {
     "access-logs": "one minute",
     "map": "ten seconds",
     "nodes": "five minutes",
+    "wire": "three minutes",
     "year": "one minute",
     "runbook-search": "one minute",
     "plan-assessment": "two minutes",
@@ -92,6 +95,7 @@ METHOD_NOTES = {
     "access-logs": "CPU time on one core for synthetic logs; medians of the rounds.",
     "map": "CPU time of a first map, with one process for each site; interleaved rounds, medians.",
     "nodes": "CPU time and memory of the processes on the engine's host, as reported by the kernel.",
+    "wire": "CPU time of the collector and its parser; interleaved runs of wrk; medians.",
     "year": "Wall-clock time; startups with and without a snapshot alternate; medians.",
     "runbook-search": "CPU time on one core; synthetic texts with the word frequencies of a natural language.",
     "plan-assessment": (
@@ -117,7 +121,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "subject",
         nargs="?",
-        choices=(*SUBJECTS, PEERS, MAP, NODES, ABLATION),
+        choices=(*SUBJECTS, PEERS, MAP, NODES, WIRE, ABLATION),
         help="run the benchmark with this name; --list shows the names",
     )
     parser.add_argument("--list", action="store_true", help="list the benchmarks, one per line")
@@ -276,11 +280,11 @@ def _parts(args: argparse.Namespace, sitting: BenchSession) -> list[Callable[[],
             return [lambda: bench(args.repeat or STARTS, sitting)]
         case "fleet":
             return _fleets(args.services, sitting)
-        case "access-logs" | "year" as subject:
-            from lab.bench import access_logs, year
+        case "access-logs" | "wire" | "year" as subject:
+            from lab.bench import access_logs, wire, year
 
-            measure = {"access-logs": access_logs.bench, "year": year.bench}[subject]
-            return [lambda: measure(args.repeat or STARTS, sitting)]
+            benches = {"access-logs": access_logs.bench, "wire": wire.bench, "year": year.bench}
+            return [lambda: benches[subject](args.repeat or STARTS, sitting)]
         case "map" | "nodes" as subject:
             from lab.bench import node_cost, site_map
 

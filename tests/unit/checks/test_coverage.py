@@ -136,7 +136,9 @@ def test_the_httpd_of_busybox_is_not_apache(tmp_path, options, server):
 
 def test_a_site_without_a_log_is_a_gap(tmp_path):
     found = nginx_map(tmp_path, "server_name a; access_log /a;", "server_name b; access_log off;")
-    assert [it.name for it in unlogged_sites("nginx", found.sites, ())] == ["access log of b"]
+    assert [it.name for it in unlogged_sites("nginx", found.sites, found.sites, ())] == [
+        "access log of b"
+    ]
 
 
 def test_a_log_whose_format_has_changed_is_unread(tmp_path):

@@ -170,9 +170,22 @@ def _without_outages(
 
 
 def by_route(statistics: Statistics) -> dict[str, TrafficSummary]:
-    """Return the requests of each route in the one log that has the most requests for the service."""
-    logs = (_of_log(statistics, log) for log in dict.fromkeys(log for log, _ in statistics))
-    return max(logs, key=lambda it: it[WHOLE].requests + it[WHOLE].rejected, default={})
+    """Return the requests of each route in the one log that has the most requests for the service.
+
+    If that log has no durations, they come from the source that has the most, such as the wire.
+    """
+    logs = [_of_log(statistics, log) for log in dict.fromkeys(log for log, _ in statistics)]
+    if not logs:
+        return {}
+    fullest = max(logs, key=lambda it: it[WHOLE].requests + it[WHOLE].rejected)
+    if any(fullest[WHOLE].histogram):
+        return fullest
+    for route, timed in max(logs, key=lambda it: sum(it[WHOLE].histogram)).items():
+        if route in fullest:
+            fullest[route] = msgspec.structs.replace(
+                fullest[route], histogram=timed.histogram, duration_ms=timed.duration_ms
+            )
+    return fullest
 
 
 def _of_log(statistics: Statistics, log: str) -> dict[str, TrafficSummary]:

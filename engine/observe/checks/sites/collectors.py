@@ -55,6 +55,7 @@ from engine.observe.checks.sites.visitors import (
     counted_pages,
     has_unattributed_failure,
     proven_ms,
+    slow_page,
     visited_paths,
     visitors_failure,
     weighed,
@@ -91,6 +92,8 @@ class SiteTraffic(Protocol):
 
     @property
     def site_requests(self) -> Mapping[str, tuple[int, int]]: ...
+    @property
+    def timed_sites(self) -> Collection[str]: ...
     @property
     def failure_counts(self) -> Mapping[tuple[str, str], int]: ...
 
@@ -518,6 +521,10 @@ class SiteCollector(Collector):
                 if it.result
             ]
         )
+        for site in self._pages:
+            is_timed = self._traffic is not None and site.name in self._traffic.timed_sites
+            if not is_timed and (slow := slow_page(site, self._histories(site))):
+                yield slow
         expected = {it.name for it in self._pages}
         expected.update(retired_sites(self._memory, pids, context.now_ms))
         if not self._map.is_partial:

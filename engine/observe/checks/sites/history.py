@@ -6,6 +6,7 @@ from typing import NamedTuple
 import msgspec
 
 from engine.observe.checks.sites.page_shapes import PageChange, PageShape, updated_shape
+from engine.observe.checks.sites.page_times import PageTimes
 
 INTERVAL_MS, RETRY_MS, DOWN_INTERVAL_MS, KNOWN_PROBLEM_INTERVAL_MS = 30_000, 1_500, 5_000, 300_000
 CONFIRM_MS = 5_000
@@ -71,6 +72,7 @@ class ProbeHistory(msgspec.Struct, omit_defaults=True):
     """Since when the page has differed from ``usual``."""
     unusual: PageShape | None = None
     """The newest page, while it differs. Only a person can make it the usual one."""
+    times: PageTimes | None = None
 
     def add(self, result: ProbeResult, now_ms: int, *, is_certain: bool, is_proof: bool) -> None:
         """Record a result.
@@ -82,6 +84,7 @@ class ProbeHistory(msgspec.Struct, omit_defaults=True):
             is_proof: Whether a success comes from the target, and not from a default site.
         """
         self._learn(result, now_ms, is_proof=is_proof)
+        self._time(result, now_ms)
         result = result._replace(shape=None)
         self.was_complete &= not result.why_unchecked
         fails = result.is_failure or (result.is_missing and self.was_complete)
@@ -105,6 +108,13 @@ class ProbeHistory(msgspec.Struct, omit_defaults=True):
             self.has_worked = True
             self.was_complete |= result.is_complete
 
+    def _time(self, result: ProbeResult, now_ms: int) -> None:
+        if self.times and not (result.is_complete and now_ms - self.probed_ms <= MAX_GAP_MS):
+            self.times.slow_since_ms = 0
+        if result.is_complete and result.status:
+            self.times = self.times or PageTimes()
+            self.times.add(result.latency_ms, now_ms)
+
     def _learn(self, result: ProbeResult, now_ms: int, *, is_proof: bool) -> None:
         if result.shape is None or not (is_proof or self.has_worked):
             return
@@ -115,7 +125,8 @@ class ProbeHistory(msgspec.Struct, omit_defaults=True):
             self.unusual, self.changed_ms = None, 0
 
     def accept(self) -> None:
-        """Make the page that differs from the usual one the usual one."""
+        """Make the page that differs from the usual one, or is slower, the usual one."""
+        self.times = None
         self.usual, self.unusual, self.changed_ms = self.unusual or self.usual, None, 0
 
     @property
@@ -126,6 +137,8 @@ class ProbeHistory(msgspec.Struct, omit_defaults=True):
         """Return the pause after the last probe."""
         if self.contrary:
             return RETRY_MS
+        if self.times and self.times.slow_since_ms > max(0, now_ms - NEW_OUTAGE_MS):
+            return DOWN_INTERVAL_MS
         is_new = now_ms - self.since_ms < NEW_OUTAGE_MS
         if self.is_known_problem:
             return INTERVAL_MS if is_new else KNOWN_PROBLEM_INTERVAL_MS

@@ -2,7 +2,8 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from engine.observe.checks.model import CheckFinding
+from engine.observe.checks.acceptance import how_to_accept
+from engine.observe.checks.model import CheckedObject, CheckFinding, FindingSeverity
 from engine.observe.checks.sites.browsing import not_checked
 from engine.observe.checks.sites.findings import Page
 from engine.observe.checks.sites.history import (
@@ -13,7 +14,12 @@ from engine.observe.checks.sites.history import (
 from engine.observe.checks.sites.menus import is_in_menu
 from engine.observe.checks.sites.page_shapes import PageChange
 from engine.observe.checks.sites.targets import PageTarget
-from engine.observe.checks.traffic.findings import ROUTE_ERRORS, SITE_ERRORS, UPSTREAM_ERRORS
+from engine.observe.checks.traffic.findings import (
+    LATENCY,
+    ROUTE_ERRORS,
+    SITE_ERRORS,
+    UPSTREAM_ERRORS,
+)
 from engine.observe.checks.traffic.visited_pages import VisitedPage
 from engine.observe.topology.model import Site
 from engine.observe.topology.proxy.audience import Audience
@@ -144,6 +150,25 @@ def visitors_failure(site: Site, pages: Sequence[Page], logged: Iterable[CheckFi
         if it.site == site.name or (not it.site and it.service in site.callees):
             return f"visitors' requests fail ({it.object.name})"
     return ""
+
+
+def slow_page(site: Site, pages: Sequence[Page]) -> CheckFinding | None:
+    """Return the finding for a site's first page whose probes have become slow, or None."""
+    for target, past in pages:
+        if (times := past.times) and times.is_slow(past.probed_ms):
+            return CheckFinding(
+                check=LATENCY.id,
+                severity=FindingSeverity.CRITICAL,
+                object=CheckedObject("route", f"GET {target.path}"),
+                summary=f"{site.name}: Probes of GET {target.path} take {times.newest_ms / 1_000:.1f} s; "
+                f"the mean was {times.usual_ms} ms. Visitors' requests are not timed.",
+                details=(how_to_accept(site.name),),
+                service=target.callees[0] if len(target.callees) == 1 else site.proxy,
+                value=1_000,
+                since_ms=times.slow_since_ms,
+                site=site.name,
+            )
+    return None
 
 
 def has_unattributed_failure(site: Site, logged: Iterable[CheckFinding]) -> bool:

@@ -88,7 +88,8 @@ def _parse_address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address |
 
 
 @lru_cache(maxsize=256)
-def _is_private(peer: str) -> bool:
+def is_private(peer: str) -> bool:
+    """Check whether ``peer`` is this machine or an address of a private network."""
     address = _parse_address(peer)
     return peer == "unix" or (address is not None and any(address in it for it in _PRIVATE))
 
@@ -135,7 +136,7 @@ class ClientResolver:
         """Return the client's address, or the one that a proxy claims for it. The text is untrusted."""
         if request.forwarded_for in ("", "-"):
             return request.client[:64]
-        if self._trusted or not _is_private(request.client[:64]):
+        if self._trusted or not is_private(request.client[:64]):
             return self._verified_address_of(request)
         return request.forwarded_for.rpartition(",")[2].strip()[:64]
 
@@ -157,10 +158,10 @@ class ClientResolver:
             return self.client_of(request)
         before, _, last = request.forwarded_for.rpartition(",")
         hops = before if before and is_cdn(last.strip()[:64]) else request.forwarded_for
-        if peer not in _NO_PEER and (self._trusted or not _is_private(peer)):
+        if peer not in _NO_PEER and (self._trusted or not is_private(peer)):
             # Many direct visitors have a company's proxy, which names the same private addresses.
             client = hops.partition(",")[0].strip()[:64]
-            is_unique = _parse_address(client) is not None and not _is_private(client)
+            is_unique = _parse_address(client) is not None and not is_private(client)
             return _number_of(self._first_peer(hash(hops), peer) if is_unique else peer)
         claimed = _number_of(hops.rpartition(",")[2].strip()[:64])
         return ~(claimed * _NUMBERS + _number_of(self._first_peer(claimed, peer)))

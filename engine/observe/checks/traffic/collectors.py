@@ -1,4 +1,4 @@
-"""The collector that follows the access logs of all services on this machine."""
+"""The collector that counts the requests to all services on this machine."""
 
 import shlex
 import threading
@@ -9,6 +9,7 @@ from pathlib import Path
 
 import msgspec
 
+from engine.core.installation import COMMAND
 from engine.core.limitation import Limitation
 from engine.observe.checks.acceptance import Acceptance
 from engine.observe.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
@@ -30,10 +31,11 @@ from engine.observe.checks.traffic.client_watch import ClientCount, ClientWatch
 from engine.observe.checks.traffic.clients import OWN_AGENT, ClientResolver, is_own_probe
 from engine.observe.checks.traffic.conventions import TRAFFIC
 from engine.observe.checks.traffic.coverage import unlogged_sites, unread_logs
-from engine.observe.checks.traffic.declared_formats import DeclaredLog
 from engine.observe.checks.traffic.findings import (
     ALL_ROUTES,
+    LATENCY,
     SAMPLING,
+    SILENCE,
     LogContext,
     accept_slow_routes,
     failed_requests,
@@ -43,11 +45,13 @@ from engine.observe.checks.traffic.findings import (
 from engine.observe.checks.traffic.formats import span_seconds
 from engine.observe.checks.traffic.log_fields import Request
 from engine.observe.checks.traffic.monitor import LogMonitor, Reading
+from engine.observe.checks.traffic.read.counted_log import SAMPLING_SHOWN_MS, CountedLog
 from engine.observe.checks.traffic.read.discovery import FoundLogs, find_access_logs
 from engine.observe.checks.traffic.read.files import BACKLOG_BYTES, AccessLogFiles
 from engine.observe.checks.traffic.read.network import find_block
 from engine.observe.checks.traffic.read.processes import read_listeners
 from engine.observe.checks.traffic.read.recent import recent_requests
+from engine.observe.checks.traffic.read.wire import WireMeter
 from engine.observe.checks.traffic.request_samples import LoggedRequest
 from engine.observe.checks.traffic.saturation import saturation_finding
 from engine.observe.checks.traffic.settings import TrafficConfig
@@ -56,8 +60,9 @@ from engine.observe.checks.traffic.statistics import FINE_BIN_MS, TrafficSummary
 from engine.observe.checks.traffic.streams import AccessLogStream
 from engine.observe.checks.traffic.upstreams import ROUTED, Listener, Upstream, resolve_upstream
 from engine.observe.checks.traffic.visited_pages import VisitedPage, VisitedPages
+from engine.observe.checks.traffic.wire.hops import unseen_sites
 from engine.observe.host import kernel
-from engine.observe.topology.model import SystemMap
+from engine.observe.topology.model import Site, SystemMap
 
 MAX_LINES_PER_RUN = 10_000
 """Lines parsed in one run, shared among the logs that have more than their share."""
@@ -71,9 +76,6 @@ ROUTES_SPAN_MS = 60_000
 MAX_ROUTES_PER_SERVICE = 10
 SEARCH_INTERVAL_MS = 30_000
 QUICK_SEARCH_INTERVAL_MS = 3_000
-SAMPLING_SHOWN_MS = 60_000
-PARSE_ERROR_SHOWN_MS = 60_000
-"""A log counts as not checked for this long after its parser has lost lines."""
 SITE_SPAN_MS = 300_000
 RANK_PAGES_MS = 3_000
 BLOCK_KEPT_MS = 5_000
@@ -81,6 +83,10 @@ UPDATE_BASELINES_MS = 30_000
 MAX_FAILURE_COUNTS = 4_096
 ONCE_RECENT_MS = 300_000
 """A single run counts the requests of this period."""
+WIRE = "wire"
+"""The name of a service's requests on the wire, among those of its logs."""
+LOGGED_FAILURE_MS = 120_000
+"""After a counted log has shown a failure, the wire does not report failures for this long."""
 _UNLOGGED = ("", "-")
 
 
@@ -97,66 +103,12 @@ class TrafficInputs(msgspec.Struct, frozen=True):
     """Returns the IP addresses of the fleet's hosts, which are never blocked."""
 
 
-class _Log:
-    """One access log with its source and its state."""
-
-    def __init__(
-        self,
-        service: str,
-        command: str,
-        source: AccessLogFiles | AccessLogStream,
-        monitor: LogMonitor,
-    ) -> None:
-        self.service = service
-        self.command = command
-        self.key = service
-        """The name under which its baselines are stored."""
-        self.source = source
-        self.monitor = monitor
-        self.skipped = 0
-        self.skipped_ms = -SAMPLING_SHOWN_MS
-        self.parse_error = ""
-        self.parse_error_ms = 0
-        self.is_busy = False
-        self.has_backlog = False
-        self.sampled_until_ms = 0
-        self.path = self._declared_site = ""
-        self.writers: tuple[str, ...] = ()
-        """The sites whose requests may be in the log."""
-        self._sites: ProxySites | None = None
-        self.has_external_clients = False
-
-    def attribute(self, requests: list[Request], sites: ProxySites) -> None:
-        if sites is not self._sites:
-            self._sites, self.writers = sites, sites.writers(self.path, self._declared_site)
-            self.monitor.only_site = self.writers[0] if len(self.writers) == 1 else ""
-        sites.attribute(requests, self.writers)
-
-    def declare(self, declared: DeclaredLog | None) -> None:
-        self._declared_site, self._sites = declared.only_site if declared else "", None
-        if isinstance(self.source, AccessLogFiles):
-            self.source.declare(declared)
-
-    @property
-    def has_requests(self) -> bool:
-        """Whether the source has turned out to be an access log."""
-        return self.has_backlog or self.source.has_format
-
-    def read(self, limit: int) -> tuple[list[Request], int]:
-        if isinstance(self.source, AccessLogFiles):
-            return self.source.read(limit)
-        self.source.limit = limit
-        return self.source.drain()
-
-    def update_parse_error(self, now_ms: int) -> None:
-        if error := self.source.parse_error:
-            self.source.parse_error, self.parse_error, self.parse_error_ms = "", error, now_ms
-        elif now_ms - self.parse_error_ms >= PARSE_ERROR_SHOWN_MS:
-            self.parse_error = ""
-
-
 class TrafficCollector(Collector):
-    """Reads the users' requests from access logs, in files and in the given streams."""
+    """Reads the users' requests from the wire, and from access logs in files and in the given streams.
+
+    A request is counted once. A log also has the requests that a proxy could not pass on, so it
+    comes first, and the wire adds what it lacks.
+    """
 
     name = "access logs"
     checks = tuple(it.id for it in CHECKS)
@@ -180,9 +132,12 @@ class TrafficCollector(Collector):
         self._slo_ms = slo_ms = inputs.slo_ms
         self._lock = threading.Lock()
         self._logs = {
-            (it.service, it.command): _Log(it.service, it.command, it, LogMonitor(settings, slo_ms))
+            (it.service, it.command): CountedLog(
+                it.service, it.command, it, LogMonitor(settings, slo_ms)
+            )
             for it in inputs.streams
         }
+        self._wire = WireMeter()
         self._found: dict[str, FoundLogs] = {}
         self._searched_ms: dict[str, int] = {}
         self._services: dict[str, ServiceTarget] = {}
@@ -202,11 +157,13 @@ class TrafficCollector(Collector):
         self._ranked_ms = -RANK_PAGES_MS
         self._accepted = frozenset[Acceptance]()
         self.has_run = threading.Event()
-        # Any thread may read these four, because they are replaced and never changed.
+        # Any thread may read these five, because they are replaced and never changed.
         self.common_pages: Mapping[str, Sequence[VisitedPage]] = {}
         self.findings: tuple[CheckFinding, ...] = ()
         self.site_requests: Mapping[str, tuple[int, int]] = {}
         """The visitors' requests and failures in five minutes, for each site that a log tells apart."""
+        self.timed_sites: Collection[str] = ()
+        """The sites for which durations of requests are known."""
         self.failure_counts: Mapping[tuple[str, str], int] = {}
         """The running count of new 5xx and 403 lines, except our probes', by proxy and site or ""."""
 
@@ -220,7 +177,11 @@ class TrafficCollector(Collector):
                 self._map, self._sites = new, {}
             self._counted_elsewhere = context.peers.counted
             self._update_services(context)
-            limit = MAX_LINES_PER_RUN // max(1, sum(it.is_busy for it in self._logs.values()))
+            if self._settings.wire and not context.once:
+                self._read_wire(context)
+            limit = MAX_LINES_PER_RUN // max(
+                1, sum(it.is_busy and not it.is_wire for it in self._logs.values())
+            )
             for log in self._logs.values():
                 self._attach_baselines(log)
                 self._read(log, context.now_ms, max(MIN_LINES_PER_LOG, limit))
@@ -229,10 +190,11 @@ class TrafficCollector(Collector):
             self._accepted = context.accepted
             if not 0 <= context.now_ms - self._stored_ms < UPDATE_BASELINES_MS:
                 self._store_baselines(context.now_ms)
-            self.can_idle = not any(it.is_busy for it in self._logs.values())
+            self.can_idle = not any(it.is_busy and not it.is_wire for it in self._logs.values())
             if self._counted_bin != context.now_ms // FINE_BIN_MS:
                 self._counted_bin = context.now_ms // FINE_BIN_MS
                 self.site_requests = self._count_by_site(context.now_ms)
+                self.timed_sites = self._timed_sites(context.now_ms)
             if not 0 <= context.now_ms - self._ranked_ms < RANK_PAGES_MS:
                 self._ranked_ms, self.common_pages = context.now_ms, self._visited.common()
             self.findings = self._distinct_findings(context.now_ms)
@@ -247,6 +209,7 @@ class TrafficCollector(Collector):
                     it
                     for read in (failed_requests, unprobed_failures)
                     for log in self._logs.values()
+                    if self._reports_failures(log, context.now_ms)
                     for it in read(log.monitor, self._context(log, context.now_ms))
                 ),
             )
@@ -256,12 +219,12 @@ class TrafficCollector(Collector):
     ) -> dict[tuple[str, CheckedObject], TrafficSummary]:
         """Return the requests of each route and upstream in the logs that concern ``service``.
 
-        These are its own logs and those of the proxies in front of it. The keys are the command
-        that prints the log, and the route or upstream. Any thread may call this method.
+        These are its own logs and those of the proxies in front of it. The keys are the log's name,
+        and the route or upstream. Any thread may call this method.
         """
         found = {}
         with self._lock:
-            for log in self._logs.values():
+            for key, log in self._logs.items():
                 monitor, resolve = log.monitor, partial(self._resolve, log.service)
                 upstreams = {
                     CheckedObject("upstream", name): it
@@ -275,7 +238,7 @@ class TrafficCollector(Collector):
                 for subject, it in (series | upstreams).items():
                     summary = it.history.between(start_ms, end_ms)
                     if summary.requests or summary.rejected:
-                        found[log.command, subject] = summary
+                        found[" ".join(key), subject] = summary
         return found
 
     def requests(
@@ -291,7 +254,7 @@ class TrafficCollector(Collector):
             for log in self._logs.values():
                 samples, names = log.monitor.samples, ("", *log.monitor.upstreams)
                 behind = {it: self._resolve(log.service, it).service for it in names}
-                if not log.has_requests or service not in ("", log.service, *behind.values()):
+                if not self._is_counted(log) or service not in ("", log.service, *behind.values()):
                     continue
                 complete_since_ms[log.service] = max(
                     samples.complete_since_ms,
@@ -322,23 +285,58 @@ class TrafficCollector(Collector):
         with self._lock:
             old = self._logs
             self._logs = {
-                key: it for key, it in old.items() if isinstance(it.source, AccessLogFiles)
+                key: it for key, it in old.items() if not isinstance(it.source, AccessLogStream)
             }
             for it in streams:
                 key = it.service, it.command
-                log = old.get(key) or _Log(*key, it, LogMonitor(self._settings, self._slo_ms))
+                log = old.get(key) or CountedLog(*key, it, LogMonitor(self._settings, self._slo_ms))
                 log.has_backlog, log.source = log.has_requests, it
                 self._logs[key] = log
 
     def close(self) -> None:
-        """Store the baselines, and close all log files."""
+        """Store the baselines, and close all log files and taps."""
         with self._lock:
+            self._wire.close()
             self._store_baselines(self._stored_ms, is_final=True)
             for log in self._logs.values():
                 if isinstance(log.source, AccessLogFiles):
                     log.source.close()
 
-    def _attach_baselines(self, log: _Log) -> None:
+    def _read_wire(self, context: CheckContext) -> None:
+        self._wire.read(context.now_ms)
+        self._wire.follow(context.services, self._map, context.now_ms)
+        sources = self._wire.sources
+        for key in [key for key in self._logs if key[1] == WIRE and key[0] not in sources]:
+            del self._logs[key]
+        for service, source in sources.items():
+            if (service, WIRE) not in self._logs:
+                monitor = LogMonitor(self._settings, self._slo_ms, counts_load=False)
+                log = self._logs[service, WIRE] = CountedLog(service, "", source, monitor)
+                log.key = f"{service} {WIRE}"
+
+    def _access_logs(self, service: str) -> list[CountedLog]:
+        return [it for it in self._logs.values() if it.service == service and not it.is_wire]
+
+    def _is_counted(self, log: CountedLog) -> bool:
+        """Check whether the requests in ``log`` are those that count for its service."""
+        others = self._access_logs(log.service) if log.is_wire else ()
+        return log.has_requests and not any(it.has_requests for it in others)
+
+    def _reports_failures(self, log: CountedLog, now_ms: int) -> bool:
+        """Check that the failures in ``log`` are not left to a log that tells more clients apart."""
+        if not log.is_wire or (self._is_counted(log) and self._is_entry(log.service)):
+            return True
+        return not any(
+            other.monitor.site.history.between(now_ms - LOGGED_FAILURE_MS, now_ms + 1).failed
+            for other in self._logs.values()
+            if log.monitor.site.failed and self._is_counted(other) and other is not log
+            if other.service == log.service or log.service in self._behind(other.service)
+        )
+
+    def _behind(self, proxy: str) -> set[str]:
+        return {name for site in self._map.sites if site.proxy == proxy for name in site.callees}
+
+    def _attach_baselines(self, log: CountedLog) -> None:
         if self._baselines is not None:
             log.monitor.baselines = self._baselines.logs.setdefault(log.key, {})
 
@@ -362,7 +360,9 @@ class TrafficCollector(Collector):
     def _distinct_findings(self, now_ms: int) -> tuple[CheckFinding, ...]:
         findings: dict[object, CheckFinding] = {}
         at_entry = set[object]()
-        for log in sorted(self._logs.values(), key=lambda it: not self._is_entry(it.service)):
+        for log in sorted(
+            self._logs.values(), key=lambda it: (not self._is_entry(it.service), it.is_wire)
+        ):
             for it in self._findings(log, now_ms):
                 subject = (it.check, it.service, it.object)
                 if self._is_entry(log.service):
@@ -392,14 +392,23 @@ class TrafficCollector(Collector):
                     found.setdefault(site.name, (0, 0))
         return found
 
-    def _note_pages(self, log: _Log, requests: list[Request], at_ms: int) -> None:
+    def _timed_sites(self, now_ms: int) -> set[str]:
+        timed = set[str]()
+        for log in (it for it in self._logs.values() if it.is_timed):
+            monitor = log.monitor
+            if now_ms - monitor.site.last_ms < SITE_SPAN_MS:
+                timed.update(monitor.sites or log.writers)
+                timed.update(it.name for it in self._map.sites if log.service in it.callees)
+        return timed
+
+    def _note_pages(self, log: CountedLog, requests: list[Request], at_ms: int) -> None:
         if requests:
             self._visited.add(at_ms, requests, log.writers, self._own_addresses())
 
     def _own_addresses(self) -> set[str]:
         return {*self._fleet_addresses(), *(at for it in self._map.hosts for at in it.addresses)}
 
-    def _mark_probes(self, log: _Log, requests: list[Request]) -> None:
+    def _mark_probes(self, log: CountedLog, requests: list[Request]) -> None:
         """Recognise our probes by their address and page, in the lines that have no user agent.
 
         Behind a local tunnel all visitors have such an address, so the log must also show others.
@@ -417,7 +426,7 @@ class TrafficCollector(Collector):
             if is_direct and request.method == "GET" and request.target in pages:
                 request.agent = OWN_AGENT
 
-    def _count_failures(self, log: _Log, requests: list[Request]) -> None:
+    def _count_failures(self, log: CountedLog, requests: list[Request]) -> None:
         monitor = log.monitor
         sites = Counter(
             it.site if it.site in monitor.sites or it.site in log.writers else monitor.only_site
@@ -469,7 +478,7 @@ class TrafficCollector(Collector):
             self._totals = {key: it for key, it in self._totals.items() if name not in key}
 
     def _has_log(self, service: str) -> bool:
-        logs = (it for it in self._logs.values() if it.service == service)
+        logs = self._access_logs(service)
         return any(isinstance(it.source, AccessLogFiles) or it.has_requests for it in logs)
 
     def _forget_upstreams(self, now_ms: int) -> None:
@@ -533,7 +542,7 @@ class TrafficCollector(Collector):
         command = ["tail", "-n", "200", files[0].path]
         if service.containers and files[0].link != files[0].path:
             command = [*exec_prefix(service.containers[0]), *command]
-        log = _Log(
+        log = CountedLog(
             service.name, shlex.join(command), source, LogMonitor(self._settings, self._slo_ms)
         )
         log.path, log.key = files[0].path, f"{service.name} {name}"
@@ -559,12 +568,12 @@ class TrafficCollector(Collector):
         requests, written_ms, command = recent_requests(service)
         if requests:
             monitor = LogMonitor(self._settings, self._slo_ms)
-            log = _Log(service.name, command, AccessLogStream(service.name, command), monitor)
+            log = CountedLog(service.name, command, AccessLogStream(service.name, command), monitor)
             self._logs[service.name, command] = log
             self._replay(log, requests, written_ms, context)
 
     def _replay(
-        self, log: _Log, requests: list[Request], written_ms: int, context: CheckContext
+        self, log: CountedLog, requests: list[Request], written_ms: int, context: CheckContext
     ) -> None:
         log.has_backlog = bool(requests)
         self._mark_probes(log, requests)
@@ -579,7 +588,7 @@ class TrafficCollector(Collector):
             counts = (recent.requests, recent.failed, recent.slow, recent.duration_ms, 0)
             self._add_totals(log.service, "", counts, 1)
 
-    def _read(self, log: _Log, now_ms: int, limit: int) -> None:
+    def _read(self, log: CountedLog, now_ms: int, limit: int) -> None:
         requests, skipped = log.read(limit)
         log.update_parse_error(now_ms)
         service = self._services.get(log.service)
@@ -590,22 +599,31 @@ class TrafficCollector(Collector):
         weight = 1 + skipped / len(requests) if requests else 1
         if skipped:
             log.skipped, log.skipped_ms = log.skipped + skipped, now_ms
-        self._mark_probes(log, requests)
+        if not log.is_wire:
+            self._mark_probes(log, requests)
         log.attribute(requests, self._sites_of(log.service))
         readings: Mapping[str, Reading] = log.monitor.add(now_ms, requests, weight)
         self._count_failures(log, requests)
-        self._watched.add(now_ms, requests, (log.service, log.command))
-        self._note_pages(log, requests, now_ms)
+        if not log.is_wire:
+            self._watched.add(now_ms, requests, (log.service, log.command))
+            self._note_pages(log, requests, now_ms)
         for upstream, it in readings.items():
             counts = (it.requests, it.failed, it.slow, sum(it.durations_ms), it.internal_errors)
-            self._add_totals(log.service, upstream, counts, weight)
+            if self._is_counted(log):
+                self._add_totals(log.service, upstream, counts, weight)
+            elif not self._has_timed_log(log.service):
+                self._add_totals(log.service, upstream, (0, 0, *counts[2:4], 0), weight)
         if log.parse_error or (isinstance(log.source, AccessLogStream) and log.source.error):
             log.monitor.silence.interrupt()
+
+    def _has_timed_log(self, service: str) -> bool:
+        return any(it.is_timed for it in self._access_logs(service))
 
     def _add_totals(
         self, service: str, upstream: str, counts: tuple[int, ...], weight: float
     ) -> None:
-        key = (service, self._resolve(service, upstream).service)
+        behind = self._resolve(service, upstream).service
+        key = (service, "" if behind == service else behind)
         totals = self._totals.setdefault(key, [0.0] * len(counts))
         for index, count in enumerate(counts):
             totals[index] += count * weight
@@ -616,19 +634,21 @@ class TrafficCollector(Collector):
         if end_ms == self._routes[0]:
             return self._routes[1]
         start_ms, found = end_ms - ROUTES_SPAN_MS, dict[str, list[RouteReading]]()
-        for log in self._logs.values():
+        for log in filter(self._is_counted, self._logs.values()):
+            wire = None if log.is_timed else self._logs.get((log.service, WIRE))
             span_ms = min(ROUTES_SPAN_MS, max(1_000, end_ms - log.monitor.site.first_ms))
             for route, series in log.monitor.routes.items():
                 if series.last_ms < start_ms:
                     continue
                 if (it := series.history.between(start_ms, end_ms)).requests:
+                    timed = wire.monitor.routes.get(route, series) if wire else series
                     reading = RouteReading(
                         service=log.service,
                         route=route,
                         span_ms=span_ms,
                         requests=it.requests,
                         failed=it.failed,
-                        p95_ms=it.percentile_ms(0.95),
+                        p95_ms=timed.history.between(start_ms, end_ms).percentile_ms(0.95),
                     )
                     found.setdefault(log.service, []).append(reading)
         share = min(MAX_ROUTES_PER_SERVICE, max(1, MAX_ROUTES // max(1, len(found))))
@@ -650,7 +670,7 @@ class TrafficCollector(Collector):
                 duration_ms=duration_ms,
             )
 
-    def _context(self, log: _Log, now_ms: int) -> LogContext:
+    def _context(self, log: CountedLog, now_ms: int) -> LogContext:
         return LogContext(
             now_ms=now_ms,
             service=log.service,
@@ -663,10 +683,16 @@ class TrafficCollector(Collector):
             once=self._baselines is None,
         )
 
-    def _findings(self, log: _Log, now_ms: int) -> Iterator[CheckFinding]:
+    def _findings(self, log: CountedLog, now_ms: int) -> Iterator[CheckFinding]:
         if not log.has_requests:
             return
         context = self._context(log, now_ms)
+        if log.is_wire:
+            for finding in log_findings(log.monitor, context):
+                if self._is_news(finding, log, now_ms):
+                    command = shlex.join((COMMAND, "inspect", finding.site or finding.service))
+                    yield msgspec.structs.replace(finding, next_command=command)
+            return
         yield from log_findings(log.monitor, context)
         if context.is_entry:
             yield from self._saturation(log, context)
@@ -681,7 +707,15 @@ class TrafficCollector(Collector):
                 value=log.skipped,
             )
 
-    def _saturation(self, log: _Log, context: LogContext) -> Iterator[CheckFinding]:
+    def _is_news(self, finding: CheckFinding, wire: CountedLog, now_ms: int) -> bool:
+        """Check whether a finding from the wire is one that the access logs cannot make."""
+        if finding.check == LATENCY.id:
+            return not self._has_timed_log(wire.service)
+        if finding.check == SILENCE.id:
+            return self._is_counted(wire)
+        return self._reports_failures(wire, now_ms)
+
+    def _saturation(self, log: CountedLog, context: LogContext) -> Iterator[CheckFinding]:
         server = self._found.get(log.service, FoundLogs()).server
         block = partial(self._recent_block, log.service, context.now_ms)
         for site, load in log.monitor.loads.items():
@@ -719,6 +753,8 @@ class TrafficCollector(Collector):
 
     def _resolve(self, service: str, upstream: str) -> Upstream:
         key, proxy = (service, upstream), self._services.get(service)
+        if (wire := self._wire.sources.get(service)) and upstream in wire.upstreams:
+            return wire.upstreams[upstream]
         if key not in self._resolved:
             server = self._found[service].server if service in self._found else ""
             if proxy is None or not (upstream or server):
@@ -753,7 +789,12 @@ class TrafficCollector(Collector):
             )
             if proxy != service and (upstream == service or may_pass):
                 return False
-        return True
+        if self._has_log(service) or any(
+            service in (it.proxy, *it.callees) for it in self._map.sites
+        ):
+            return True
+        # On the wire, the calls of other services look like those of users.
+        return not any(service in it.calls and not it.is_job for it in self._services.values())
 
     def _unavailable(self, context: CheckContext) -> Iterator[CollectorStatus]:
         for name in self._services:
@@ -768,13 +809,14 @@ class TrafficCollector(Collector):
                 and it.source.has_unknown_format
             ]
             yield from unread_logs(name, unknown, found.skipped, self.checks)
+            unseen = list(unseen_sites(name, self._map, self._wire.watched))
             is_named = any(it.service == name for it in self._settings.access_log)
             if (
                 found.files
                 and found.server
                 and not (is_named or any(it.has_format for it in streams))
             ):
-                yield from unlogged_sites(name, self._map.sites, self.checks)
+                yield from unlogged_sites(name, self._map.sites, unseen, self.checks)
             if found.denied and not kernel.is_virtual(found.denied) and self._has_log(name):
                 yield CollectorStatus(
                     name=f"access log {found.denied}",
@@ -798,8 +840,11 @@ class TrafficCollector(Collector):
                     "from the counts."
                 )
                 remedy = "Free space on that filesystem."
-            if not error and found.server and not self._has_log(name):
+            is_on_wire = name in self._wire.sources and not unseen
+            if not error and found.server and not self._has_log(name) and not is_on_wire:
                 error, remedy, permission = _missing_log(name, found, once=context.once)
+                if not (context.once or permission):
+                    error = f"{_not_counted(unseen, self._wire.errors.get(name))}{error}"
             if error:
                 yield CollectorStatus(
                     name=f"access log of {name}",
@@ -807,6 +852,15 @@ class TrafficCollector(Collector):
                     service=name,
                     permission=permission,
                 ).because(Limitation(error, remedy))
+
+
+def _not_counted(sites: Sequence[Site], error: OSError | None) -> str:
+    """Return the sentences that name the sites whose requests cannot be seen on the wire either."""
+    if not sites:
+        return ""
+    others = f" and {len(sites) - 1} more" if sites[1:] else ""
+    why = f" The wire cannot be read: {error.strerror or error}." if error else ""
+    return f"The requests to {sites[0].name}{others} are not counted.{why} "
 
 
 def _missing_log(service: str, found: FoundLogs, *, once: bool) -> tuple[str, str, str]:

@@ -30,16 +30,21 @@ def unread_logs(
 
 
 def unlogged_sites(
-    service: str, sites: Sequence[Site], checks: tuple[str, ...]
+    service: str, sites: Sequence[Site], unseen: Collection[Site], checks: tuple[str, ...]
 ) -> Iterator[CollectorStatus]:
-    """Yield a status for the applications of a proxy that log to no file, although its other sites do."""
+    """Yield a status for the applications of a proxy that log to no file, although its other sites do.
+
+    ``unseen`` are the sites whose requests are not on the wire either.
+    """
     own = [it for it in sites if it.proxy == service]
     silent = [
         site
         for site in own
         if all(it.startswith(("|", "syslog:", "/dev/null")) or "$" in it for it in site.access_logs)
     ]
-    names = [site.name for site in silent if any(it.upstreams for it in site.routes)]
+    names = [
+        site.name for site in silent if site in unseen and any(it.upstreams for it in site.routes)
+    ]
     if names and len(silent) < len(own):
         others = f" and {len(names) - 1} more" if names[1:] else ""
         remedy = "Log them, or name the file in [[checks.traffic.access_log]]."

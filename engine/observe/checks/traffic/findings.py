@@ -82,8 +82,8 @@ LATENCY = Check(
     why="Users wait, and slow requests occupy workers until other requests fail.",
     condition="The finding is critical if at least half of the requests to a route, a replica or "
     "the whole site have been slow for 20 s. A request is slow if it takes more than 1 s "
-    "and more than five times the mean duration for its route. This check works only if "
-    "the access log records request durations. Slower durations become the new baseline only "
+    "and more than five times the mean duration for its route. If neither the wire nor "
+    "an access log shows a site's durations, its probes must take over 2 s and five times their mean for 30 s. Slower durations become the new baseline only "
     "with `accept SERVICE`.",
     unit=_UNIT,
     permission=_PERMISSION,
@@ -189,13 +189,14 @@ def failed_requests(monitor: LogMonitor, log: LogContext) -> Iterator[FailedRequ
     for rise, finding in _all_rises(monitor, log):
         if finding.severity is FindingSeverity.CRITICAL:
             upstream = rise.by(1)[0][0]
+            is_passed_on = upstream and log.resolve(upstream).service != log.service
             yield FailedRequests(
                 service=finding.service,
                 name=finding.object.name,
                 status=int(rise.by(2)[0][0]),
                 age_ms=log.now_ms - rise.started_ms,
                 idle_ms=log.now_ms - rise.last_bad_ms,
-                proxy=log.service if upstream or log.is_web_server else "",
+                proxy=log.service if is_passed_on or log.is_web_server else "",
                 is_guess=log.resolve(upstream).is_guess,
             )
 

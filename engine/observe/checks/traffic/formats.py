@@ -13,6 +13,7 @@ from typing import Annotated, Any
 import msgspec
 
 from engine.observe.checks.traffic.log_fields import (
+    ABANDONED,
     LOG_FORMATS,
     METHOD_KEYS,
     PATH_KEYS,
@@ -157,11 +158,31 @@ def parse_json(line: str) -> Request | None:
     except msgspec.DecodeError, RecursionError:
         return None
     if not isinstance(fields.get("request"), dict):
-        return None if is_console else _flat_request(fields)
+        return None if is_console else _flat_request(_flattened(fields))
     for parse in _NESTED_PARSERS:
         if (request := parse(fields, head)) is not None:
             return request
     return None
+
+
+def _flattened(fields: dict[str, Any]) -> dict[str, Any]:
+    """Return the fields of a line with the objects ``req`` and ``res``, as pino and Bunyan write it."""
+    request, response = fields.get("req"), fields.get("res")
+    # A logger that is bound to a request adds both to other lines too, but without the time.
+    if not (isinstance(request, dict) and isinstance(response, dict) and "responseTime" in fields):
+        return fields
+    headers = request.get("headers")
+    named = headers if isinstance(headers, dict) else {}
+    return {
+        **request,
+        "status": response.get("statusCode") or ABANDONED,
+        "duration_ms": fields["responseTime"],
+        "time": fields.get("time"),
+        "client": request.get("remoteAddress"),
+        "host": named.get("host"),
+        "agent": named.get("user-agent"),
+        "xff": named.get("x-forwarded-for"),
+    }
 
 
 def request_of_fields(fields: Mapping[str, str]) -> Request | None:

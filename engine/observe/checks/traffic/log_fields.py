@@ -11,6 +11,7 @@ ABANDONED = 499
 """nginx's status for a client that gave up waiting. The parsers use it for all formats."""
 BAD_GATEWAY = 502
 BAD_REQUEST = 400
+SWITCHING_PROTOCOLS = 101
 UNKNOWN_DURATION = -1
 MAX_DURATION_MS = 86_400_000
 MIN_CLIENT_WAIT_MS = 1_000

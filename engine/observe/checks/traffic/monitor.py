@@ -21,7 +21,12 @@ from engine.observe.checks.traffic.clients import (
 from engine.observe.checks.traffic.cusum import CusumTest, Episode, Outcomes
 from engine.observe.checks.traffic.formats import span_seconds, stamp_seconds
 from engine.observe.checks.traffic.load import SiteLoad, can_occupy_worker
-from engine.observe.checks.traffic.log_fields import ABANDONED, MIN_CLIENT_WAIT_MS, Request
+from engine.observe.checks.traffic.log_fields import (
+    ABANDONED,
+    MIN_CLIENT_WAIT_MS,
+    SWITCHING_PROTOCOLS,
+    Request,
+)
 from engine.observe.checks.traffic.probed_routes import ProbedRoutes
 from engine.observe.checks.traffic.request_samples import RequestSamples
 from engine.observe.checks.traffic.routes import (
@@ -81,7 +86,6 @@ MAX_LOADS = 32
 UNANSWERED_STATUSES = frozenset({ABANDONED, 502, 503, 504})
 CLIENT_FAULTS = frozenset({501, 505})
 """An unknown method or HTTP version. Any client can cause these."""
-SWITCHING_PROTOCOLS = 101
 
 _UNSAFE = re.compile(r"[^\w.:/@\[\]<>-]", re.ASCII)
 
@@ -192,8 +196,14 @@ class _Destination(NamedTuple):
 class LogMonitor:
     """Counts the users' requests in one access log, and tests them for a rise in errors or latency."""
 
-    def __init__(self, settings: TrafficConfig, slo_ms: int = 0) -> None:
-        """Count a request as slow if it takes longer than ``slo_ms``. With 0, no request is slow."""
+    def __init__(
+        self, settings: TrafficConfig, slo_ms: int = 0, *, counts_load: bool = True
+    ) -> None:
+        """Count a request as slow if it takes longer than ``slo_ms``. With 0, no request is slow.
+
+        Without ``counts_load``, no client's address or user agent is kept.
+        """
+        self._counts_load = counts_load
         self.site = Series(0, 0)
         self.routes: dict[str, Series] = {}
         self.baselines: dict[str, Baseline] = {}
@@ -300,6 +310,8 @@ class LogMonitor:
         return by_upstream
 
     def _count_load(self, now_ms: int, requests: Iterable[_Classified]) -> None:
+        if not self._counts_load:
+            return
         by_site = defaultdict[str, list[tuple[Request, str, str]]](list)
         route_of, address_of = cache(self._table.name_of), self._clients.address_of
         for it, kind in requests:

@@ -49,6 +49,13 @@ def path_of(target: str) -> str:
     return target[:MAX_PATH_CHARS].partition("?")[0].partition("#")[0]
 
 
+def without_query(target: str) -> str:
+    """Return the path of a request target, with only the parameter that shows a long poll."""
+    path, query = path_of(target), target.find("?")
+    found = query >= 0 and (_WAIT.search(target, query) or _HELD.search(target, query))
+    return f"{path}?{found[0][1:]}" if found else path
+
+
 def shape_of(path: str) -> str:
     """Return ``path`` with all long numbers made equal, as a key for what does not depend on them."""
     return _LONG_NUMBER.sub("000", path)

@@ -22,7 +22,7 @@ class AccessLogConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class TrafficConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Settings for reading real traffic from access logs."""
+    """Settings for reading real traffic from the wire and from access logs."""
 
     access_log: tuple[AccessLogConfig, ...] = ()
     """Access log files to read in addition to those that are found automatically."""
@@ -30,6 +30,8 @@ class TrafficConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Requests whose path starts with one of these are not counted, such as ``/internal/``."""
     trusted_proxies: tuple[str, ...] = ()
     """Addresses or networks of your load balancers. Only their ``X-Forwarded-For`` is used."""
+    wire: bool = True
+    """Whether to count the plain HTTP requests that services receive, from copies of their packets."""
 
     def __post_init__(self) -> None:
         """Validate the paths and the networks."""

@@ -60,7 +60,7 @@ while True:
 class Server:
     def __init__(self, directory):
         self.directory, self.processes, self.now_ms = directory, {}, 1_000_000_000
-        self.traffic = SimpleNamespace(site_requests={}, failure_counts={})
+        self.traffic = SimpleNamespace(site_requests={}, failure_counts={}, timed_sites=())
         self.visits = SimpleNamespace(common_pages={}, findings=(), has_run=threading.Event())
         self.restart_monitor()
 

@@ -181,3 +181,15 @@ def test_a_stream_passes_on_everything_but_successful_requests() -> None:
 def test_the_cheap_filter_agrees_with_the_parser(name: str) -> None:
     for line in next(it for it in SAMPLES if it.stem == name).read_bytes().splitlines():
         assert is_successful_request(line) == (parse(line.decode()).status < 400)
+
+
+def test_only_the_closing_lines_of_pino_are_requests() -> None:
+    start = (
+        '{"level":30,"time":1799529151273,"req":{"id":1,"method":"GET","url":"/orders/7",'
+        '"headers":{"host":"api.test:443","user-agent":"node"},"remoteAddress":"10.0.0.9"},'
+    )
+    assert AccessLogParser().parse(f'{start}"msg":"loading the order"}}'.encode()) is None
+    failed = parse(f'{start}"res":{{"statusCode":500}},"responseTime":6,"msg":"request errored"}}')
+    assert (failed.target, failed.status, failed.duration_ms) == ("/orders/7", 500, 6)
+    assert (failed.host, failed.client, failed.agent) == ("api.test", "10.0.0.9", "node")
+    assert parse(f'{start}"res":{{"statusCode":null}},"responseTime":1205}}').status == 499

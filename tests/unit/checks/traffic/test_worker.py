@@ -11,12 +11,12 @@ import pytest
 from engine.observe.checks.collector import CheckContext, ServiceTarget
 from engine.observe.checks.traffic.batches import MAX_BATCH_BYTES, MAX_BATCH_LINES, run_here
 from engine.observe.checks.traffic.collectors import (
-    PARSE_ERROR_SHOWN_MS,
     TrafficCollector,
     TrafficInputs,
 )
 from engine.observe.checks.traffic.declared_formats import declared_logs
 from engine.observe.checks.traffic.formats import MAX_LINE_BYTES, AccessLogParser
+from engine.observe.checks.traffic.read.counted_log import PARSE_ERROR_SHOWN_MS
 from engine.observe.checks.traffic.read.files import AccessLogFiles, file_at, is_access_log
 from engine.observe.checks.traffic.read.worker import LOG_PARSER
 from engine.observe.checks.traffic.settings import AccessLogConfig, TrafficConfig
