@@ -397,7 +397,9 @@ class TrafficCollector(Collector):
         for log in (it for it in self._logs.values() if it.is_timed):
             monitor = log.monitor
             if now_ms - monitor.site.last_ms < SITE_SPAN_MS:
-                timed.update(monitor.sites or log.writers)
+                unseen = unseen_sites(log.service, self._map, self._wire.watched)
+                hidden = {it.name for it in unseen} if log.is_wire else ()
+                timed.update(it for it in monitor.sites or log.writers if it not in hidden)
                 timed.update(it.name for it in self._map.sites if log.service in it.callees)
         return timed
 
@@ -789,9 +791,9 @@ class TrafficCollector(Collector):
             )
             if proxy != service and (upstream == service or may_pass):
                 return False
-        if self._has_log(service) or any(
-            service in (it.proxy, *it.callees) for it in self._map.sites
-        ):
+        if (service, WIRE) not in self._logs or self._has_log(service):
+            return True
+        if any(service in (it.proxy, *it.callees) for it in self._map.sites):
             return True
         # On the wire, the calls of other services look like those of users.
         return not any(service in it.calls and not it.is_job for it in self._services.values())

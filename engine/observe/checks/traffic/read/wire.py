@@ -57,6 +57,8 @@ class _Hop(NamedTuple):
     owner: str
     """The service for which the requests count."""
     upstream: str
+    site: str
+    """The only site of the backend, to which a proxy may not pass the host name."""
 
 
 class _Network:
@@ -101,15 +103,16 @@ class WireMeter:
             if not (listeners and service.name in owners and service.name in targets):
                 continue
             target, owner = targets[service.name], owners[service.name]
+            hop = _Hop(owner, "", "")
+            if owner != service.name:
+                sites = [it.name for it in system_map.sites if service.name in it.callees]
+                hop = _Hop(owner, ROUTED + service.name, sites[0] if len(sites) == 1 else "")
             try:
                 for pid, container in _replicas(target, {at.port for at in listeners}):
                     network = self._network(pid, earlier)
                     behind = Upstream(service.name, container)
-                    name = "" if owner == service.name else ROUTED + service.name
                     has_replicas = len(target.pids) > 1 and service.name not in proxies
-                    self._watch(
-                        network, pid, listeners, _Hop(owner, name), behind if has_replicas else None
-                    )
+                    self._watch(network, pid, listeners, hop, behind if has_replicas else None)
                 self.watched.add(service.name)
             except OSError as error:
                 self.errors[owner] = error
@@ -192,7 +195,7 @@ class WireMeter:
                     continue
                 seen[server] += 1
                 if (request := network.exchanges.add(segment)) is not None:
-                    request.upstream = hop.upstream
+                    request.upstream, request.site = hop.upstream, hop.site
                     self.sources[hop.owner].requests.append(request)
                     ended[server] += 1
         counts = defaultdict[str, float](float)
