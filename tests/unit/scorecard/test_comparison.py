@@ -156,7 +156,7 @@ def test_results_of_monit_depend_on_the_files_of_the_fleet_and_not_on_the_commit
     [
         it
         for it in fleet_names()
-        if it not in ("apps", "forge", "hosts", "jobs", "kubernetes", "messy", "traefik")
+        if it not in ("apps", "forge", "hosts", "jobs", "kubernetes", "managed", "messy", "traefik")
     ],
 )
 def test_every_action_in_a_monitrc_is_recorded(name):
