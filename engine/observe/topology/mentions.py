@@ -51,6 +51,8 @@ _COUNTS = ("broker", "node", "sentinel", "seed")
 """Settings that name servers only if their values have ports."""
 _SOCKET = re.compile(r"(?<![\w.-])(/[\w.-][\w./-]{0,100}\.sock(?:et)?)\b")
 _UNIX_ADDRESS = re.compile(r"(?<![\w/.-])unix:((?:/*[\w.-]+)(?:/[\w.-]+)*+)(?![\w$%{/])")
+_QUOTE_OR_COMMENT = re.compile(r""""[^"]*"|'[^']*'|(?<=\s)(#|//|/\*|;(?! ?[\w ]+=))""")
+"""A semicolon before a further keyword is part of a connection string."""
 _NOT_A_CALL = re.compile(
     r"[^=:]*(?:origin|allow|trust|public|redirect|callback|listen|bind|no_proxy|secret|passw|token)",
     re.IGNORECASE,
@@ -74,8 +76,18 @@ def mentioned_sockets(lines: Iterable[str], directory: str) -> frozenset[Address
 
 
 def _active(lines: Iterable[str]) -> Iterator[str]:
-    texts = (it.strip() for it in lines if len(it) <= MAX_LINE_CHARS)
+    texts = (_without_comment(it).strip() for it in lines if len(it) <= MAX_LINE_CHARS)
     return (it for it in texts if not it.startswith(("#", ";", "//")) and not _NOT_A_CALL.match(it))
+
+
+def _without_comment(line: str) -> str:
+    """Cut a line at the start of a comment, which follows a space and is outside quotes."""
+    starts = (it.start() for it in _QUOTE_OR_COMMENT.finditer(line) if it[1])
+    end = next(starts, len(line))
+    # A URL's password may have those characters, and its start must not be taken for a host.
+    return (
+        line if "://" in line[:end] and "@" in line[end:] and "@" not in line[:end] else line[:end]
+    )
 
 
 def _addresses(lines: Iterable[str]) -> Iterator[Address]:
