@@ -46,7 +46,8 @@ EXPIRED = Check(
     why="Clients refuse to connect.",
     condition="The finding is critical if a certificate in the chain has expired. A port's default "
     "certificate, which users may never receive, causes at most a warning. If such a "
-    "default certificate is self-signed, the finding is only informational.",
+    "default certificate is self-signed, the finding is only informational. In `inspect`, a "
+    "certificate that all sites of a proxy present is always critical.",
     unit="seconds since expiry",
     fault=FaultKind.REFUSED,
     cause="certificate-expired",

@@ -8,6 +8,8 @@ from engine.observe.checks.model import FindingSeverity
 from engine.observe.checks.settings import ChecksConfig
 from engine.observe.checks.synthetic.collectors import SyntheticInputs, synthetic_collectors
 from engine.observe.checks.synthetic.settings import CertificateConfig
+from engine.observe.topology.model import Site, SystemMap
+from engine.observe.topology.proxy.model import Address
 from tests.unit.checks.synthetic.servers import PEM, issue, presenting, serving
 
 INFO, WARNING, CRITICAL = FindingSeverity
@@ -74,6 +76,17 @@ def test_a_private_root_that_the_server_does_not_send_is_checked(tmp_path):
     with serving(tls=presenting(tmp_path, issue(SITE, 60, by=root))) as server:
         checker = collector(server.url, ca_file=str(tmp_path / "ca.pem"))
         assert found(checker) == [(EXPIRING, WARNING, "Private", "web")]
+
+
+@pytest.mark.parametrize(("has_plain_site", "severity"), [(False, CRITICAL), (True, 0)])
+def test_an_expired_self_signed_certificate_is_critical_if_all_visitors_get_it(
+    tmp_path, has_plain_site, severity
+):
+    with serving(tls=presenting(tmp_path, issue(SITE, -400)), ports=TLS_PORTS) as server:
+        secure = Site("a", "proxy", address=Address("127.0.0.1", server.server_port), is_tls=True)
+        sites = (secure, Site("b", "proxy")) if has_plain_site else (secure,)
+        context = {"services": PROXY, "system_map": SystemMap(sites=sites), "once": True}
+        assert found(collector(services=PROXY), **context) == [(EXPIRED, severity, SITE, "proxy")]
 
 
 def test_handshakes_are_rare_until_an_incident_and_the_listener_is_blamed(tmp_path):

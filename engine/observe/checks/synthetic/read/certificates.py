@@ -343,6 +343,7 @@ class CertificateCollector(Collector):
                         leaf, context.now_ms, was_valid=reading.was_valid
                     )
                 )
+                has_users |= context.once and self._shuts_out(endpoint, leaf, context)
             shown = replace(endpoint, server_name=reading.server_name)
             served = ServedChain(
                 endpoint=shown,
@@ -359,6 +360,19 @@ class CertificateCollector(Collector):
             if has_users and reading.is_local | endpoint.is_discovered:
                 served = _with_fix(served, reading.last_valid, context, remedies)
             yield served
+
+    def _shuts_out(self, endpoint: TlsEndpoint, leaf: Certificate, context: CheckContext) -> bool:
+        """Check whether a certificate has expired that every visitor of a proxy gets, so that it is no placeholder."""
+        sites = [it for it in context.system_map.sites if it.proxy == endpoint.service]
+        ports = {it.address.port for it in sites if it.address}
+        if leaf.not_after_ms >= context.now_ms or endpoint.port not in ports:
+            return False
+        own = (
+            reading.chain
+            for it, reading in self._readings.items()
+            if (it.service, it.port) == (endpoint.service, endpoint.port)
+        )
+        return all(it.is_tls for it in sites) and all(it[0] == leaf for it in own if it)
 
     def _unavailable(self, served: Sequence[ServedChain]) -> Iterator[CollectorStatus]:
         for endpoint, reading in self._readings.items():
