@@ -1,5 +1,6 @@
 """Decides whether the firewall lets an ordinary visitor reach a proxy. No I/O."""
 
+import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from enum import IntEnum
 from ipaddress import ip_address
@@ -82,9 +83,12 @@ def unread_firewall(reason: str) -> FirewallTest:
 
 
 def describe_inbound(
-    site: Site, results: Mapping[str, InboundResult], reached: Sequence[str]
+    site: Site, results: Mapping[str, InboundResult], reached: Sequence[str], *, is_elsewhere: bool
 ) -> FirewallTest:
-    """Describe the worst of the ``results`` by address. DNS sends visitors to the own addresses ``reached``."""
+    """Describe the worst of the ``results`` by address. DNS sends visitors to the own addresses ``reached``.
+
+    ``is_elsewhere`` is whether the site's name leads only to other machines, such as a CDN.
+    """
     host, (passage, rule, _) = max(results.items(), key=lambda it: it[1].passage)
     if rule is None or site.address is None:
         return FirewallTest()
@@ -103,8 +107,10 @@ def describe_inbound(
         step = Step(_STEP, StepResult.UNKNOWN, rule.text)
         return FirewallTest(step, f"responds on this server, but the firewall {fact}")
     is_closed = best >= Passage.DEAD_END
+    # Behind a tunnel, a general rule may close all ports on purpose.
+    is_aimed = re.search(rf"ports? (?:\{{ )?(?:\d+, ?)*{site.address.port}\b", rule.text)
     cause = Cause(
-        is_closed and any(ip_address(it).is_global for it in reached),
+        is_closed and bool(reached or (is_aimed and not is_elsewhere)),
         CheckedObject("rule", rule.text),
         f"The firewall {fact}: {rule.text}.",
         rule.list_command,

@@ -112,6 +112,25 @@ def test_a_rule_is_suspected_only_where_dns_sends_visitors(namespace, rule, name
 
 
 @pytest.mark.usefixtures("visits")
+@pytest.mark.parametrize(
+    ("rule", "named", "is_confirmed"),
+    [
+        ("drop", [OWN], True),
+        ("tcp dport 80 drop", [], True),
+        ("tcp dport { 25, 80 } drop", ["127.0.0.1"], True),
+        ("tcp dport 80 drop", ["198.51.100.1"], False),
+        ("drop", [], False),
+    ],
+)
+def test_a_closed_port_is_an_outage_unless_a_tunnel_may_bypass_it(
+    namespace, rule, named, is_confirmed
+):
+    install(namespace, chain(rule))
+    found = check_visitor_firewall(SITE, namespace.pid, named, (80,), {})
+    assert found.cause.is_confirmed is is_confirmed
+
+
+@pytest.mark.usefixtures("visits")
 def test_rules_that_cannot_be_read_are_not_open(namespace, monkeypatch):
     install(namespace, chain("accept"))
     monkeypatch.setattr("engine.observe.changes.read.machine.firewall.TOOL_TIMEOUT_S", 0)

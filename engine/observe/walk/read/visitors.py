@@ -34,4 +34,5 @@ def check_visitor_firewall(
     except (OSError, ValueError) as error:
         return unread_firewall(str(error))
     reached = [it for it in named if it in own or it in local_addresses("self")]
-    return describe_inbound(site, results, reached)
+    is_elsewhere = not reached and not all(ip_address(it).is_loopback for it in named)
+    return describe_inbound(site, results, reached, is_elsewhere=is_elsewhere)
