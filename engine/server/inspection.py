@@ -60,7 +60,7 @@ from engine.observe.walk.read.managers import failed_managers
 from engine.observe.work.collectors import work_collectors
 from engine.observe.work.read.consumers import with_services
 from engine.remediation.resources.crash_loops import STEADY_MS
-from engine.server.walks.machine_walks import run_walks
+from engine.server.walks.inspected_walks import InspectedWalks
 from engine.server.walks.walked_services import described, log_command, walk_inputs
 
 CRASH_LOOP_RESTARTS, CRASH_LOOP_AGE_MS = 3, 30_000
@@ -114,7 +114,7 @@ async def inspect_machine(
     """Find this machine's services and check them and the host. A remote Docker host is left out.
 
     ``credentials_dir`` holds the monitoring accounts that ``connect`` stored, if there are any.
-    ``target`` names the site or service to walk, by default all that are down.
+    ``target`` names the site, service or local URL to walk, by default all that are down.
     With ``fleet``, walks continue on other nodes, and ``target`` may be one of their services.
     ``learned_dir`` holds the usual pages that an instance has learned. It is only read.
 
@@ -156,21 +156,17 @@ async def inspect_machine(
     if target:
         report = _without_other_work(report, renamed.get(target, target))
 
+    requested = set[str]()
+
     def walk() -> Iterator[Walk]:
         if any(it.name == target for it in report.work if not it.service) and target not in by_name:
             return  # A cron job has findings, but nothing to walk.
         known, requests = walk_inputs((*failed_managers(), *walked), report, scheduler.collectors)
         local = target if fleet is None or target in known else fleet.local_name(target)
-        yield from run_walks(
-            renamed.get(local, local),
-            known,
-            report,
-            config.site,
-            requests,
-            tests_remote=bool(target and fleet),
-            collectors=scheduler.collectors,
-            with_dropped=True,
+        walks = InspectedWalks(
+            found, known, report, config.site, requests, tuple(scheduler.collectors), requested
         )
+        yield from walks.run(renamed.get(local, local), tests_remote=bool(target and fleet))
 
     try:
         walks, unfinished = await _finished_walks(walk())
@@ -193,7 +189,7 @@ async def inspect_machine(
         *report.collectors,
         *_discovery_statuses(results, report.at_ms),
         *_left_out(config, report),
-        *_unrequested(report),
+        *_unrequested(report, requested, target),
         *uncompared_pages(scheduler.collectors, sites, report.at_ms),
         *unfinished,
     )
@@ -316,14 +312,17 @@ def _with_verdicts(sites: Sequence[SiteHealth], walks: Sequence[Walk]) -> tuple[
     return tuple(found)
 
 
-def _unrequested(report: CheckReport) -> Iterator[CollectorStatus]:
-    """Yield a status for the listening applications to which no site's probe leads."""
+def _unrequested(
+    report: CheckReport, requested: Container[str], target: str
+) -> Iterator[CollectorStatus]:
+    """Yield a status for the listening applications that have got no request."""
     system_map = report.system_map or SystemMap()
     routed = {name for it in system_map.sites for name in (it.proxy, *it.callees)}
     names = [
         it.name
         for it in system_map.services
         if it.kind == "http" and it.listeners and not it.is_job and it.name not in routed
+        if it.name not in requested and target in ("", it.name)
         if GREETING_PORTS.isdisjoint(at.address.port for at in it.listeners)
     ]
     if names:
@@ -331,7 +330,7 @@ def _unrequested(report: CheckReport) -> Iterator[CollectorStatus]:
             name=f"responses of {', '.join(names)}",
             checks=(SERVICE_DOWN.id,),
             ran_ms=report.at_ms,
-            empty_reason="not behind a proxy, so no site's probe sends a request",
+            empty_reason="no request was sent; if it speaks HTTP, pass its URL to `inspect`",
         )
 
 

@@ -43,6 +43,7 @@ from engine.observe.topology.health import Availability
 from engine.observe.topology.model import SystemMap
 from engine.observe.walk.findings import reproduced_findings, request_chain
 from engine.observe.walk.model import StepResult, Walk
+from engine.observe.walk.printing import walked_cause
 
 _DEFINITIONS = {**CHECKS, SERVICE_DOWN.id: replace(SERVICE_DOWN, role=CheckRole.SYMPTOM)}
 """The agents know a failed service as a process that is down, which is never a cause by itself."""
@@ -120,7 +121,41 @@ def decide_inspection(
             known = causes.setdefault((cause.id, cause.object), cause)
             explains = tuple(dict.fromkeys((*known.explains, *cause.explains)))
             causes[cause.id, cause.object] = replace(known, explains=explains)
-    return _in_order(list(causes.values()), {it.name for it in services if it.kind != "http"})
+    decided = _in_order(list(causes.values()), {it.name for it in services if it.kind != "http"})
+    return (*decided, *_further_causes(down, decided))
+
+
+def _further_causes(
+    walks: Sequence[Walk], decided: Sequence[InspectedCause]
+) -> Iterator[InspectedCause]:
+    """Yield the other faults on the failing paths. They are no rivals of a cause, but remain after it."""
+    explained, seen = (
+        {name for it in decided for name in it.explains},
+        {it.object for it in decided},
+    )
+    for walk in (it for it in walks if it.target in explained):
+        for cause in (it for it in walk.further if it.object not in seen):
+            seen.add(cause.object)
+            kind, walked = WALK_CAUSES.get(cause.check), walked_cause(cause)
+            meeting = (it for it in walks if any(at.object == cause.object for at in it.further))
+            yield InspectedCause(
+                id=cause.check,
+                object=cause.object,
+                service=next(iter(cause.services), ""),
+                strength=Strength.CONFIRMED if cause.is_confirmed else Strength.SUSPECTED,
+                statement=cause.statement,
+                evidence=(
+                    *filter(None, [cause.evidence]),
+                    "This is a further fault on the same path.",
+                ),
+                fix=CauseFix(
+                    advice=advice_for(walked),
+                    command=cause.next_command,
+                    is_repair=cause.is_repair,
+                    restart_helps=kind is not None and kind.restart_helps,
+                ),
+                explains=tuple(it.target for it in meeting),
+            )
 
 
 def _in_order(

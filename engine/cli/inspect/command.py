@@ -25,7 +25,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "target",
         nargs="?",
         default="",
-        metavar="SITE|SERVICE",
+        metavar="SITE|SERVICE|URL",
         help="test each hop of this site, URL or service (default: of all that are down)",
     )
     parser.add_argument("--json", action="store_true", help="print the findings as one JSON object")

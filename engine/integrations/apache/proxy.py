@@ -11,5 +11,10 @@ _FILES = (
     "/usr/local/apache2/conf/httpd.conf",
 )
 PROXY = ProxyProgram(
-    parse, SERVER.file_options, _FILES, prefix_option="-d", in_prefix="conf/httpd.conf"
+    parse,
+    SERVER.file_options,
+    _FILES,
+    prefix_option="-d",
+    in_prefix="conf/httpd.conf",
+    service_names=("apache2", "httpd"),
 )

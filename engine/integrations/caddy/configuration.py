@@ -24,6 +24,7 @@ from engine.observe.topology.proxy.matching import matches_name
 from engine.observe.topology.proxy.model import (
     MAX_LOCATIONS,
     AccessLog,
+    Address,
     Binding,
     Location,
     ProxyConfig,
@@ -119,14 +120,18 @@ class _Match(NamedTuple):
                     self.hosts, Guard(it, is_restricted=True, audience=audience_of(self.listed))
                 )
 
-    def guards(self, handler: str) -> Iterator[HostGuard]:
-        """Yield the rules of a handler that authenticates or caches."""
+    def guards(self, handler: str, targets: Iterable[str]) -> Iterator[HostGuard]:
+        """Yield the rules of a handler that caches, or that authenticates with the help of ``targets``."""
+        servers = _upstreams(targets)
         for it in self.paths:
             if handler == "cache":
                 yield HostGuard(self.hosts, Guard(it, is_cached=True))
             else:
                 yield HostGuard(
-                    self.hosts, Guard(it, self.is_listed is False or None, needs_login=True)
+                    self.hosts,
+                    Guard(
+                        it, self.is_listed is False or None, needs_login=True, login_servers=servers
+                    ),
                 )
 
 
@@ -134,6 +139,12 @@ def _path(pattern: str) -> str:
     if "*" in pattern[:-1]:
         return f"~ ^{glob_pattern(pattern)}$".replace("^.*", "")
     return (pattern[:-1] or "/") if pattern.endswith("*") else f"= {pattern}"
+
+
+def _upstreams(targets: Iterable[str]) -> tuple[Address, ...]:
+    return addresses_of(
+        re.sub(r"^unix(?:\+h2c)?/", "unix:", it).removeprefix("tcp/") for it in targets
+    )
 
 
 def _proxied(handler: Directive, targets: list[str], directory: str) -> Location:
@@ -158,9 +169,7 @@ def _proxied(handler: Directive, targets: list[str], directory: str) -> Location
     return Location(
         "/",
         RouteKind.UPSTREAM,
-        addresses_of(
-            re.sub(r"^unix(?:\+h2c)?/", "unix:", it).removeprefix("tcp/") for it in targets
-        ),
+        _upstreams(targets),
         directory if protocol == "fastcgi" else "",
         protocol=protocol,
         upstream_path=target_path(handler.value("rewrite") or handler.at("rewrite").value("uri")),
@@ -303,7 +312,8 @@ def _site_rules(
     outer = outer._replace(directory=roots[0]) if roots else outer
     for it in block.children:
         if it.name in (*_LOGINS, "cache"):
-            yield from _split_matcher(it, outer, named)[0].guards(it.name)
+            match, targets = _split_matcher(it, outer, named)
+            yield from match.guards(it.name, targets if it.name == "forward_auth" else ())
         elif it.name == "rewrite" and it.arguments[:-1] in ([], ["*"]):
             outer = outer._replace(rewritten=target_path("".join(it.arguments[-1:])))
         elif it.name == "uri" and it.arguments[:-1] == ["strip_prefix"]:
@@ -412,7 +422,8 @@ def _json_rules(parent: Directive, outer: _Match) -> Iterator[HostRule | HostGua
             elif name in (*_LOGINS, "cache") or (
                 it.blocks("handle_response") and it.blocks("rewrite")
             ):
-                yield from match.guards(name)  # The last form is what forward_auth expands to.
+                # The last form is what forward_auth expands to.
+                yield from match.guards(name, it.at("upstreams").words("dial"))
             elif name == "reverse_proxy":
                 yield from match.rules(_proxied(it, it.at("upstreams").words("dial"), directory))
             elif name == "file_server":

@@ -10,4 +10,5 @@ PROXY = ProxyProgram(
     ("Caddyfile", "/etc/caddy/Caddyfile"),
     saved_files={"--resume": "~/caddy/autosave.json"},
     stored_certificates=stored_certificates,
+    service_names=("caddy",),
 )

@@ -5,7 +5,7 @@ import io
 import re
 import shlex
 import tarfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
@@ -34,7 +34,7 @@ from engine.observe.walk.read.platforms import (
 from engine.observe.walk.repairs import Repair
 
 MAX_CONTAINERS, MAX_START_LINES = 2, 80
-CRASH_SPAN_S = 10
+CRASH_SPAN_S, FIRST_OUTPUT_S = 10, 60
 _COLOUR = re.compile(r"\x1b\[[\d;]{0,20}m")
 
 
@@ -70,11 +70,16 @@ class DockerWalk(WalkPlatform):
             rows: list[str] = []
             with self.noting(_output_name(name)):
                 rows = self._logs(name, since_s, has_socket=bool(service.records))
-            for row in rows:
-                stamp, _, text = row.partition(" ")
-                with suppress(ValueError):
-                    found.append(OutputLine(datetime.fromisoformat(stamp).timestamp(), text))
+            found += _dated(rows)
         return sorted(found, key=lambda it: it.at_s)
+
+    def first_output(self, service: WalkedService, since_s: float) -> Sequence[OutputLine]:
+        span = f"since={since_s:.3f}&until={since_s + FIRST_OUTPUT_S:.3f}"
+        if service.record and self._is_answering:
+            with suppress(OSError):  # A large log takes too long to search.
+                output = _request_logs(own_socket(), service.record.name, span) or b""
+                return list(_dated(output.decode(errors="replace").splitlines()))
+        return ()
 
     def _logs(self, container: str, since_s: float, *, has_socket: bool) -> list[str]:
         if not self._is_answering:
@@ -144,9 +149,20 @@ class DockerWalk(WalkPlatform):
 @reading("log.container", key=lambda _socket, container, since_s: (container, bool(since_s)))
 def _read_logs(socket: Path, container: str, since_s: float) -> bytes | None:
     """Return a container's last lines with their times, or None if Docker rejects the request."""
-    query = f"stdout=1&stderr=1&timestamps=1&tail={MAX_LINES}&since={since_s:.3f}"
+    return _request_logs(socket, container, f"tail={MAX_LINES}&since={since_s:.3f}")
+
+
+def _request_logs(socket: Path, container: str, selection: str) -> bytes | None:
+    query = f"stdout=1&stderr=1&timestamps=1&{selection}"
     body = _get(socket, f"/containers/{quote(container, safe='')}/logs?{query}")
     return body and FrameDecoder().feed(body)
+
+
+def _dated(rows: Iterable[str]) -> Iterator[OutputLine]:
+    for row in rows:
+        stamp, _, text = row.partition(" ")
+        with suppress(ValueError):
+            yield OutputLine(datetime.fromisoformat(stamp).timestamp(), text)
 
 
 def _print_logs(container: str, since_s: float) -> bytes | None:

@@ -18,4 +18,5 @@ PROXY = ProxyProgram(
     program_defaults={"openresty": _FILES[::-1]},
     title="nginx: ",
     helper_titles=("nginx: worker", "nginx: cache"),
+    service_names=("nginx", "openresty"),
 )

@@ -88,6 +88,7 @@ def locations(
         scopes.setdefault(_name(it), it)
     scopes.setdefault("/", top)
     direct = {path: _with_rules(_location(path, it, groups), it) for path, it in scopes.items()}
+    direct = {path: _with_login(it, scopes[path], direct) for path, it in direct.items()}
     if kind := _own_answer(server):
         # Certbot redirects each name in an "if", and refuses the rest.
         by_host = (
@@ -115,6 +116,16 @@ def locations(
         for it in found
         if (it.path in used - reached if it.path.startswith("@") else it.path not in merged)
     )
+
+
+def _with_login(location: Location, scope: _Scope, known: Mapping[str, Location]) -> Location:
+    """Add the servers of the location to which ``auth_request`` sends its subrequest."""
+    uri = scope.access.switches.get("auth_request", "")
+    # A "return" is sent before the access rules apply.
+    if not uri.startswith("/") or scope.access.is_internal or _own_answer(scope.block):
+        return location
+    gates = rules_for(list(known.values()), uri)
+    return replace(location, login_servers=gates[0].upstreams) if gates else location
 
 
 def _mounted_scripts(
@@ -166,6 +177,7 @@ def _passed_to(location: Location, target: Location | None) -> Location:
         is_restricted=location.is_restricted or target.is_restricted,
         audience=max(location.audience, target.audience),
         needs_login=location.needs_login or target.needs_login,
+        login_servers=location.login_servers or target.login_servers,
         upstream_path=target.upstream_path or location.upstream_path,
         skips_patterns=location.skips_patterns,
     )

@@ -35,6 +35,7 @@ from engine.observe.topology.proxy.model import (
     Location,
     ProxyConfig,
     RouteKind,
+    Router,
     VirtualHost,
     addresses_of,
     binding_of,
@@ -43,6 +44,7 @@ from engine.observe.topology.proxy.model import (
 )
 
 _BY_ADDRESS = "if ClientIP "
+_NOT_ENABLED = LabelProblem("traefik.enable", "is not set to true", may_be_intended=True)
 _PLACEHOLDER = re.compile(r"\{[a-zA-Z]\w*(?::[^{}]*)?\}")
 """A variable part of a host name in Traefik 2."""
 _MATCHER = re.compile(r"(!?)\b(\w++)\(((?:`[^`]*+`|\"[^\"]*+\"|[, ])*+)\)|(\|\||[()])")
@@ -64,15 +66,23 @@ def parse(source: ConfigSource) -> ProxyConfig:
             except Malformed as error:
                 problems.append(f"The configuration {path!r} was not read: {error}.")
     enabled = {it.name for it in providers.children if it.arguments != ["false"]}
-    labelled: list[LabelledRoute] = []
+    labelled: list[tuple[LabelledRoute, Router]] = []
+    in_files = [
+        Router(
+            name=name.removesuffix("@file"),
+            provider="file",
+            hosts=tuple(map(str.lower, hosts)),
+            path=path,
+        )
+        for name, rule in routing.rules()
+        for hosts, path in _matches(rule)
+    ]
     dropped, socket = list[DroppedRoute](), ""
     if "docker" in enabled:
         containers = source.containers(endpoint := providers.at("docker").value("endpoint"))
         socket = (endpoint or "unix:///var/run/docker.sock").partition("unix://")[2]
         dropped += (at for it in containers for at in _dropped(it, providers.at("docker")))
-        labelled += _add_labels(
-            containers, static, routing, ("docker",) if problems else ("docker", "file")
-        )
+        labelled += _add_labels(containers, static, routing, in_files)
     problems += (
         f"The routes of Traefik's provider {it[:40]!r} are not read."
         for it in sorted(enabled - {"file", "docker", "providersthrottleduration"})
@@ -81,7 +91,8 @@ def parse(source: ConfigSource) -> ProxyConfig:
         hosts=tuple(_hosts(static, routing, source.directory)),
         tcp_upstreams=tuple(dict.fromkeys(routing.tcp_upstreams())),
         problems=tuple(problems),
-        labelled_routes=tuple(labelled),
+        labelled_routes=tuple(route for route, _ in labelled),
+        routers=(*in_files, *(router for _, router in labelled)),
         dropped_routes=tuple(dropped),
         label_socket=socket,
         tls_files=tls_paths(
@@ -96,22 +107,13 @@ def _add_labels(
     containers: Sequence[Container],
     static: Directive,
     routing: _Routing,
-    providers: Sequence[str],
-) -> Iterator[LabelledRoute]:
+    in_files: Sequence[Router],
+) -> Iterator[tuple[LabelledRoute, Router]]:
     """Add the containers' labels to ``routing``, and yield the routes that they ask for."""
     provider = static.at("providers", "docker")
     owners = list(labelled_containers(containers, provider))
-    entries = {it.name: entry for it, entry in _entry_points(static)}
-    in_files = {it: routing.names(it) for it in ("middlewares", "services")}
-    served = {
-        (host, path)
-        for router, *_ in routing.routers(Directive("", [], []))
-        for hosts, path in _matches(router.value("rule"))
-        for host in hosts
-    }
-    files = static.at("providers", "file")
-    source = files.value("directory") or files.value("filename")
-    checks = RouterChecks(owners, entries, in_files, providers, source)
+    served = {(host, it.path) for it in in_files for host in it.hosts}
+    checks = RouterChecks(owners, {it.name: entry for it, entry in _entry_points(static)})
     # An unknown entry point may be that of a second Traefik.
     is_alone = len(proxies_among(containers)) <= 1 and not provider.value("constraints")
     for owner in owners:
@@ -124,21 +126,33 @@ def _add_labels(
         server = (
             f"http.services.{router.value('service').lower().partition('@')[0]}.loadbalancer.server"
         )
-        for hosts, path in _matches(router.value("rule")):
+        for names, path in _matches(router.value("rule")):
+            hosts = tuple(map(str.lower, names))
             if any((it, path) in served for it in hosts):
                 continue  # A file has the same route, whatever the state of this container.
-            yield LabelledRoute(
-                hosts=tuple(map(str.lower, hosts)),
+            route = LabelledRoute(
+                hosts=hosts,
                 path=path,
                 ports=frozenset(port for port, _ in checks.bindings(router)),
                 container=owner.container.name,
                 upstreams=upstreams,
-                problem=next(checks.problems(owner, written), misplaced),
+                problem=misplaced if owner.is_enabled else _NOT_ENABLED,
                 port_label=f"traefik.{server}.port",
                 network_label="traefik.docker.network",
                 tls_label=f"traefik.{server}.scheme"
                 * (owner.labels.get(f"{server}.scheme") == "https"),
             )
+            named = Router(
+                name=router.name,
+                provider="docker",
+                hosts=hosts,
+                path=path,
+                container=owner.container.name,
+                labels=tuple(f"traefik.{it}" for it in owner.labels),
+                inactive_parts=tuple(checks.inactive_parts(router)),
+                may_be_foreign=not is_alone,
+            )
+            yield route, named
 
 
 def _dropped(container: Container, provider: Directive) -> Iterator[DroppedRoute]:
@@ -242,8 +256,9 @@ class _Routing:
             for kind in ("routers", "services", "middlewares")
         }
 
-    def names(self, kind: str) -> list[str]:
-        return list(self._parts["http", kind])
+    def rules(self) -> list[tuple[str, str]]:
+        """Return the name and the rule of each HTTP router."""
+        return [(name, it.value("rule")) for name, it in self._parts["http", "routers"].items()]
 
     def add_router(self, name: str, router: Directive) -> tuple[Address, ...]:
         """Add an HTTP router, and return its servers."""
@@ -290,6 +305,9 @@ class _Routing:
                     default=Audience.LISTED,
                 ),
                 needs_login=any(map(used.blocks, ("basicauth", "digestauth", "forwardauth"))),
+                login_servers=addresses_of(
+                    it.value("address") for it in used.blocks("forwardauth")
+                ),
                 is_cached=any(
                     re.search("cache|souin", it.name) for it in used.at("plugin").children
                 ),

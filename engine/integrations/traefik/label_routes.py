@@ -1,24 +1,16 @@
-"""Finds the reasons for which Traefik rejects the routers in container labels. No I/O.
+"""Places the routers in container labels, and finds the mistakes that Traefik does not log. No I/O.
 
-A rejected router stays on the map, where its author meant it to be, because its site is down.
+A router stays on the map where its author meant it to be, because its site is down without it.
 """
 
 import re
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from engine.integrations.traefik.labels import LabelledContainer, listed
 from engine.observe.topology.proxy.directives import Directive
 from engine.observe.topology.proxy.model import LabelProblem
 
-_KNOWN_LABEL = re.compile(
-    r"http\.(?:routers\.[^.]+\.(?:rule|rulesyntax|entrypoints|middlewares|service|priority|parentrefs"
-    r"|tls|tls\.(?:certresolver|options|domains\b.*)|observability\..+)"
-    r"|services\.[^.]+\.(?:(?:weighted|mirroring|failover|highestrandomweight|middlewares)\b.*"
-    r"|loadbalancer\.(?:server\.(?:port|scheme|url|weight|preservepath)|passhostheader|strategy"
-    r"|serverstransport|(?:sticky|(?:passive)?healthcheck|responseforwarding)\b.*))"
-    r"|(?:middlewares|serverstransports)\..+)"
-)
 _MATCHER = re.compile(
     r"(?i)\b(?:Host(?:Header|Regexp)?|Path(?:Prefix|Regexp)?|(?:Headers?|Query)(?:Regexp)?|Method|ClientIP)"
     r"\s*\((?:`[^`]*+`|\"(?:\\.|[^\"\\])*+\"|[,\s])++\)"
@@ -37,19 +29,12 @@ class EntryPoint(NamedTuple):
 
 
 class RouterChecks:
-    """Checks each router against the entry points, the files and the other containers."""
+    """Checks each router against the entry points and the other containers."""
 
     def __init__(
-        self,
-        containers: Sequence[LabelledContainer],
-        entries: Mapping[str, EntryPoint],
-        defined: Mapping[str, Collection[str]],
-        providers: Collection[str],
-        file_source: str = "",
+        self, containers: Sequence[LabelledContainer], entries: Mapping[str, EntryPoint]
     ) -> None:
-        """``defined`` has the files' middlewares and services. The ``providers`` were fully read."""
         self._containers, self._entries = containers, entries
-        self._defined, self._providers, self._file_source = defined, providers, file_source
         used = {at for it in containers for router in it.routers for at in self.bindings(router)}
         self._is_secure = (_SECURE_PORT, True) in used
 
@@ -103,75 +88,13 @@ class RouterChecks:
         name, entry = min(self._entries.items(), key=lambda it: ranks.get(it[1].port, 2))
         return _with(router, entrypoints=name, tls=str(entry.port == _SECURE_PORT).lower())
 
-    def problems(self, owner: LabelledContainer, router: Directive) -> Iterator[LabelProblem]:
-        """Yield the reasons for which Traefik drops a router."""
-        label, services = (
-            f"traefik.http.routers.{router.name}",
-            owner.config.at("http", "services").children,
-        )
-        if not owner.is_enabled:
-            yield LabelProblem("traefik.enable", "is not set to true", may_be_intended=True)
-        for key, value in owner.labels.items():
-            if key.startswith("http.") and not _KNOWN_LABEL.fullmatch(key):
-                yield LabelProblem(f"traefik.{key}", "is not a known option")
-            elif key.endswith(".server.port") and not value.isdecimal():
-                yield LabelProblem(f"traefik.{key}", "is not a number")
-        if not _is_valid(router.value("rule")):
-            yield LabelProblem(f"{label}.rule", "is not a valid rule, such as Host(`example.org`)")
-        for it in services:
-            server = it.at("loadbalancer", "server")
-            if not (server.value("port") or server.value("url") or owner.container.ports):
-                key = f"traefik.http.services.{it.name}.loadbalancer.server.port"
-                yield LabelProblem(key, "is missing, and the container exposes no port")
-        if not router.value("service"):
-            yield LabelProblem(
-                f"{label}.service", "is missing, and the container has several services"
-            )
-        yield from self._conflicts(owner, "routers", router.name)
+    def inactive_parts(self, router: Directive) -> Iterator[tuple[str, str]]:
+        """Yield each of a router's middlewares and services that only an inactive container defines."""
         for key, kind in (("middlewares", "middlewares"), ("service", "services")):
-            for name in listed(router, key):
-                yield from self._undefined(f"{label}.{key}", kind, name)
-        for name in listed(router, "middlewares"):
-            yield from self._conflicts(owner, "middlewares", name.removesuffix("@docker"))
-
-    def _undefined(self, label: str, kind: str, name: str) -> Iterator[LabelProblem]:
-        plain, _, provider = name.partition("@")
-        running = (it for it in self._containers if it.is_active)
-        known = {
-            *self._defined[kind],
-            *(f"{at.name}@docker" for it in running for at in it.config.at("http", kind).children),
-        }
-        if (
-            provider := provider or "docker"
-        ) in self._providers and f"{plain}@{provider}" not in known:
-            for it in self._containers if provider == "docker" else ():
-                if it.config.at("http", kind).blocks(plain):
-                    text = f"names the {kind[:-1]} {name}, which is defined only by the inactive container"
-                    yield LabelProblem(label, text, it.container.name)
-            similar = sorted(it for it in known if it.startswith(f"{plain}@"))
-            hint = "".join(f" (write {it})" for it in similar[:1])
-            if provider == "file" and self._file_source:
-                hint = f" in {self._file_source}{hint}"
-            yield LabelProblem(label, f"names the {kind[:-1]} {name}, which does not exist{hint}")
-
-    def _conflicts(self, owner: LabelledContainer, kind: str, name: str) -> Iterator[LabelProblem]:
-        own, prefix = _settings(owner.config.at("http", kind, name)), f"http.{kind}.{name}."
-        for it in self._containers:
-            other = _settings(it.config.at("http", kind, name))
-            if own and other and own != other and it.is_active:
-                labels = (
-                    next(
-                        (
-                            f"traefik.{key}"
-                            for key in sorted(at.labels, key=lambda key: key != f"{prefix}rule")
-                            if key.startswith(prefix)
-                        ),
-                        "",
-                    )
-                    for at in (owner, it)
-                )
-                text = f"defines the {kind[:-1]} {name}, which is defined differently by"
-                yield LabelProblem(next(labels), text, it.container.name, next(labels))
+            for name in (it.removesuffix("@docker") for it in listed(router, key)):
+                owners = [it for it in self._containers if it.config.at("http", kind).blocks(name)]
+                if owners and not any(it.is_active for it in owners):
+                    yield name, owners[0].container.name
 
 
 def with_readable_rule(router: Directive) -> Directive:
@@ -185,10 +108,6 @@ def _is_valid(rule: str) -> bool:
     rest = re.sub(r"[\s!]", "", _MATCHER.sub("M", rule))
     is_chain = re.fullmatch(r"\(*M\)*(?:(?:&&|\|\|)\(*M\)*)*", rest) is not None
     return not rule or "{{" in rule or (is_chain and rest.count("(") == rest.count(")"))
-
-
-def _settings(block: Directive) -> list[tuple[str, list[str]]]:
-    return sorted((it.name, it.arguments) for it in block.descendants())
 
 
 def _with(router: Directive, **values: str) -> Directive:

@@ -6,4 +6,4 @@ from engine.observe.topology.proxy.programs import ProxyProgram
 _FILES = tuple(
     f"{base}traefik.{it}" for base in ("/etc/traefik/", "~/", "") for it in ("toml", "yaml", "yml")
 )
-PROXY = ProxyProgram(parse, ("--configfile",), _FILES)
+PROXY = ProxyProgram(parse, ("--configfile",), _FILES, service_names=("traefik",))

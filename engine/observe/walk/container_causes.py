@@ -40,6 +40,8 @@ class LinkCauses:
             return cause.with_evidence(self._setting(caller, address, link))
         if link.problem is LinkProblem.NOT_RUNNING:
             return replace(absence(target), services=(caller.name,))
+        if link.problem is LinkProblem.STRANDED:
+            return self.stranding(target, caller.name)
         if link.rival is not None:
             return self._ambiguity(caller, host, target, link.rival)
         if link.problem is LinkProblem.NO_NETWORK and own is not None:
@@ -50,6 +52,24 @@ class LinkCauses:
                 catalogue.NO_NETWORK, CheckedObject("host", host), text, caller, target
             )
         return self._wrong_address(caller, name, address, target)
+
+    def stranding(self, record: ContainerRecord, caller: str) -> Cause | None:
+        """Describe a container that has stayed in the former network of another one."""
+        if (owner := self._links.lost_network_of(record)) is None:
+            return None
+        service = self._links.service_of(record)
+        cause = Cause(
+            True,
+            CheckedObject("container", record.name),
+            f"{record.name} is still in the former network of {owner.name}, which has started "
+            "again since. No connection reaches or leaves it.",
+            services=tuple(dict.fromkeys((service.name if service else caller, caller))),
+            is_new=True,
+            check=catalogue.LOST_LISTENER.id,
+        )
+        if self._links.named(record.network_owner) is None:
+            cause = replace(cause, check=catalogue.NO_NETWORK.id)  # Its restart would fail.
+        return cause.with_evidence(set_in(record, "network_mode"))
 
     def _cause(
         self,

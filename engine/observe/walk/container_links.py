@@ -30,6 +30,7 @@ class LinkProblem(StrEnum):
     NO_LISTENER = "its container does not listen"
     LOOPBACK_ONLY = "its container listens only on loopback"
     WRONG_PORT = "its container listens on another port"
+    STRANDED = "its container is in a network that no longer exists"
 
 
 NAME_PROBLEMS = (
@@ -75,6 +76,18 @@ class ContainerLinks:
         own = self._services[service].record if service in self._services else None
         own = own and (self.named(own.network_owner) or own)
         return None if own is None or HOST_NETWORK in own.networks else own
+
+    def lost_network_of(self, record: ContainerRecord) -> ContainerRecord | None:
+        """Return the container whose network a running one should use, if that has a new one."""
+        if not (record.is_running and record.network_owner):
+            return None
+        # An owner that was created again has another id.
+        project = (it for it in self.records if record.project and it.project == record.project)
+        newer = [it for it in project if it.created_s > record.started_s and not it.network_owner]
+        owner = self.named(record.network_owner) or (newer[0] if len(newer) == 1 else None)
+        if owner is None or not owner.is_running:
+            return None
+        return owner if self._system.shares_network(record.pid, owner.pid) is False else None
 
     def is_vacant(self, caller: str, address: Address) -> bool:
         """Check for an address in the caller's network that a container has probably given up."""
@@ -182,6 +195,11 @@ class ContainerLinks:
         reachable = [it for it in listeners if not it.host.startswith(("127.", "::1"))]
         if any(it.port == port for it in reachable):
             return Link(target, port)
+        for guest in self.records:
+            if self.lost_network_of(guest) is target:
+                inside = self._system.listeners_in(guest.pid) or ()
+                if any(it.port == port for it in inside):
+                    return Link(guest, port, LinkProblem.STRANDED)
         if inner := [it for it in listeners if it.port == port]:
             return Link(target, port, LinkProblem.LOOPBACK_ONLY, inner)
         return Link(

@@ -124,6 +124,13 @@ class ContainerTests:
                     cause if own & set(re.findall(r"[\d.]+", errors[0].line)) else suspected(cause)
                 )
 
+    def test_network(self, service: WalkedService) -> Cause | None:
+        """Return the lost network of a container that shares that of another one."""
+        cause = self._causes.stranding(service.record, service.name) if service.record else None
+        if cause:
+            self._inquiry.steps.append(Step(f"{service.name} has no network", StepResult.FAILED))
+        return cause
+
     def test_volumes(self, service: WalkedService) -> Cause | None:
         """Return the volume beside which a container has recreated its data."""
         if cause := unused_volume(service):

@@ -125,6 +125,7 @@ class Inquiry:
         name, symptom = service.name, self._symptom
         processes = symptom.processes.get(name) or self._system.processes(name)
         yield from self._halted(name, processes)
+        yield self.containers.test_network(service)
         if symptom.is_timeout:
             yield from self._awaited(service, processes)
             yield self._closed_container(name, proxy)
@@ -541,7 +542,7 @@ class Inquiry:
         if idle and self._symptom.is_failing:
             listed = ", ".join(f"{name} on {shown(at)}" for name, at in idle[:3])
             # Either the server has moved, or the caller's setting has.
-            files = {it: self._system.changed_files(it) for it in (idle[0][0], caller)}
+            files = {it: self._system.changed_files(it) for it in (idle[0][0], caller) if it}
             newest = min(files, key=lambda it: files[it][0].age_s if files[it] else math.inf)
             changes = newest_changes(newest, files[newest])
             evidence += (f"Listening without a known caller: {listed}.", changes)

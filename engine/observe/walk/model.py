@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from engine.observe.checks.evidence.model import ProcessState
 from engine.observe.checks.model import CheckedObject
-from engine.observe.checks.sites.browsing import ReplicaReply
+from engine.observe.checks.sites.browsing import ReplicaReply, RouteTest
 from engine.observe.checks.sites.history import ProbeResult
 from engine.observe.checks.sites.targets import PageTarget
 from engine.observe.topology.health import Availability
@@ -115,6 +115,8 @@ class Walk(msgspec.Struct, frozen=True):
     """Whether the failing request got no answer in time, or found no available backend."""
     label: str = ""
     """The target's name for people, such as ``shop on app1``, if that is another one."""
+    further: tuple[Cause, ...] = ()
+    """The other faults on the same path, which would remain after ``cause`` is removed."""
 
 
 class WalkedService(msgspec.Struct, frozen=True, kw_only=True):
@@ -193,6 +195,18 @@ class LogLine(NamedTuple):
 
     age_s: float
     text: str
+
+
+class Refusal(NamedTuple):
+    """A part of its configuration that a proxy has refused, according to its own log."""
+
+    reason: str
+    provider: str = ""
+    """The source of the refused part. Empty if the proxy has refused its whole configuration."""
+    router: str = ""
+    containers: tuple[str, ...] = ()
+    """The ids of the containers that the error names."""
+    age_s: float = 0
 
 
 class ChangedFile(NamedTuple):
@@ -304,6 +318,14 @@ class System(Protocol):
 
     def replicas(self, page: PageTarget) -> Sequence[ReplicaReply]:
         """Request a page from each of its route's replicas, if there are several."""
+        ...
+
+    def test_route(self, page: PageTarget) -> RouteTest:
+        """Request a page from its proxy and from its upstream, and compare the responses."""
+        ...
+
+    def refusals(self, proxy: str, start_age_s: float) -> Sequence[Refusal]:
+        """Return what a proxy has refused, oldest first. A route was due ``start_age_s`` ago."""
         ...
 
     def connect(self, caller: str, address: Address) -> int | None:
@@ -424,6 +446,10 @@ class System(Protocol):
 
     def listeners_in(self, pid: int) -> Sequence[Address] | None:
         """Return the TCP listeners in the network of a container's process, or None if it has ended."""
+        ...
+
+    def shares_network(self, pid: int, other_pid: int) -> bool | None:
+        """Check whether two processes are in one network namespace. None if one has ended."""
         ...
 
     def proxy_config(self, service: str) -> ProxyConfig:

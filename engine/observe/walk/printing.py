@@ -36,11 +36,12 @@ def request_walk(walk: Walk) -> RequestWalk:
     return RequestWalk(
         hops=(walk.summary, *map(_marked, walk.steps)),
         failing_hop="".join(map(_described, failed[-1:])),
-        cause=None if walk.cause is None else _walked_cause(walk.cause),
+        cause=None if walk.cause is None else walked_cause(walk.cause),
     )
 
 
-def _walked_cause(cause: Cause) -> WalkedCause:
+def walked_cause(cause: Cause) -> WalkedCause:
+    """Return ``cause`` in the form that a finding carries."""
     return WalkedCause(
         check=cause.check,
         object=cause.object,
@@ -63,13 +64,18 @@ def _marked(step: Step) -> str:
     return f"{_MARKS[step.result]} {_described(step)}"
 
 
+def _strength(cause: Cause) -> str:
+    return "confirmed" if cause.is_confirmed else "suspected"
+
+
 def _lines(walk: Walk) -> Iterator[str]:
     yield walk.summary
     yield from (f"  {_marked(it)}" for it in walk.steps)
     if (cause := walk.cause) is not None:
         summary = f"[{cause.node}] {cause.summary}" if cause.node else cause.summary
-        yield f"Cause ({'confirmed' if cause.is_confirmed else 'suspected'}): {summary}"
+        yield f"Cause ({_strength(cause)}): {summary}"
         if cause.next_command:
             yield f"Next{cause.node and f' (on {cause.node})'}: {cause.next_command}"
     elif walk.state is Availability.DOWN:
         yield "Cause: unknown."
+    yield from (f"Also ({_strength(it)}): {it.summary}" for it in walk.further)

@@ -172,12 +172,7 @@ class ContainerRoutes:
             Step(f"{site.proxy} has no route for {site.name}", StepResult.FAILED, detail)
         )
         if problem:
-            needed = self._links.service_of(self._links.named(problem.other_container))
-            return (
-                inquiry.ask(needed.name)
-                if needed and not needed.is_running
-                else self._wrong_label(record, problem)
-            )
+            return self._wrong_label(record, problem)
         if not record.is_running:
             return (
                 inquiry.ask(service.name)
@@ -205,9 +200,6 @@ class ContainerRoutes:
 
     def _wrong_label(self, record: ContainerRecord, problem: LabelProblem) -> Cause:
         reason = f"{label_text(record, problem.label)} {problem.text}"
-        if other := self._links.named(problem.other_container):
-            spelled = next((it for it in other.labels if it.lower() == problem.other_label), "")
-            reason += f" {other.located(other.name, f'labels/{spelled}')}"
         return self._cause(
             catalogue.WRONG_LABEL,
             CheckedObject("label", problem.label),

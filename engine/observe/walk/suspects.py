@@ -5,7 +5,7 @@ import math
 import posixpath
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -110,6 +110,23 @@ def redirect_loop(proxy: str, system: System) -> Cause | None:
     """Return the proxy's settings as the suspect for a redirect loop, if they have just changed."""
     changed = _new_settings(proxy, system)
     return _proxy_response(proxy, "The page redirects to itself.", changed) if changed else None
+
+
+def endless_redirect(page: PageTarget) -> Cause:
+    """Return the proxy as the suspect for a redirect loop that no change explains."""
+    proxy, callees = page.site.proxy, ", ".join(page.callees)
+    summary = "The page redirects to itself."
+    if callees:
+        summary += f" Compare the redirects of {proxy} with the site address that {callees} uses."
+    return _proxy_response(proxy, summary, ())
+
+
+def empty_response(name: str, services: Mapping[str, WalkedService]) -> Cause:
+    """Return the service that sends an empty page as the suspect."""
+    command = services[name].log_command if name in services else ""
+    summary = f"{name} answers with an empty page, and no error was found in its log."
+    subject, kind = CheckedObject("service", name), walk_causes.LOGGED_ERROR.id
+    return Cause(False, subject, summary, command, (name,), check=kind)
 
 
 def unfinished_index(page: PageTarget, system: System) -> Cause | None:

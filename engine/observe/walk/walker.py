@@ -4,13 +4,14 @@ import errno
 from collections.abc import Iterator, Mapping, Sequence
 
 from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET
+from engine.observe.checks.sites.browsing import EMPTY_PAGE
 from engine.observe.checks.sites.history import REDIRECT_LOOP, ProbeResult
 from engine.observe.checks.sites.targets import PageTarget
 from engine.observe.checks.traffic.log_fields import ABANDONED
 from engine.observe.topology.health import Availability
 from engine.observe.topology.model import Site
 from engine.observe.topology.routing import route_for
-from engine.observe.walk.addresses import WEB_PORTS, is_local
+from engine.observe.walk.addresses import WEB_PORTS, is_local, shown
 from engine.observe.walk.errors import decisive_error
 from engine.observe.walk.inner_proxies import empty_root, follow_inner_proxy
 from engine.observe.walk.inquiry import MAX_ADDRESSES, Inquiry, Symptom
@@ -28,9 +29,12 @@ from engine.observe.walk.model import (
     Walk,
     WalkedService,
 )
+from engine.observe.walk.refusals import missing_route, with_refused_reload
 from engine.observe.walk.replicas import failing_replica
 from engine.observe.walk.routes import ContainerRoutes
 from engine.observe.walk.suspects import (
+    empty_response,
+    endless_redirect,
     fixed_error,
     lost_index,
     redirect_loop,
@@ -52,16 +56,18 @@ def walk_site(
     unreachable: Sequence[PageTarget] = (),
     is_down: bool = False,
     working: Sequence[PageTarget] = (),
+    has_history: bool = True,
 ) -> Walk:
     """Follow the failure of ``page``, or else that of ``visits``, to its cause.
 
     The page is requested, unless ``served`` is the result of a probe that has just succeeded.
     ``has_worked`` is False if the page is not known to have existed. ``unreachable`` holds the
     backends to which the probes could not connect, and ``is_down`` is their verdict on the site.
-    ``working`` holds the pages that they have got.
+    ``working`` holds the pages that they have got. ``has_history`` is False in a single inspection.
     """
     response = system.request(page) if served is None else Response(served, {}, {})
     response = _as_failure(response) if is_down else response
+    response = response if has_history else _failing_if_empty(page, response)
     login = page.login_route(response.result.hops, response.result.status)
     routes = ContainerRoutes(
         page.after(response.result.hops), services, system, has_worked=has_worked
@@ -84,6 +90,7 @@ def walk_site(
     if not (result.is_failure or is_gone or cause) and has_worked:
         cause = _lost_page(page, result, system)
         is_gone = cause is not None
+    cause = with_refused_reload(cause, result, services.get(site.proxy), system, inquiry.steps)
     if result.is_failure or is_gone or (cause and cause.is_confirmed):
         return ended(Availability.DOWN, f"is down ({what})", cause)
     # The probe has reached this backend directly, which the proxy's user may be unable to do.
@@ -109,7 +116,7 @@ def walk_site(
     without_backend = f"responds ({what}), but a backend is unreachable"
     if dead and is_down:
         return ended(Availability.DOWN, without_backend, dead)
-    firewall = _entrance(routes, system)
+    firewall = entrance(routes, system)
     inquiry.steps[:0] = [firewall.step] if firewall.step else []
     if firewall.cause and (firewall.cause.is_confirmed or site.port_problem):
         return ended(Availability.DOWN, firewall.summary, firewall.cause)
@@ -130,7 +137,7 @@ def walk_site(
     return ended(state, summary, firewall.cause or replica or cause)
 
 
-def _entrance(routes: ContainerRoutes, system: System) -> FirewallTest:
+def entrance(routes: ContainerRoutes, system: System) -> FirewallTest:
     """Test what a visitor passes and a probe does not: the published port and the firewall."""
     site = routes.page.site
     if closed := routes.closed_port():
@@ -147,6 +154,15 @@ def _as_failure(response: Response) -> Response:
     return response._replace(
         result=result._replace(is_failure=result.is_failure or is_hidden_error)
     )
+
+
+def _failing_if_empty(page: PageTarget, response: Response) -> Response:
+    """Count an application's empty front page as a failure. An empty file may be a placeholder."""
+    route = page.after(response.result.hops).route
+    is_generated = route is not None and bool(route.upstreams or route.is_embedded)
+    if response.result.detail != EMPTY_PAGE or not is_generated:
+        return response
+    return response._replace(result=response.result._replace(is_failure=True))
 
 
 def _verdict(
@@ -294,8 +310,30 @@ def _follow(
     if routes.is_missing(result.status):
         cause = routes.why_missing(inquiry)
         return (suspected(cause), False) if routes.may_be_unpublished else (cause, True)
+    if missing := missing_route(page, result, services, system, inquiry):
+        return missing
     if result.is_failure and (cause := routes.wrong_address(response, inquiry)):
         return cause, False
+    if result.is_failure and result.detail == REDIRECT_LOOP:
+        return redirect_loop(site.proxy, system) or endless_redirect(page), False
+    gates = route.login_servers[:MAX_ADDRESSES] if route and result.is_failure else ()
+    if gates and all(inquiry.connect(site.proxy, it) for it in gates):
+        cause = inquiry.why_unreachable(site.proxy, gates[0])
+        asked = f"{site.proxy} asks {shown(gates[0])} whether to admit each request."
+        return cause and cause.with_evidence(asked), True
+    return _follow_upstreams(routes, response, inquiry, services, system)
+
+
+def _follow_upstreams(
+    routes: ContainerRoutes,
+    response: Response,
+    inquiry: Inquiry,
+    services: Mapping[str, WalkedService],
+    system: System,
+) -> tuple[Cause | None, bool]:
+    """Continue ``_follow`` for a request that the proxy has a route for."""
+    page = routes.page
+    site, route, result = page.site, page.route, response.result
     upstreams = route.upstreams[:MAX_ADDRESSES] if route is not None else ()
     failing = [it for it in upstreams if inquiry.connect(site.proxy, it)]
     directory = route.directory if route is not None else ""
@@ -322,12 +360,18 @@ def _follow(
     backends = [it.name for at in upstreams for it in inquiry.listening_at(at, site.proxy)]
     if not backends and (cause := next(filter(None, map(inquiry.ask_holder, upstreams)), None)):
         return cause, False
-    causes = [follow_inner_proxy(services[it], page, system, inquiry) for it in backends]
+    # A request passes the login server first.
+    gates = route.login_servers[:MAX_ADDRESSES] if route is not None else ()
+    guards = [it.name for at in gates for it in inquiry.listening_at(at, site.proxy)]
+    causes = [inquiry.ask(it) for it in guards]
+    causes += (follow_inner_proxy(services[it], page, system, inquiry) for it in backends)
     backends += (it for it in (*page.callees, *site.callees) if it in services and upstreams)
     causes += (inquiry.ask(it, directory, site.proxy) for it in dict.fromkeys(backends))
     cause = _best([*causes, routes.wrong_scheme(result.status)]) or inquiry.ask(
         site.proxy, directory, tests_calls=False
     )
+    if cause is None and result.detail == EMPTY_PAGE:
+        return empty_response((*backends, site.proxy)[0], services), False
     return cause or fixed_error(page, result.status, system), False
 
 

@@ -51,13 +51,13 @@ def run_walks(
     *,
     tests_remote: bool = False,
     collectors: Iterable[Collector] = (),
-    with_dropped: bool = False,
+    has_history: bool = True,
 ) -> Iterator[Walk]:
     """Yield the walk of ``target``. By default, walk everything and yield the walks that find a problem.
 
     ``requests`` are the visitors' recent requests.
     ``tests_remote`` is that of ``walk_service``. The walks start from the probes of ``collectors``.
-    ``with_dropped`` adds the sites that have just left the map, which a running instance reports itself.
+    Without ``has_history``, the sites that have just left the map are added, and an empty page fails.
 
     Raises:
         Malformed: ``target`` is no site and no service of this machine.
@@ -69,7 +69,7 @@ def run_walks(
     )
     report = replace(report, system_map=report.system_map and system_map)
     system = FleetSystem(services, TIMEOUT_S)
-    if with_dropped and (
+    if not has_history and (
         dropped := list(dropped_sites(services, system, system_map, _host_in(target) or target))
     ):
         yield from dropped
@@ -79,7 +79,7 @@ def run_walks(
     probed = {it.name: ProbedSite(page) for it in sites for page in page_targets(it, settings)[:1]}
     for collector in collectors:
         probed |= collector.probed if isinstance(collector, SiteCollector) else {}
-    machine = _Machine(services, report, probed, requests, system)
+    machine = _Machine(services, report, probed, requests, system, has_history=has_history)
     deadline_s, explained, down_proxies = (
         clock.monotonic_s() + time_limit_s,
         set[object](),
@@ -123,7 +123,10 @@ class _Machine:
         probed: Mapping[str, ProbedSite],
         requests: Sequence[LoggedRequest],
         system: FleetSystem,
+        *,
+        has_history: bool,
     ) -> None:
+        self._has_history = has_history
         self._services, self._probed, self._system = services, probed, system
         self._sites = report.system_map.sites if report.system_map else ()
         self._health, self._now_ms = {it.name: it for it in report.sites}, report.at_ms
@@ -172,7 +175,9 @@ class _Machine:
         has_worked = known.state is Availability.DOWN or any(
             it.status < 300 and without_site(it.route) == f"GET {page.path}" for it in logged
         )
-        run = partial(walk_site, page, self._services, system, visits)
+        run = partial(
+            walk_site, page, self._services, system, visits, has_history=self._has_history
+        )
         walk = run(
             served,
             has_worked=has_worked,

@@ -1,4 +1,4 @@
-"""A label that Traefik rejects is named with its line, and its site stays on the map."""
+"""A wrong label that Traefik does not log is named with its line, and its site stays on the map."""
 
 import pytest
 
@@ -49,13 +49,6 @@ def read(*containers):
         {f"{ROUTER}.tls": ""},
         {f"{ROUTER}.entrypoints": "https"},
         {f"{ROUTER}.entrypoints": "web"},
-        {f"{ROUTER}.rule": "Host('shop.test')"},
-        {f"{ROUTER}.rule": "Host(`shop.test`"},
-        {f"{ROUTER}.rules": "Host(`shop.test`)", f"{ROUTER}.rule": ""},
-        {f"{ROUTER}.middlewares": "gone@file"},
-        {f"{ROUTER}.service": "gone"},
-        {"traefik.http.services.shop.loadbalancer.port": "80"},
-        {"traefik.http.services.shop.loadbalancer.server.port": "http"},
     ],
     ids=str,
 )
@@ -82,13 +75,26 @@ def test_valid_labels_have_no_problem(changes):
     assert read(container("shop", changes)) == ({"shop.test"}, {})
 
 
-def test_two_routers_of_one_name_blame_each_other():
-    sites, problems = read(container("shop"), container("copy", router="shop"))
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {f"{ROUTER}.rule": "Host('shop.test')"},
+        {f"{ROUTER}.rule": "Host(`shop.test`"},
+        {f"{ROUTER}.rules": "Host(`shop.test`)", f"{ROUTER}.rule": ""},
+        {f"{ROUTER}.middlewares": "gone@file"},
+        {f"{ROUTER}.service": "gone"},
+        {"traefik.http.services.shop.loadbalancer.port": "80"},
+        {"traefik.http.services.shop.loadbalancer.server.port": "http"},
+    ],
+    ids=str,
+)
+def test_a_site_stays_on_the_map_with_a_label_that_traefik_refuses(changes):
+    assert read(container("shop", changes)) == ({"shop.test"}, {})
+
+
+def test_two_routers_of_one_name_keep_both_sites():
+    sites, _ = read(container("shop"), container("copy", router="shop"))
     assert sites == {"shop.test", "copy.test"}
-    assert {name: it.other_container for name, it in problems.items()} == {
-        "shop": "copy",
-        "copy": "shop",
-    }
 
 
 def services(text):

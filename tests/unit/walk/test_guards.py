@@ -18,6 +18,7 @@ from engine.observe.walk.model import Walk, WalkedService
 from engine.observe.walk.read.system import LocalSystem
 from engine.observe.walk.repairs import Barrier, access_repair
 from engine.server import inspection
+from engine.server.walks import inspected_walks
 from engine.server.walks.machine_walks import run_walks
 from tests.unit.walk import test_walks
 from tests.unit.walk.test_walks import machine  # noqa: F401 - A fixture.
@@ -53,7 +54,8 @@ def inspect_with(monkeypatch, walks, timeout_s=120):
     monkeypatch.setattr(inspection, "_unmanaged_servers", lambda _: ())
     monkeypatch.setattr(inspection, "machine_collectors", lambda *_, **__: [])
     monkeypatch.setattr(inspection.CheckScheduler, "run_once", run_once)
-    monkeypatch.setattr(inspection, "run_walks", walks)
+    monkeypatch.setattr(inspected_walks, "run_walks", walks)
+    monkeypatch.setattr(inspected_walks, "stopped_proxies", lambda _: ())
     monkeypatch.setattr(inspection, "WALKS_TIMEOUT_S", timeout_s)
     monkeypatch.setattr(inspection, "failed_managers", tuple)
     return asyncio.run(asyncio.wait_for(inspection.inspect_machine(ChecksConfig()), 150))

@@ -18,12 +18,12 @@ def test_a_site_that_a_walk_has_found_down_is_not_listed_as_undecided():
     assert "Neither up nor down: b.test (HTTP 403)." in report_lines(report, verbose=False)
 
 
-def test_an_application_without_a_proxy_is_listed_as_not_checked():
-    ports = {"proxy": 80, "shop": 8001, "api": 40_000, "mail": 25}
+def test_an_application_that_got_no_request_is_listed_as_not_checked():
+    ports = {"proxy": 80, "shop": 8001, "api": 40_000, "mail": 25, "direct": 5000}
     services = [Service(it, listeners=(Listener(Address(port=at)),)) for it, at in ports.items()]
     site = Site("a.test", "proxy", routes=(Route("/", RouteKind.UPSTREAM, (), ("shop",)),))
     system_map = SystemMap(sites=(site,), services=(*services, Service("worker")))
     report = CheckReport(at_ms=1, system_map=system_map)
-    report = replace(report, collectors=tuple(_unrequested(report)))
+    report = replace(report, collectors=tuple(_unrequested(report, {"direct"}, "")))
     assert next(report_lines(report, verbose=False)).startswith("Not checked: responses of api (")
     assert overall_status(report) == 0

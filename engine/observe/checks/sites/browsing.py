@@ -6,6 +6,8 @@ from http import HTTPStatus
 from typing import NamedTuple
 from urllib.parse import SplitResult, quote, urljoin, urlsplit
 
+from msgspec.structs import replace
+
 from engine.observe.checks.sites.error_pages import (
     is_damaged,
     is_error_page,
@@ -31,9 +33,10 @@ from engine.observe.topology.reachable import (
     why_private,
 )
 
-MAX_REDIRECTS = 10
+MAX_REDIRECTS, MAX_DETOURS = 10, 3
 MAX_COOKIES, MAX_COOKIE_CHARS = 16, 4_096
 MAX_PROBED_UPSTREAMS = 2
+EMPTY_PAGE = "an empty page with HTTP 200"
 _REDIRECTS = (301, 302, 303, 307, 308)
 _REFUSALS = (400, 403, 404, 421)
 _LOOPBACK = re.compile(r"localhost|127\.[\d.]+|0\.0\.0\.0|::1")
@@ -51,6 +54,8 @@ class Fetch(NamedTuple):
     """Whether it goes to an upstream, and not to the proxy."""
     is_optional: bool = False
     """Whether only an error would tell anything, so that it is not worth a long wait."""
+    is_detour: bool = False
+    """Whether it is for another name of the same proxy, so that only a redirect matters."""
 
 
 class ReplicaReply(NamedTuple):
@@ -61,6 +66,17 @@ class ReplicaReply(NamedTuple):
     is_timeout: bool = False
 
 
+class RouteTest(NamedTuple):
+    """How a proxy and its upstream have answered the same request."""
+
+    status: int = 0
+    is_own_page: bool = False
+    """Whether the proxy has sent its page for a request without a route."""
+    upstream_status: int = 0
+    is_alike: bool = False
+    """Whether both have sent the same status and body."""
+
+
 Send = Callable[[Fetch], PageReply]
 
 
@@ -69,6 +85,7 @@ def visit_page(target: PageTarget, send: Send) -> ProbeResult:
     site, url, route = target.site, urlsplit(target.url), target.route
     cookies, seen = dict[str, str](), set[object]()
     hops: list[tuple[SplitResult, Route | None]] = []
+    is_exact = True  # With a change of the scheme, a browser may reach another port or a CDN.
     while True:
         hops.append((url, route))
         seen.add((url, *cookies.values()))
@@ -80,12 +97,16 @@ def visit_page(target: PageTarget, send: Send) -> ProbeResult:
             result = _judged(target, url.path, route, reply)
             break
         _keep_cookies(cookies, reply)
-        following = _next_hop(target, url, route, reply)
+        is_exact &= _keeps_scheme(target, reply)
+        back = _detour(target, url, reply, cookies, send)
+        is_exact &= back is None or _keeps_scheme(target, back)
+        following = _next_hop(target, url, route, back or reply)
         if isinstance(following, ProbeResult):
             result = following
             break
         if (following, *cookies.values()) in seen or len(hops) > MAX_REDIRECTS:
-            result = ProbeResult(REDIRECT_LOOP, is_missing=True, is_unusable=True)
+            is_certain = is_exact and (following, *cookies.values()) in seen
+            result = _unusable(REDIRECT_LOOP)._replace(is_failure=is_certain)
             break
         url, route = following, serving_route(site.routes, following.path)
     result = result._replace(status=reply.status, hops=tuple(it.path for it, _ in hops[1:]))
@@ -97,6 +118,20 @@ def visit_page(target: PageTarget, send: Send) -> ProbeResult:
         return result  # A request to the upstream would bypass the address rule.
     is_gated = route.needs_login and (route != hops[-1][1] or reply.status != HTTPStatus.OK)
     return _verified(target, url, route, result, send, is_gated=is_gated)
+
+
+def compare_with_upstream(target: PageTarget, no_route_page: bytes, send: Send) -> RouteTest:
+    """Request a page from its proxy, and then from one upstream."""
+    site, url, route = target.site, urlsplit(target.url), target.route
+    name = (url.hostname or "") if site.is_tls else ""
+    headers = _headers(url, {}, is_forwarded=False)
+    outer, inner = send(Fetch(site.address or Address(), _encoded(url), headers, name)), PageReply()
+    if route is not None and not route.is_restricted:
+        for fetch in direct_fetches(url, replace(route, health_path=""))[:1]:
+            inner = send(fetch)
+    body, own = (page_text(it.body, it.header("content-encoding")) for it in (outer, inner))
+    is_alike = (outer.status, body) == (inner.status, own)
+    return RouteTest(outer.status, bool(body) and body == no_route_page, inner.status, is_alike)
 
 
 def _headers(
@@ -124,6 +159,39 @@ def _keep_cookies(cookies: dict[str, str], reply: PageReply) -> None:
         fits = len(cookies) < MAX_COOKIES and len(pair) <= MAX_COOKIE_CHARS
         if fits and pair.isprintable() and not _EXPIRED.search(line):
             cookies[name] = pair
+
+
+def _keeps_scheme(target: PageTarget, reply: PageReply) -> bool:
+    other = "http:" if target.site.is_tls else "https:"
+    return not reply.header("location").lower().startswith(other)
+
+
+def _detour(
+    target: PageTarget, url: SplitResult, reply: PageReply, cookies: dict[str, str], send: Send
+) -> PageReply | None:
+    """Follow a redirect through the proxy's other names, and return the one that leads back, if any."""
+    site, own = target.site, (url.hostname, *target.site.host_names)
+    for number in range(MAX_DETOURS + 1):
+        try:
+            to = urlsplit(urljoin(url.geturl(), reply.header("location")))
+            is_same_port = to.port in (None, url.port)
+        except ValueError:
+            return None
+        if to.hostname in own:
+            return reply if number else None
+        # Of another site, only the front page may be requested.
+        is_front = to.path in ("", "/") and not to.query and to.hostname in target.neighbours
+        is_open = is_front or to.hostname in site.redirected_names
+        if number == MAX_DETOURS or not (is_open and is_same_port):
+            return None
+        url = to._replace(path=to.path or "/")
+        headers = _headers(url, cookies, is_forwarded=url.scheme == "https" and not site.is_tls)
+        name = (url.hostname or "") if site.is_tls else ""
+        reply = send(Fetch(site.address or Address(), _encoded(url), headers, name, is_detour=True))
+        if reply.status not in _REDIRECTS:
+            return None
+        _keep_cookies(cookies, reply)
+    return None
 
 
 def _next_hop(
@@ -199,7 +267,7 @@ def _compared(
         return ProbeResult("HTTP 200, but the page is an installer", is_failure=True)
     if not text.strip() and "html" in kind and target.reason is RequestTest.FRONT_PAGE:
         was_filled = target.usual is not None
-        return ProbeResult("an empty page with HTTP 200", is_missing=was_filled)
+        return ProbeResult(EMPTY_PAGE, is_missing=was_filled)
     shape, usual = shape_of(text, kind, path, target.site.host_names), target.usual
     change = compare_shapes(usual, shape) if usual else PageChange.NONE
     is_known = usual is not None and not change and usual.path == shape.path

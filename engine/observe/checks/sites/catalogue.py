@@ -12,7 +12,7 @@ SITE_DOWN = Check(
     why="Its visitors get an error or no response.",
     condition=(
         "Critical if for 5 s its probes have got no whole response, a server error or an error page, or a backend has accepted "
-        "no connection, or a page that worked before is refused or redirects in a loop. A warning if visitors may not need "
+        "no connection, or a page redirects in a loop, or one that worked before is refused. A warning if visitors may not need "
         "that backend. Information if the site has never worked."
     ),
     unit="",

@@ -1,7 +1,8 @@
 """Decides which pages of a map are requested, and which ports are tested by a connection. No I/O."""
 
 import re
-from collections.abc import Collection, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -52,6 +53,10 @@ class PageTarget(NamedTuple):
     """Whether another page already probes the same application."""
     compares_content: bool = True
     usual: PageShape | None = None
+    neighbours: frozenset[str] = frozenset()
+    """The host names at the same address whose front pages are probed too."""
+    is_direct: bool = False
+    """Whether the page is requested from the application's own port, because it has no proxy."""
 
     @property
     def is_connection(self) -> bool:
@@ -141,6 +146,22 @@ def page_targets(
         ):
             pages.append(PageTarget(site, route.path, route, is_requested=False))
     return pages
+
+
+def with_neighbours(pages: Mapping[Site, list[PageTarget]]) -> dict[Site, list[PageTarget]]:
+    """Return ``pages`` with the names to whose front pages their redirects may be followed."""
+    names = defaultdict[object, set[str]](set)
+    for site, own in pages.items():
+        if any(it.path == "/" and it.is_requested and not it.why_unchecked for it in own):
+            names[site.proxy, site.address].update(site.host_names, site.redirected_names)
+    shared = {key: frozenset(it) for key, it in names.items()}
+    return {
+        site: [
+            it._replace(neighbours=shared.get((site.proxy, site.address), frozenset()))
+            for it in own
+        ]
+        for site, own in pages.items()
+    }
 
 
 def _page(site: Site, path: str, reason: RequestTest) -> PageTarget:

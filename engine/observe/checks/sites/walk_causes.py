@@ -135,6 +135,12 @@ PROXY_RESPONSE = _kind(
     "Its configuration keeps the requests from the application.",
     FaultKind.ERRORS,
 )
+REFUSED = _kind(
+    "refused",
+    "A proxy has refused a part of its configuration",
+    "It lacks the routes that this part defines.",
+    FaultKind.ERRORS,
+)
 PAGE_FILE = _kind(
     "page_file",
     "A file that a proxy serves or needs is gone, incomplete or was unreadable",
@@ -171,7 +177,7 @@ UNHEALTHY = _kind(
 WALK_CAUSES: Mapping[str, Check] = {
     it.id: it
     for it in (
-        *(*WALK_CHECKS, KILLED, STOPPED, EXITED, SUSPENDED, UNUSED_VOLUME),
+        *(*WALK_CHECKS, KILLED, STOPPED, EXITED, SUSPENDED, UNUSED_VOLUME, REFUSED),
         *(THROTTLED, NO_LISTENER, UNREACHABLE, UNRESOLVED, NO_CONTAINER, STARTING, UNHEALTHY),
         *(FILE_SYSTEM, RUNTIME_PATH, CONFINED, WAITING, LOGGED_ERROR, PROXY_RESPONSE, PAGE_FILE),
         *(it for it in checks_of(Role.PLATFORM) if it.is_reproduced),
@@ -187,6 +193,10 @@ _ADVICE = {
         catalogue.LOST_LISTENER.id,
         "",
     ): "free the address of {service} if it is taken, and restart it",
+    (
+        catalogue.LOST_LISTENER.id,
+        "container",
+    ): "restart {service}, so that it joins the new network",
     (catalogue.INVALID_CONFIGURATION.id, "path"): "correct {object}, and start {service}",
     (catalogue.FILE_LOCK.id, ""): "end the process that holds the lock, or let it finish",
     (catalogue.SECURITY_DENIAL.id, ""): "allow that access in the security policy of {service}",
@@ -200,6 +210,7 @@ _ADVICE = {
     ): "take the other {object} out of the shared network, or use the container's full name",
     (catalogue.WRONG_ADDRESS.id, ""): "make the caller's address and the listen address agree",
     (catalogue.WRONG_LABEL.id, ""): "correct the label {object}, and deploy its container again",
+    (catalogue.WRONG_LABEL.id, "container"): "correct the labels of {object}, and deploy it again",
     (
         catalogue.BROKEN_HEALTH_CHECK.id,
         "",
@@ -217,6 +228,7 @@ _ADVICE = {
     (RUNTIME_PATH.id, "path"): "restart {service}, so that it creates {object} again",
     (LOGGED_ERROR.id, "path"): "correct the error in {object}",
     (PROXY_RESPONSE.id, ""): "correct this site in the configuration of {service}",
+    (REFUSED.id, ""): "correct the error that {service} has logged",
     (PAGE_FILE.id, "path"): "restore {object}",
     ("aws.deleted", ""): "restore {object}, or correct the setting of {service} that names it",
     (

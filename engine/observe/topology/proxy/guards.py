@@ -9,7 +9,13 @@ from msgspec.structs import replace
 
 from engine.observe.topology.proxy.audience import Audience
 from engine.observe.topology.proxy.matching import rules_for
-from engine.observe.topology.proxy.model import MAX_LOCATIONS, UNREAD_PATHS, Location, RouteKind
+from engine.observe.topology.proxy.model import (
+    MAX_LOCATIONS,
+    UNREAD_PATHS,
+    Address,
+    Location,
+    RouteKind,
+)
 
 _LITERAL = re.compile(r"(?:if \S+ |rule \d+: )*(?:= |~ \^|~ .* in )?(/.*)")
 
@@ -22,6 +28,7 @@ class Guard(NamedTuple):
     needs_login: bool | None = None
     is_cached: bool | None = None
     audience: Audience = Audience.LISTED
+    login_servers: tuple[Address, ...] = ()
 
     def applied_to(self, location: Location) -> Location:
         """Return ``location`` with the values that this rule sets."""
@@ -29,6 +36,8 @@ class Guard(NamedTuple):
             location = replace(location, audience=Audience.LISTED)
         elif self.is_restricted and location.audience is not Audience.LOOPBACK:
             location = replace(location, audience=self.audience)
+        if self.login_servers:
+            location = replace(location, login_servers=self.login_servers)
         return replace(
             location, **{key: it for key, it in self._asdict().items() if isinstance(it, bool)}
         )

@@ -77,6 +77,8 @@ class Location(msgspec.Struct, frozen=True):
     """Whether this prefix takes precedence over patterns, as with nginx's ``^~``."""
     audience: Audience = Audience.LISTED
     """The clients that it admits, if it is restricted."""
+    login_servers: tuple[Address, ...] = ()
+    """The servers that the proxy asks whether to admit each request."""
 
 
 UNREAD_PATHS = Location("other paths", RouteKind.RESPONSE, is_restricted=True, pattern="^/.")
@@ -123,13 +125,11 @@ class VirtualHost(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class LabelProblem(msgspec.Struct, frozen=True):
-    """Why a proxy rejects a container's label."""
+    """A label that keeps a container's route from its visitors, without an error in the proxy's log."""
 
     label: str
     text: str
-    """The rest of a sentence that starts with the label, and ends with ``other_container``."""
-    other_container: str = ""
-    other_label: str = ""
+    """The rest of a sentence that starts with the label."""
     may_be_intended: bool = False
 
 
@@ -146,6 +146,23 @@ class LabelledRoute(msgspec.Struct, frozen=True, kw_only=True):
     network_label: str = ""
     tls_label: str = ""
     """The label that makes the proxy speak TLS to the container, if it has one."""
+
+
+class Router(msgspec.Struct, frozen=True, kw_only=True):
+    """A route under the name that its proxy's log gives it."""
+
+    name: str
+    provider: str
+    """The kind of source from which the proxy reads it."""
+    hosts: tuple[str, ...]
+    path: str
+    container: str = ""
+    labels: tuple[str, ...] = ()
+    """The keys of that container's labels for the proxy."""
+    inactive_parts: tuple[tuple[str, str], ...] = ()
+    """The names that it refers to and that an inactive container defines, each with that container."""
+    may_be_foreign: bool = False
+    """Whether it may be meant for another instance of the proxy."""
 
 
 class DroppedRoute(msgspec.Struct, frozen=True):
@@ -180,6 +197,7 @@ class ProxyConfig(msgspec.Struct, frozen=True, kw_only=True):
     """The name of a web server for whose configuration there is no parser."""
     program: str = ""
     labelled_routes: tuple[LabelledRoute, ...] = ()
+    routers: tuple[Router, ...] = ()
     dropped_routes: tuple[DroppedRoute, ...] = ()
     label_socket: str = ""
     """The Unix socket through which it reads the labels of containers."""

@@ -29,6 +29,8 @@ class ProxyProgram(NamedTuple):
     """The starts of the titles of those processes that lack the arguments."""
     stored_certificates: Callable[[Mapping[str, str]], str] | None = None
     """Returns, for its environment, the pattern of the certificates that it has obtained itself."""
+    service_names: tuple[str, ...] = ()
+    """The names under which packages install it as a service. Each is also a name of its program."""
 
     def locate(self, source: ConfigSource, is_file: Callable[[str], bool]) -> ConfigSource:
         """Return ``source``, which has the working directory, with its main files and its prefix."""

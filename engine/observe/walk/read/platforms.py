@@ -65,6 +65,10 @@ class WalkPlatform:
         """Return the other platforms' daemons that this one runs, and that have failed."""
         return ()
 
+    def installed(self, names: Sequence[str]) -> Sequence[WalkedService]:
+        """Return those of the named services that this platform could start, and that do not run."""
+        return ()
+
     def kernel_records(self) -> Sequence[str] | None:
         """Return the recent messages of the kernel and its audit, or None if they are not kept here."""
         return None
@@ -80,6 +84,10 @@ class WalkPlatform:
     def own_output(self, service: WalkedService, since_s: float) -> Sequence[OutputLine]:
         """Return the end of ``output``, even if other services have logged much more since."""
         return self.output(service, since_s)
+
+    def first_output(self, service: WalkedService, since_s: float) -> Sequence[OutputLine]:
+        """Return the output of the minute after a Unix time, however much has followed."""
+        return ()
 
     def run_id(self, service: WalkedService) -> str:
         """Return the platform's id of a service's last start."""

@@ -21,10 +21,10 @@ from engine.observe.checks.host.read import proc
 from engine.observe.checks.mapping.read.services import MAX_PROXY_PROCESSES, SocketSample
 from engine.observe.checks.mapping.read.settings import read_hosts_file
 from engine.observe.checks.model import CheckedObject
-from engine.observe.checks.sites.browsing import ReplicaReply
+from engine.observe.checks.sites.browsing import ReplicaReply, RouteTest
 from engine.observe.checks.sites.catalogue import BLOCKED_CONNECTION
 from engine.observe.checks.sites.history import ProbeResult
-from engine.observe.checks.sites.read.probes import probe_page, probe_replicas
+from engine.observe.checks.sites.read.probes import probe_page, probe_replicas, probe_route
 from engine.observe.checks.sites.targets import PageTarget
 from engine.observe.host import clock
 from engine.observe.host.files import read_text
@@ -50,6 +50,7 @@ from engine.observe.topology.proxy.read import config_of_processes
 from engine.observe.walk.addresses import WEB_PORTS, is_local, is_same
 from engine.observe.walk.firewall import BlockingRule
 from engine.observe.walk.model import (
+    LOG_SLACK_S,
     Cause,
     ChangedFile,
     ConfigurationTest,
@@ -60,6 +61,7 @@ from engine.observe.walk.model import (
     PathProblem,
     PathTest,
     Process,
+    Refusal,
     Response,
     StepResult,
     UnitPath,
@@ -69,6 +71,7 @@ from engine.observe.walk.read import changes, confinement, holders, logs, paths
 from engine.observe.walk.read.firewall import TableCache, blocking_rule
 from engine.observe.walk.read.platforms import WalkPlatform
 from engine.observe.walk.read.visitors import check_visitor_firewall
+from engine.observe.walk.refusals import REFUSALS, refusals_in
 from engine.observe.walk.repairs import Repair
 
 CONNECT_TIMEOUT_S, PENDING_S, LOG_DELAY_S, LOOKUP_S = 1.5, 1.5, 0.3, 1.0
@@ -106,7 +109,7 @@ class LocalSystem:
             )
             processes = {} if _ends_soon(probe) else self._read_processes()
             result = probe.result()
-        if result.is_complete:
+        if result.is_complete and not (processes and page.is_direct):
             return Response(result, {}, {})
         vars(self).pop("_denials", None)  # This request may have added one.
         new = {port for port, _ in holders.connections_to(self._pid(proxy), ports) - before}
@@ -132,6 +135,32 @@ class LocalSystem:
         with suppress(NotRecordedError):
             return probe_replicas(page, self._pid(page.site.proxy))
         return ()
+
+    def test_route(self, page: PageTarget) -> RouteTest:
+        """Request a page from its proxy and from its upstream, and compare the responses."""
+        proxy = page.site.proxy
+        form = REFUSALS.for_program(self.proxy_config(proxy).program)
+        try:
+            return probe_route(page, self._pid(proxy), form.no_route_page if form else b"")
+        except NotRecordedError:
+            return RouteTest()
+
+    def refusals(self, proxy: str, start_age_s: float) -> Sequence[Refusal]:
+        """Return what a proxy has refused, oldest first. A route was due ``start_age_s`` ago."""
+        with suppress(NotRecordedError):
+            return self._read_refusals(proxy, start_age_s)
+        return ()
+
+    @reading("log.refusals", key=lambda _, proxy, age_s: (proxy, bool(age_s)), is_optional=True)
+    def _read_refusals(self, proxy: str, start_age_s: float, /) -> list[Refusal]:
+        if (form := REFUSALS.for_program(self.proxy_config(proxy).program)) is None:
+            return []
+        now_s = clock.time_s()
+        lines = self._logs.latest(proxy, now_s - self.uptime_s(proxy) - LOG_SLACK_S)
+        if start_age_s:  # An access log may have displaced what the proxy logged then.
+            since_s = now_s - start_age_s - LOG_SLACK_S
+            lines[:0] = self._platform(proxy).first_output(self._services[proxy], since_s)
+        return refusals_in((LogLine(now_s - it.at_s, it.text) for it in lines), form)
 
     def connect(self, caller: str, address: Address) -> int | None:
         """Connect as ``caller``, and send nothing. Return 0, the error number, or None."""
@@ -435,6 +464,11 @@ class LocalSystem:
     def listeners_in(self, pid: int) -> Sequence[Address] | None:
         """Return the TCP listeners in the network of a container's process, or None if it has ended."""
         return holders.listeners_in(pid) if pid else None
+
+    def shares_network(self, pid: int, other_pid: int) -> bool | None:
+        """Check whether two processes are in one network namespace. None if one has ended."""
+        own, other = network_of(pid), network_of(other_pid)
+        return own == other if own and other else None
 
     def proxy_config(self, service: str) -> ProxyConfig:
         """Return the present configuration of a proxy, or an empty one."""

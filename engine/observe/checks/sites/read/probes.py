@@ -14,6 +14,8 @@ from engine.observe.checks.mapping.read.settings import read_hosts_file
 from engine.observe.checks.sites.browsing import (
     Fetch,
     ReplicaReply,
+    RouteTest,
+    compare_with_upstream,
     direct_fetches,
     not_checked,
     visit_page,
@@ -28,7 +30,7 @@ from engine.observe.host.http_messages import ExchangeFault, PageReply
 from engine.observe.host.identity import own_pid
 from engine.observe.host.local import HOST, Endpoint
 from engine.observe.host.processes import network_of, path_in_root
-from engine.observe.host.readings import reading
+from engine.observe.host.readings import NotRecordedError, reading
 from engine.observe.topology.model import PortState
 from engine.observe.topology.proxy.model import Address
 
@@ -60,6 +62,10 @@ def probe_page(target: PageTarget, network_pid: int, timeout_s: float = TIMEOUT_
 
     def send(fetch: Fetch) -> PageReply:
         nonlocal ended_s
+        if fetch.is_detour:
+            with suppress(NotRecordedError):
+                return _send_detour(target, fetch, network_pid, min(timeout_s, OPTIONAL_TIMEOUT_S))
+            return PageReply()
         if fetch.is_direct:
             # Only the proxy's user may have access to the socket.
             with suppress(OSError):
@@ -73,6 +79,27 @@ def probe_page(target: PageTarget, network_pid: int, timeout_s: float = TIMEOUT_
 
     result = visit_page(target, send)
     return result._replace(latency_ms=round(1_000 * (ended_s - began_s)))
+
+
+@reading(
+    "test.detour.page", key=lambda _, fetch, *__: (fetch.headers[0], fetch.target), is_optional=True
+)
+def _send_detour(
+    target: PageTarget, fetch: Fetch, network_pid: int, timeout_s: float, /
+) -> PageReply:
+    return _send(target, fetch, network_pid, timeout_s)._replace(body=b"")
+
+
+@reading("test.route", key=lambda target, *_: target.key, is_optional=True)
+def probe_route(target: PageTarget, network_pid: int, no_route_page: bytes, /) -> RouteTest:
+    """Request a page from its proxy and from an upstream, and compare the responses."""
+
+    def send(fetch: Fetch) -> PageReply:
+        with suppress(OSError):  # Only the proxy's user may have access to a socket.
+            return _send(target, fetch, network_pid, OPTIONAL_TIMEOUT_S)
+        return PageReply()
+
+    return compare_with_upstream(target, no_route_page, send)
 
 
 @reading("test.replicas", key=lambda target, *_: target.key, is_optional=True)

@@ -1,0 +1,245 @@
+"""A single inspection tests applications without a proxy, stopped proxies and each hop of a path."""
+
+import os
+import socket
+import time
+from contextlib import closing
+
+import pytest
+from msgspec.structs import replace
+
+from engine.agents.diagnosis.inspection import decide_inspection
+from engine.core.codec import Malformed
+from engine.observe.checks.model import CheckReport
+from engine.observe.checks.sites.read.probes import probe_page
+from engine.observe.checks.sites.settings import SiteConfig
+from engine.observe.checks.sites.targets import PageTarget
+from engine.observe.platforms.discovered import DiscoveredService
+from engine.observe.topology.model import Route, Site, SystemMap
+from engine.observe.topology.proxy.container_records import ContainerRecord, NetworkLink
+from engine.observe.topology.proxy.model import Address, RouteKind
+from engine.observe.walk import listeners
+from engine.observe.walk.container_services import with_records
+from engine.observe.walk.further_faults import with_further_faults
+from engine.observe.walk.inquiry import Inquiry, Symptom
+from engine.observe.walk.model import WalkedService
+from engine.observe.walk.read import stopped_proxies
+from engine.observe.walk.read.platforms import Platforms, WalkPlatform
+from engine.observe.walk.read.system import LocalSystem
+from engine.observe.walk.walker import walk_site
+from engine.server import inspection
+from engine.server.walks import inspected_walks
+from tests.unit.checks.sites import test_real_verdicts
+from tests.unit.checks.sites.test_real_verdicts import FRONT, Application, reply
+from tests.unit.topology.test_proxy_config import MAIN, read
+
+server = test_real_verdicts.server
+OWN = (os.getpid(),)
+
+
+def unused_address():
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        return Address(*free.getsockname())
+
+
+@pytest.fixture
+def app():
+    with closing(Application()) as it:
+        it.address = Address("127.0.0.1", it.server_port)
+        yield it
+
+
+@pytest.fixture
+def installed(monkeypatch):
+    """The stopped services that the machine's manager could start."""
+    found = []
+
+    class Manager(WalkPlatform):
+        def installed(self, names):
+            return [it for it in found if it.name in names]
+
+    platforms = Platforms()
+    platforms.all = [Manager({})]
+    monkeypatch.setattr(stopped_proxies, "Platforms", lambda: platforms)
+    monkeypatch.setattr(stopped_proxies, "all_pids", tuple)
+    return found
+
+
+@pytest.fixture
+def inspect(app, installed, monkeypatch):
+    def run(target="", *others, is_http=True, settings=(), **fields):
+        port = app.address.port
+        found = DiscoveredService(
+            name="api", location="", resource={}, ports=(port,), http_ports=(port,) * is_http
+        )
+        monkeypatch.setattr(inspected_walks, "with_http_ports", lambda *_: [found])
+        api = WalkedService(name="api", pids=OWN, listeners=(app.address,), **fields)
+        services = {it.name: it for it in (api, *others)}
+        report = CheckReport(at_ms=0)
+        walks = inspected_walks.InspectedWalks([found], services, report, settings, (), (), set())
+        return list(walks.run(target))
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("response", "states"),
+    [
+        (reply(), []),
+        (reply(404), []),
+        (reply(500), ["down"]),
+        (reply(body=b""), ["down"]),
+        (b"SSH-2.0-x\r\n", []),
+    ],
+    ids=["page", "no front page", "error", "empty", "no HTTP"],
+)
+def test_an_application_without_a_proxy_gets_a_request(inspect, app, response, states):
+    app.pages["/"] = response
+    assert [it.state for it in inspect()] == states
+    assert app.probed == {"/"}
+
+
+def test_a_port_gets_no_request_without_a_sign_of_http_or_against_the_settings(inspect, app):
+    inspect(is_http=False)
+    inspect(str(app.address), is_http=False)
+    inspect(f"http://{app.address}", is_http=False, is_store=True)
+    inspect(settings=[SiteConfig("*", ())])
+    assert app.probed == set()
+
+
+def test_the_url_of_any_local_service_is_requested_without_its_query(inspect, app):
+    app.pages["/orders"] = reply(503)
+    [walk] = inspect(f"http://localhost:{app.address.port}/orders?key=1", is_http=False)
+    assert (walk.target, walk.state, app.probed) == ("api", "down", {"/orders"})
+
+
+def test_a_url_on_a_closed_port_is_down_and_one_of_another_machine_is_refused(inspect):
+    [walk] = inspect(f"http://{unused_address()}/")
+    assert (walk.state, walk.cause.check) == ("down", "walk.no_listener")
+    with pytest.raises(Malformed):
+        inspect("http://b.test:8000/")
+
+
+def test_a_slow_application_has_the_addresses_in_its_settings_tested(inspect, app, monkeypatch):
+    monkeypatch.setattr(listeners, "SLOW_MS", 50)
+    app.pages["/"] = lambda _: time.sleep(0.06) or reply()
+    with socket.create_server(("127.0.0.1", 0)) as link:
+        address = Address(*link.getsockname())
+        cache = WalkedService(name="cache", pids=OWN, is_store=True, listeners=(address,))
+        [walk] = inspect("api", cache, calls=(Address("127.0.0.9"),))
+    assert (walk.state, walk.cause.object.name) == ("unknown", f"127.0.0.9:{address.port}")
+    assert f"cache listens on {address}" in walk.cause.summary
+
+
+@pytest.mark.parametrize(
+    ("site", "is_taken", "states"),
+    [("server_name a.test;", False, ["down"]), ("server_name a.test;", True, []), ("", False, ["unknown"])],
+    ids=["own site", "replaced", "sample site"],
+)  # fmt: skip
+def test_a_disabled_proxy_is_reported_unless_its_port_is_taken(
+    inspect, app, installed, tmp_path, monkeypatch, site, is_taken, states
+):
+    port = (app.address if is_taken else unused_address()).port
+    config = read(tmp_path, {MAIN: f"http {{ server {{ listen {port}; {site} }} }}"})
+    monkeypatch.setattr(stopped_proxies, "read_config", lambda *_: config)
+    installed.append(WalkedService(name="nginx", is_running=False, was_stopped=True))
+    assert [it.state for it in inspect()] == states
+    if states == ["down"]:
+        assert [it.cause.check for it in inspect("https://a.test/")] == ["walk.stopped"]
+
+
+def test_each_fault_on_a_path_is_a_cause(app):
+    app.pages["/"] = reply(500)
+    login, backend = unused_address(), unused_address()
+    route = Route("/", RouteKind.UPSTREAM, (backend,), ("shop",), login_servers=(login,))
+    site = Site("a.test", "proxy", ("a.test",), app.address, routes=(route,))
+    stopped = (
+        WalkedService(name=name, is_running=False, was_stopped=True, listeners=(at,))
+        for name, at in (("login", login), ("shop", backend))
+    )
+    services = {it.name: it for it in (WalkedService(name="proxy", pids=OWN), *stopped)}
+    page, system = PageTarget(site, "/", route), LocalSystem(services, 60)
+    walk = with_further_faults(walk_site(page, services, system), page, services, system)
+    assert [it.object.name for it in (walk.cause, *walk.further)] == ["login", "shop"]
+    findings = tuple(inspection._walk_findings([walk], ()))
+    report = CheckReport(at_ms=10**6, findings=findings, system_map=SystemMap(sites=(site,)))
+    causes = decide_inspection(report, [walk], ())
+    assert {it.service: it.explains for it in causes} == {"login": ("a.test",), "shop": ("a.test",)}
+
+
+@pytest.mark.parametrize(
+    ("program", "file", "text"),
+    [
+        ("nginx", MAIN, "http { server { auth_request /a; location = /a { internal; proxy_pass http://sso:1; } location / { proxy_pass http://b; } } }"),
+        ("caddy", "etc/caddy/Caddyfile", "a.test {\n forward_auth sso:1 {\n uri /a\n }\n reverse_proxy b\n}"),
+    ],
+    ids=["nginx", "caddy"],
+)  # fmt: skip
+def test_the_login_server_of_a_route_is_read(tmp_path, program, file, text):
+    routes = (at for it in read(tmp_path, {file: text}, program).hosts for at in it.locations)
+    front = next(it for it in routes if it.path == "/" and it.upstreams)
+    assert front.login_servers == (Address("sso", 1),)
+
+
+@pytest.mark.parametrize(
+    ("other", "rules", "state"),
+    [
+        ("www.club.test", "return 302 http://club.test:PORT/;", "down"),
+        ("new.test", "location / { proxy_pass OTHER; }", "down"),
+        ("new.test", "location / { return 200 moved; }", "up"),
+    ],
+)
+def test_a_redirect_loop_through_another_name_is_an_outage(server, other, rules, state):
+    second = f"}} server {{ listen 127.0.0.1:PORT; server_name {other}; {rules}"
+    server.start(FRONT + second)
+    server.app.pages["/"] = reply(301, Location=f"http://{other}:{server.port}/")
+    server.other.pages["/"] = reply(301, Location=f"http://club.test:{server.port}/")
+    assert server.walked().state == state
+
+
+def test_a_loop_that_changes_the_scheme_may_work_behind_a_cdn(app):
+    app.pages["/"] = reply(301, Location=f"https://a.test:{app.address.port}/")
+    route = Route("/", RouteKind.UPSTREAM)
+    site = Site("a.test", "proxy", ("a.test",), app.address, routes=(route,))
+    result = probe_page(PageTarget(site, "/", route), 0, 60)
+    assert (result.is_unusable, result.is_failure) == (True, False)
+
+
+@pytest.mark.parametrize(
+    ("kind", "has_history", "state"),
+    [(RouteKind.UPSTREAM, False, "down"), (RouteKind.UPSTREAM, True, "unknown"), (RouteKind.FILES, False, "unknown")],
+)  # fmt: skip
+def test_an_empty_page_of_an_application_is_an_outage_in_an_inspection(
+    app, kind, has_history, state
+):
+    app.pages["/"] = reply(body=b"")
+    route = Route("/", kind, (app.address,) * (kind is RouteKind.UPSTREAM))
+    page = PageTarget(Site("a.test", "proxy", (), app.address, routes=(route,)), "/", route)
+    services = {"proxy": WalkedService(name="proxy", pids=OWN)}
+    walk = walk_site(page, services, LocalSystem(services, 60), has_history=has_history)
+    assert walk.state == state
+
+
+@pytest.mark.parametrize(
+    ("owner_id", "is_shared", "expected"),
+    [("t1", False, ("client", "walk.listener")), ("t2", False, ("client", "walk.network")), ("t1", True, None)],
+    ids=["restarted", "created again", "shared"],
+)  # fmt: skip
+def test_a_container_in_the_former_network_of_another_is_the_cause(owner_id, is_shared, expected):
+    class System(LocalSystem):
+        def shares_network(self, pid, other_pid):
+            return is_shared
+
+        def listeners_in(self, pid):
+            return [Address("::", 81)] * (is_shared or pid == 2)
+
+    networks = {"back": NetworkLink("10.0.0.2")}
+    tunnel = ContainerRecord(name="tunnel", id=owner_id, project="p", pid=1, created_s=9)
+    client = ContainerRecord(name="client", id="c", project="p", pid=2, network_owner="t1")
+    records = (replace(tunnel, networks=networks), client)
+    named = (WalkedService(name=it.name, container_key=it.name) for it in records)
+    services = {it.name: with_records(it, records, 0) for it in named}
+    services["proxy"] = WalkedService(name="proxy")
+    inquiry = Inquiry(services, System(services, 1), Symptom(is_failing=True))
+    cause = inquiry.containers.why_unreachable("proxy", Address("10.0.0.2", 81))
+    assert (cause and (cause.services[0], cause.check)) == expected
