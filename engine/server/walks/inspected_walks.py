@@ -22,7 +22,6 @@ from engine.observe.host.readings import NotRecordedError, reading
 from engine.observe.platforms.discovered import DiscoveredService
 from engine.observe.topology.health import Availability
 from engine.observe.topology.model import SystemMap
-from engine.observe.topology.proxy.model import RouteKind
 from engine.observe.topology.routing import serves_name
 from engine.observe.walk.addresses import WEB_PORTS
 from engine.observe.walk.further_faults import with_further_faults
@@ -95,7 +94,8 @@ class InspectedWalks:
             explained.update([walk.cause.object] if walk.cause else [])
             yield walk
         for proxy in self._stopped:
-            if proxy.service.name not in walked and (_has_own_site(proxy) or not self._map.sites):
+            is_broken = not (proxy.config.hosts or self._map.sites)
+            if proxy.service.name not in walked and (proxy.is_needed or is_broken):
                 yield self._stopped_walk(proxy)
         self._requested.update(walked)
         for name in self._services:
@@ -206,7 +206,7 @@ class InspectedWalks:
         name = proxy.service.name
         self._services.setdefault(name, proxy.service)
         walk = walk_service(name, self._services, self._system())
-        if not _has_own_site(proxy):
+        if not proxy.is_needed:
             summary = f"{name} is not running, and no other server has its ports"
             return replace(walk, state=Availability.UNKNOWN, summary=summary)
         sites = list(dict.fromkeys(at for it in proxy.config.hosts for at in it.names[:1]))
@@ -232,14 +232,6 @@ def _has_problem(walk: Walk) -> bool:
 
 def _joined(first: Walk, second: Walk) -> Walk:
     return replace(first, steps=tuple(dict.fromkeys((*first.steps, *second.steps))))
-
-
-def _has_own_site(proxy: StoppedProxy) -> bool:
-    """Check for a host name or a backend, which the sample site of a package lacks."""
-    return any(
-        it.names or any(at.kind is RouteKind.UPSTREAM for at in it.locations)
-        for it in proxy.config.hosts
-    )
 
 
 def _is_thorough() -> bool:

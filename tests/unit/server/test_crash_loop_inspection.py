@@ -9,6 +9,7 @@ from engine.observe.checks.settings import ChecksConfig
 from engine.observe.platforms.discovered import DiscoveredService
 from engine.observe.platforms.observed_state import ObservedState
 from engine.server import inspection
+from engine.server.walks import inspected_walks
 
 
 def returning(value):
@@ -40,11 +41,12 @@ async def test_only_repeated_recent_crashes_count(
     monkeypatch.setattr(inspection, "read_states", returning({"books": state}))
     monkeypatch.setattr(inspection, "_unmanaged_servers", lambda _: ())
     monkeypatch.setattr(inspection, "failed_managers", tuple)
+    monkeypatch.setattr(inspected_walks, "stopped_proxies", lambda _: ())
     monkeypatch.setattr(inspection, "machine_collectors", lambda *_, **__: [])
     monkeypatch.setattr(inspection, "recent_host_changes", lambda _: ())
     monkeypatch.setattr(inspection.CheckScheduler, "run_once", returning(CheckReport(at_ms=now_ms)))
     monkeypatch.setattr(
-        inspection, "run_walks", lambda _, known, *__, **___: walked.update(known) or ()
+        inspected_walks, "run_walks", lambda _, known, *__, **___: walked.update(known) or ()
     )
 
     found = await inspection.inspect_machine(ChecksConfig())

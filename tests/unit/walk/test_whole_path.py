@@ -133,18 +133,20 @@ def test_a_slow_application_has_the_addresses_in_its_settings_tested(inspect, ap
 
 @pytest.mark.parametrize(
     ("site", "is_taken", "states"),
-    [("server_name a.test;", False, ["down"]), ("server_name a.test;", True, []), ("", False, ["unknown"])],
-    ids=["own site", "replaced", "sample site"],
+    [("server_name a.test;", False, ["down"]), ("server_name a.test;", True, []), ("", False, []), ("access_log LOG;", False, ["down"])],
+    ids=["own site", "replaced", "sample site", "visited"],
 )  # fmt: skip
 def test_a_disabled_proxy_is_reported_unless_its_port_is_taken(
     inspect, app, installed, tmp_path, monkeypatch, site, is_taken, states
 ):
     port = (app.address if is_taken else unused_address()).port
+    (log := tmp_path / "access.log").write_text("a visit")
+    site = site.replace("LOG", str(log))
     config = read(tmp_path, {MAIN: f"http {{ server {{ listen {port}; {site} }} }}"})
     monkeypatch.setattr(stopped_proxies, "read_config", lambda *_: config)
     installed.append(WalkedService(name="nginx", is_running=False, was_stopped=True))
     assert [it.state for it in inspect()] == states
-    if states == ["down"]:
+    if "a.test" in site and states:
         assert [it.cause.check for it in inspect("https://a.test/")] == ["walk.stopped"]
 
 

@@ -5,9 +5,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 from engine.core.integrations import integration_of
+from engine.observe.host import clock
+from engine.observe.host.files import status_or_none
 from engine.observe.host.identity import own_pid
 from engine.observe.host.processes import all_pids, name_of
-from engine.observe.topology.proxy.model import ProxyConfig
+from engine.observe.topology.proxy.model import ProxyConfig, RouteKind, VirtualHost
 from engine.observe.topology.proxy.programs import PROXIES
 from engine.observe.topology.proxy.read import read_config
 from engine.observe.walk.addresses import WEB_PORTS
@@ -15,7 +17,7 @@ from engine.observe.walk.model import WalkedService
 from engine.observe.walk.read.holders import listeners_in
 from engine.observe.walk.read.platforms import Platforms
 
-MAX_WORDS = 64
+MAX_WORDS, VISITED_S = 64, 86_400
 
 
 class StoppedProxy(NamedTuple):
@@ -23,6 +25,8 @@ class StoppedProxy(NamedTuple):
 
     service: WalkedService
     config: ProxyConfig
+    is_needed: bool
+    """False if it may have only the sample site of its package."""
 
 
 def stopped_proxies(services: Mapping[str, WalkedService]) -> Iterator[StoppedProxy]:
@@ -38,6 +42,16 @@ def stopped_proxies(services: Mapping[str, WalkedService]) -> Iterator[StoppedPr
         for service in platform.installed(names):
             words = platform.command(service)[:MAX_WORDS]
             config = read_config(service.name, words, "/", {}, Path("/"))
+            if not config.files:  # The command may name the file by a variable.
+                config = read_config(service.name, (), "/", {}, Path("/"))
             ports = {at.port for it in config.hosts for at in it.bindings}
-            if (ports or config.problems) and taken.isdisjoint(ports or WEB_PORTS):
-                yield StoppedProxy(service, config)
+            if config.files and (ports or config.problems) and taken.isdisjoint(ports or WEB_PORTS):
+                yield StoppedProxy(service, config, any(map(_is_in_use, config.hosts)))
+
+
+def _is_in_use(host: VirtualHost) -> bool:
+    """Check for a host name, a backend or recent visitors."""
+    if host.names or any(it.kind is RouteKind.UPSTREAM for it in host.locations):
+        return True
+    logs = (status_or_none(it.path) for it in host.access_logs if it.path.startswith("/"))
+    return any(it and it.st_size and clock.time_s() - it.st_mtime < VISITED_S for it in logs)
