@@ -9,7 +9,7 @@ _TEXT_ERROR = re.compile(r'time="[^"]*" level=error |\S+ ERR (?:\S+\.go:\d+ > )?
 """The start of an error of Traefik 2 or 3. A visitor's text in an access line is never there."""
 _FIELD = re.compile(r'(?:^| )(\w+)=(?:"((?:\\.|[^"\\])*+)"?|(\S*))')
 _ESCAPE = re.compile(r"\\(.)")
-_CONTAINER_ID = re.compile(r"-([0-9a-f]{64})\b")
+_CONTAINER_ID = re.compile(r"-([0-9a-f]{12})[0-9a-f]{52}\b")
 
 
 def _fields(line: str) -> dict[str, str]:

@@ -205,7 +205,7 @@ class Refusal(NamedTuple):
     """The source of the refused part. Empty if the proxy has refused its whole configuration."""
     router: str = ""
     containers: tuple[str, ...] = ()
-    """The ids of the containers that the error names."""
+    """The short ids of the containers that the error names. A recording would mask a full one."""
     age_s: float = 0
 
 

@@ -172,7 +172,7 @@ def _refusal_of(
     ranked = (
         *filter(_is_of_provider, current),
         *(it for it in current if it.router and not it.containers),
-        *(it for it in own if record and record.id in it.containers),
+        *(it for it in own if record and record.id.startswith(it.containers)),
     )
     return ranked[-1] if ranked else None
 
@@ -211,7 +211,9 @@ def _explained(
         is_new=True,
         check=WRONG_LABEL.id,
     )
-    others = [it for it in map(links.named, refusal.containers) if it and it is not record]
+    others = [
+        it for it in links.records if it.id.startswith(refusal.containers) and it is not record
+    ]
     return cause.with_evidence(
         f"The error fits {label_text(record, label)}." if label else "",
         *(f"It also names {it.located(it.name, 'labels')}." for it in others[:2]),

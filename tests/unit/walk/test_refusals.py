@@ -8,8 +8,10 @@ from contextlib import ExitStack, closing
 
 import pytest
 
+from engine.agents.recording.host_redaction import HostRedactor
 from engine.observe.checks.sites.read.probes import probe_page
 from engine.observe.checks.sites.targets import PageTarget
+from engine.observe.host.readings import reading
 from engine.observe.topology.model import Route, Site
 from engine.observe.topology.proxy.container_records import ContainerRecord
 from engine.observe.topology.proxy.model import Address, RouteKind, Router
@@ -18,10 +20,16 @@ from engine.observe.walk.read.system import LocalSystem
 from engine.observe.walk.refusals import REFUSALS, _likeliest_label, _refusal_of, refusals_in
 from engine.observe.walk.walker import walk_site
 from tests.programs import require
+from tests.replayed import record, replay
 from tests.unit.checks.sites.test_real_verdicts import NGINX, Application, reply
 from tests.until import wait_until
 
 ID, TIME = "5e" * 32, "2026-03-01T10:00:00Z"
+
+
+@reading("log.sample_refusals", key=lambda _: ())
+def read_refusals(line: str) -> list[Refusal]:
+    return parsed("traefik", line)
 
 
 def parsed(program, *lines):
@@ -34,7 +42,7 @@ def parsed(program, *lines):
     [
         (
             f'{TIME} ERR error="field not found, node: rul" container=app-wiki-{ID} providerName=docker',
-            Refusal("field not found, node: rul", "docker", "", (ID,)),
+            Refusal("field not found, node: rul", "docker", "", (ID[:12],)),
         ),
         (
             f'\x1b[90m{TIME}\x1b[0m \x1b[31mERR\x1b[0m error="middleware \\"a@docker\\" does not exist" routerName=Wiki@docker',
@@ -57,6 +65,13 @@ def parsed(program, *lines):
 )  # fmt: skip
 def test_each_format_of_traefik_is_read(line, expected):
     assert parsed("traefik", line) == ([expected] if expected else [])
+
+
+def test_a_recording_keeps_the_container_that_an_error_names():
+    line = f"{TIME} ERR error=unknown container=app-{'0f3a9c71be42d856' * 4} providerName=docker"
+    found, recording = record(lambda: read_refusals(line))
+    replayed, _ = replay(HostRedactor().recording(recording), lambda: read_refusals(line))
+    assert replayed[0].containers == found[0].containers != ()
 
 
 def test_a_successful_load_ends_the_refusals_of_caddy():
@@ -101,7 +116,7 @@ def test_an_error_about_another_router_or_an_earlier_container_does_not_count():
         Refusal("a", "docker", "blog"),
         Refusal("b", "file", "wiki"),
         Refusal("c", "docker", "wiki", age_s=900),
-        Refusal("d", "docker", "", ("ab" * 32,)),
+        Refusal("d", "docker", "", ("ab" * 6,)),
     ]
     assert _refusal_of(ROUTER, RECORD, others, 60) is None
     own = Refusal("e", "docker", "wiki", age_s=59)
