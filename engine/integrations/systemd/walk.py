@@ -71,21 +71,15 @@ class SystemdWalk(WalkPlatform):
         return bool(service.unit or service.user_unit)
 
     def failed_managers(self) -> Sequence[WalkedService]:
-        properties = "--property=Id,ActiveState,Result,NRestarts"
-        shown = tool_output("systemctl", "show", properties, "--", *_MANAGERS)
-        rows = ((it.partition("=") for it in block.splitlines()) for block in shown.split("\n\n"))
-        units = ({name: value for name, _, value in it} for it in rows)
+        units = _show("Id,ActiveState,Result,NRestarts", _MANAGERS)
+        return [_not_running(it) for it in units if _failure(it)]
+
+    def installed(self, names: Sequence[str]) -> Sequence[WalkedService]:
+        units = _show("Id,LoadState,ActiveState,Result", [f"{it}.service" for it in names])
         return [
-            WalkedService(
-                name=it["Id"].removesuffix(".service"),
-                is_running=False,
-                exit=reason,
-                unit=it["Id"],
-                log_command=f"journalctl --unit={shlex.quote(it['Id'])} --lines=50",
-                definition_command=_show_command(it["Id"]),
-            )
+            _not_running(it)
             for it in units
-            if (reason := _failure(it))
+            if it.get("LoadState") == "loaded" and it.get("ActiveState") in ("inactive", "failed")
         ]
 
     def kernel_records(self) -> Sequence[str] | None:
@@ -222,6 +216,26 @@ def _read_unit_of(service: WalkedService) -> dict[str, str]:
 
 def _show_command(unit: str) -> str:
     return shlex.join(("systemctl", "cat", unit))
+
+
+def _show(properties: str, units: Sequence[str]) -> list[dict[str, str]]:
+    shown = (
+        tool_output("systemctl", "show", f"--property={properties}", "--", *units) if units else ""
+    )
+    rows = ((it.partition("=") for it in block.splitlines()) for block in shown.split("\n\n"))
+    return [{name: value for name, _, value in it} for it in rows]
+
+
+def _not_running(unit: Mapping[str, str]) -> WalkedService:
+    return WalkedService(
+        name=unit["Id"].removesuffix(".service"),
+        is_running=False,
+        exit=_failure(unit),
+        was_stopped=not _failure(unit),
+        unit=unit["Id"],
+        log_command=f"journalctl --unit={shlex.quote(unit['Id'])} --lines=50",
+        definition_command=_show_command(unit["Id"]),
+    )
 
 
 def _failure(unit: Mapping[str, str]) -> str:

@@ -105,6 +105,8 @@ class Route(MapPart, frozen=True):
     """Whether this prefix takes precedence over patterns, as with nginx's ``^~``."""
     audience: Audience = Audience.LISTED
     """The clients that it admits, if it is restricted."""
+    login_servers: tuple[Address, ...] = ()
+    """The servers that the proxy asks whether to admit each request."""
     inner_proxy: str = ""
     """The container behind the site's proxy that has this route. Only there are ``upstreams`` valid."""
 
@@ -138,6 +140,8 @@ class Site(MapPart, frozen=True):
     name_patterns: tuple[str, ...] = ()
     """Its wildcard names, such as ``*.example.org``, and its regular expressions, which start with ``~``."""
     port_state: PortState = PortState.UNUSED
+    redirected_names: tuple[str, ...] = ()
+    """Its names with or without ``www`` that another virtual host on the same port only redirects."""
 
     @property
     def web_port(self) -> int:

@@ -37,6 +37,12 @@ def sites_of(
     sharing = Counter(
         port for host in proxy.proxy.hosts for port in {it.port for it in host.bindings}
     )
+    redirecting = {
+        (name, at.port)
+        for it in filter(_redirects, proxy.proxy.hosts)
+        for name in it.names
+        for at in it.bindings
+    }
     for host in sorted(proxy.proxy.hosts, key=_rank):
         bindings = sorted(host.bindings, key=_binding_rank)
         served = ((it, at) for it in bindings if (at := _address(it, listening, proxy)))
@@ -73,6 +79,7 @@ def sites_of(
             needs_client_certificate=binding.needs_client_certificate,
             is_http2_only=binding.is_http2_only,
             name_patterns=host.name_patterns[:MAX_HOST_NAMES],
+            redirected_names=_redirected_names(host, binding.port, redirecting),
         )
     for name, host in shadowed:
         # Beside a redirect to HTTPS, a backend only answers the challenges for certificates.
@@ -82,6 +89,13 @@ def sites_of(
             yield Omission(
                 name, "Another virtual host has the same name and other backends.", hides_sites=True
             )
+
+
+def _redirected_names(
+    host: VirtualHost, port: int, redirecting: Container[tuple[str, int]]
+) -> tuple[str, ...]:
+    twins = (it[4:] if it.startswith("www.") else f"www.{it}" for it in host.names[:MAX_HOST_NAMES])
+    return tuple(it for it in twins if it not in host.names and (it, port) in redirecting)
 
 
 def _binding_rank(it: Binding) -> tuple[bool, ...]:

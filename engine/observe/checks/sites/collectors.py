@@ -50,6 +50,7 @@ from engine.observe.checks.sites.targets import (
     backend_targets,
     page_targets,
     port_targets,
+    with_neighbours,
 )
 from engine.observe.checks.sites.visitors import (
     counted_pages,
@@ -260,6 +261,7 @@ class SiteCollector(Collector):
             memory.visited[site.name] = {
                 it.path: visited[it.path] for it in pages if it.path in visited
             }
+        self._pages = with_neighbours(self._pages)
         checked = [it.name for it in context.services if it.health_url]
         checked += (name for pages in self._pages.values() for it in pages for name in it.callees)
         # A backend whose site the user does not want probed is left alone.
