@@ -619,7 +619,7 @@ class SiteRow(StreamRow, frozen=True):
 
 
 class ExternalRow(StreamRow, frozen=True):
-    """The health of one external dependency, as its callers' sockets show it."""
+    """The health of one external dependency, as a fresh connection and its callers' sockets show it."""
 
     name: str
     health: Health

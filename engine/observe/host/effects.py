@@ -47,6 +47,7 @@ class ConnectionTest(ActiveTest):
     GREETING = "the greeting of a server that speaks first", Effect.LOG_ENTRY
     TLS_HANDSHAKE = "a TLS handshake, to read a certificate", Effect.LOG_ENTRY
     READINESS = "the test of `pg_isready`, on a standby's primary", Effect.LOG_ENTRY
+    DEPENDENCY = "the TLS handshake and greeting of an external dependency", Effect.LOG_ENTRY
     STATUS_SOCKET = "a query on the socket of a proxy or a service manager", Effect.NONE
 
 

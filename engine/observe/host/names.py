@@ -19,7 +19,7 @@ from engine.observe.host.processes import network_of, path_in_root
 from engine.observe.host.readings import reading
 from engine.observe.host.users import ACL_ATTRIBUTE, User
 
-DNS_PORT, MAX_SERVERS, MAX_DOMAINS = 53, 3, 6
+DNS_PORT, MAX_SERVERS, MAX_DOMAINS, MAX_TESTED_NAMES = 53, 3, 6, 4
 _HOSTS, _RESOLVER, _SWITCH = _FILES = ("/etc/hosts", "/etc/resolv.conf", "/etc/nsswitch.conf")
 _FAMILIES = {1: socket.AF_INET, 28: socket.AF_INET6}
 _FINAL_CODES = (0, 3)
@@ -35,6 +35,8 @@ class Resolution(NamedTuple):
     error: str = ""
     is_certain: bool = True
     """False if the process may get an answer, by waiting longer or from a source that was not asked."""
+    is_unanswered: bool = False
+    """Whether no name server has given a final answer, so that the name itself may be right."""
 
 
 def dns_query(host: str, query_id: int, record_type: int) -> bytes:
@@ -70,6 +72,39 @@ class ProcessResolver:
         """Whether the process finds the names in its ``/etc/hosts``."""
         return "files" in self._sources and _HOSTS not in self._denied
 
+    @property
+    def servers(self) -> list[str]:
+        """The addresses of the name servers, in the order in which they are asked."""
+        listed = [it[1] for it in self._rows(_RESOLVER) if it[1:] and it[0] == "nameserver"]
+        return listed[:MAX_SERVERS] or ["127.0.0.1"]
+
+    def server_error(self, server: str, names: Sequence[str], timeout_s: float) -> str:
+        """Return how one name server fails, or "" if it works. Each query is sent at most twice.
+
+        The servers of a single domain can fail by themselves, so the root is then asked for too.
+
+        Raises:
+            OSError: The process is gone, or its network cannot be entered.
+        """
+        asked = [it for it in names if not self._listed(it)][:MAX_TESTED_NAMES]
+        if len({tuple(it.split(".")[-2:]) for it in asked}) < 2:
+            asked.append(".")
+        family = socket.AF_INET6 if ":" in server else socket.AF_INET
+        error = "does not answer"
+        with socket_in_network(self._pid, family, socket.SOCK_DGRAM) as client:
+            socket.inet_pton(family, server)  # connect() would look up a name.
+            client.settimeout(timeout_s)
+            for _ in range(2):
+                with suppress(OSError):
+                    client.connect((server, DNS_PORT))
+                    for name in asked:
+                        client.send(dns_query(name, secrets.randbits(16), 1))
+                    for _ in asked:
+                        if _is_final(client.recv(512)):
+                            return ""
+                        error = "fails each query"
+        return error
+
     def obstacle(self, name: str) -> str:
         """Return the problem of the resolver's files that explains a failed lookup, or ""."""
         is_listed = bool(self._listed(name))
@@ -92,7 +127,8 @@ class ProcessResolver:
             if source == "dns" and not (found := self._ask_servers(name, timeout_s)).error:
                 return found
         if other := next((it for it in self._sources if not _KNOWN_SOURCE.fullmatch(it)), None):
-            return Resolution((), f"{found.error}, and `{other[:20]}` was not asked", False)
+            error = f"{found.error}, and `{other[:20]}` was not asked"
+            return found._replace(error=error, is_certain=False)
         return Resolution(error=obstacle) if (obstacle := self.obstacle(name)) else found
 
     def _rows(self, file: str) -> list[list[str]]:
@@ -106,11 +142,10 @@ class ProcessResolver:
     @reading("test.resolver", key=lambda self, name, _: (self._pid, name))
     def _ask_servers(self, name: str, timeout_s: float) -> Resolution:
         rows = self._rows(_RESOLVER)
-        servers = [it[1] for it in rows if it[1:] and it[0] == "nameserver"] or ["127.0.0.1"]
         domains = next((it[1:] for it in reversed(rows) if it[0] in ("search", "domain")), [])
         names = [name, *(f"{name}.{it}" for it in domains[:MAX_DOMAINS] if len(it) < 64)]
         error, is_certain = "no name server responds", True
-        for server in servers[:MAX_SERVERS]:
+        for server in self.servers:
             family = socket.AF_INET6 if ":" in server else socket.AF_INET
             try:
                 client = socket_in_network(self._pid, family, socket.SOCK_DGRAM)
@@ -128,7 +163,7 @@ class ProcessResolver:
                     error = "the name servers fail or refuse the query"
                 except (OSError, ValueError) as failure:
                     is_certain = is_certain and not isinstance(failure, TimeoutError)
-        return Resolution((), error, is_certain)
+        return Resolution((), error, is_certain, is_unanswered=True)
 
 
 def _ask(client: socket.socket, names: Sequence[str]) -> Resolution | None:
@@ -138,8 +173,12 @@ def _ask(client: socket.socket, names: Sequence[str]) -> Resolution | None:
         client.send(query := dns_query(name, secrets.randbits(16), record_type))
         if has_answer(response := client.recv(512)):
             return Resolution(tuple(_addresses(response, len(query))))
-        is_final = is_final and len(response) >= 12 and response[3] & 0x0F in _FINAL_CODES
+        is_final = is_final and _is_final(response)
     return Resolution(error="the name server has no address for it") if is_final else None
+
+
+def _is_final(response: bytes) -> bool:
+    return len(response) >= 12 and response[3] & 0x0F in _FINAL_CODES
 
 
 def _addresses(response: bytes, offset: int) -> Iterator[str]:

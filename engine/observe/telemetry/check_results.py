@@ -15,7 +15,7 @@ from engine.observe.checks.datastores.store import UNSAVED
 from engine.observe.checks.delayed_traffic import DelayedTraffic
 from engine.observe.checks.fix_readings import CertificateFix, Cleanup, ClientBlock
 from engine.observe.checks.host.disks import FULL
-from engine.observe.checks.mapping.externals import UNRESPONSIVE
+from engine.observe.checks.mapping import externals
 from engine.observe.checks.model import (
     MAX_FINDINGS,
     Check,
@@ -43,7 +43,7 @@ from engine.observe.fleet.finding_refs import finding_digest, ledger_finding, ob
 from engine.observe.fleet.manifest import Manifest, ServiceSpec
 from engine.observe.telemetry.network_results import NetworkResults
 from engine.observe.telemetry.request_counts import RequestCounts, RequestStep
-from engine.observe.topology.health import SiteHealth, WorkHealth, WorkKind
+from engine.observe.topology.health import ExternalHealth, SiteHealth, WorkHealth, WorkKind
 from engine.observe.topology.model import Site
 
 REPORT_STALE_MS = 20_000
@@ -117,6 +117,11 @@ class TrackedFinding(NamedTuple):
     def is_network(self) -> bool:
         """Whether a host is down or a network path is broken."""
         return self.check.id in NETWORK_CHECK_IDS
+
+    @property
+    def is_of_dependency(self) -> bool:
+        """Whether the object is an external dependency or a resolver of the finding's service."""
+        return self.recorded.object.kind == externals.EXTERNAL
 
     @property
     def is_traffic(self) -> bool:
@@ -247,18 +252,10 @@ class CheckResults:
         return {name for it in current if not it.service for name in it.affected}
 
     def undecided_waits(self, now_ms: int) -> set[str]:
-        """Return the services that do not answer a machine or wait for a third party, and have no finding."""
+        """Return the services that do not answer a machine or await a dependency's test, and have no finding."""
         current = [it for at_ms, it in self._reports.values() if now_ms - at_ms <= REPORT_STALE_MS]
-        waiting = {
-            it.service
-            for report in current
-            for it in report.sockets
-            if it.listens and it.waits_for and it.waits_for.is_external
-            if report.has_cleared(UNRESPONSIVE.id, it.service)
-        }
-        found = [it for it in self.critical(now_ms) if it.is_network or it.check is UNRESPONSIVE]
-        if any(it.check is UNRESPONSIVE for it in found):
-            waiting.clear()
+        waiting = {name for report in current for name in externals.untested_callers(report)}
+        found = [it for it in self.critical(now_ms) if it.is_network or it.is_of_dependency]
         decided = (name for it in found for name in (it.service, *it.affected))
         return (undecided_services(current) | waiting).difference(decided)
 
@@ -363,6 +360,14 @@ class CheckResults:
         """Return the health of each site that a current report has, by name."""
         current = (it for at_ms, it in self._reports.values() if now_ms - at_ms <= REPORT_STALE_MS)
         return {it.name: it for report in current for it in report.sites}
+
+    def external_health(self, now_ms: int) -> dict[str, ExternalHealth]:
+        """Return the worst health of each external dependency on a current map, by name."""
+        current = [it for at_ms, it in self._reports.values() if now_ms - at_ms <= REPORT_STALE_MS]
+        maps = (it.system_map for it in current if it.system_map is not None)
+        unknown = {it.name: ExternalHealth(it.name) for own in maps for it in own.externals}
+        worst = externals.worst_health(health for it in current for health in it.externals)
+        return unknown | {it.name: it for it in worst}
 
     def work_of(self, service: str, now_ms: int) -> list[WorkHealth]:
         """Return the current progress of a worker and of its queues, by this agent's clock."""

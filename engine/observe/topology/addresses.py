@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
 from engine.core.net.host_names import is_address
-from engine.observe.topology.peers import Peers
+from engine.observe.topology.peers import Peers, is_routable
 from engine.observe.topology.proxy.model import Address
 from engine.observe.topology.readings import Network, ServiceReading
 
@@ -76,6 +76,13 @@ class AddressBook:
             return any(bound in network.listening for network, bound in local)
         # A bare name that nothing resolves is most likely a container that is stopped.
         return "." in address.host or bool(_ip_addresses(caller, address.host))
+
+    def is_elsewhere(self, caller: ServiceReading, address: Address) -> bool:
+        """Check whether ``address`` belongs neither to this machine nor to a monitored service."""
+        if any(self._bindings(caller, address)) or self.services_at(caller, address):
+            return False
+        hosts = _ip_addresses(caller, address.host)
+        return all(map(is_routable, hosts)) if hosts else "." in address.host
 
     def _bindings(
         self, caller: ServiceReading, address: Address

@@ -12,6 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from engine.observe.topology.addresses import AddressBook, external_name
+from engine.observe.topology.externals import DNS, DNS_PORT, ServerSetting, kind_at
 from engine.observe.topology.model import (
     Connection,
     ExternalDependency,
@@ -58,6 +59,8 @@ class MapMemory(msgspec.Struct, frozen=True):
     """By calling service."""
     endpoints: tuple[Endpoint, ...] = ()
     """Where other machines reach the services. One that is down keeps its last addresses."""
+    settings: dict[str, tuple[ServerSetting, ...]] = {}
+    """By calling service, the external dependencies that its settings name, and its resolvers."""
 
 
 def build_map(
@@ -112,14 +115,27 @@ def build_map(
         omissions.append(
             Omission(subject, f"A machine has at most {MAX_SITES} sites.", hides_sites=True)
         )
+    own_names = {name for it in sites for name in (it.name, *it.host_names)}
+    settings = {
+        it.name: before.settings.get(it.name, ())
+        if _is_unread(it) or not it.networks
+        else _external_settings(it, book, addresses[it.name], own_names)
+        for it in readings
+    }
+    configured = [
+        Connection(caller, str(it.address), (Provenance.CONFIGURED,))
+        for caller, own in settings.items()
+        for it in own
+    ]
+    calls = [*configured, *(it for it in declared if it.caller in names)]
     system_map = SystemMap(
         hosts=(replace(host, addresses=tuple(sorted(filter(is_routable, machine.addresses)))),),
         sites=tuple(
             with_port_states(sites[:MAX_SITES], readings, machine, before.system_map.sites)
         ),
         services=tuple(_service(it.service, earlier.get(it.name)) for it in readings),
-        externals=_externals(addresses),
-        connections=_connections(addresses, [it for it in declared if it.caller in names], sites),
+        externals=_externals(addresses, settings),
+        connections=_connections(addresses, calls, sites),
         omissions=tuple(omissions),
         upstreams=tuple(
             found
@@ -127,7 +143,39 @@ def build_map(
             for found in _remote_upstreams(it, addresses[it.name], book.peers, before.system_map)
         ),
     )
-    return MapMemory(system_map, addresses, _endpoints(readings, machine, before.endpoints))
+    endpoints = _endpoints(readings, machine, before.endpoints)
+    return MapMemory(system_map, addresses, endpoints, settings)
+
+
+def _external_settings(
+    caller: ServiceReading, book: AddressBook, known: Sequence[KnownAddress], own_names: set[str]
+) -> tuple[ServerSetting, ...]:
+    """Return the servers on unmonitored machines that ``caller`` names, followed by its resolvers."""
+    monitored = {it.address for it in known if not is_external(it.callees[0])}
+    observed = {name for it in known for name in it.callees}
+    found: list[ServerSetting] = []
+    for setting in caller.servers:
+        address = setting.address
+        if address in monitored or address.host in own_names:
+            continue
+        if book.is_elsewhere(caller, address):
+            # Only a connection shows the port of a setting that has none.
+            ports = [address.port] if address.port else _ports_of(address.host, observed)
+            found += (
+                replace(
+                    setting, address=Address(address.host, it), kind=setting.kind or kind_at(it)
+                )
+                for it in ports
+            )
+    unique = list({it.address: it for it in reversed(found)}.values())[::-1]
+    resolvers = (ServerSetting(Address(it, DNS_PORT), DNS) for it in caller.name_servers)
+    has_name = any(not is_routable(it.address.host) for it in unique)
+    return (*unique[:MAX_EXTERNAL_ADDRESSES], *(resolvers if has_name else ()))
+
+
+def _ports_of(host: str, externals: Iterable[str]) -> list[int]:
+    parts = (it.rpartition(":") for it in externals)
+    return sorted(int(port) for name, _, port in parts if name == host and port.isdecimal())
 
 
 def _endpoints(
@@ -261,7 +309,10 @@ def _known_addresses(
             # Every process is connected to Unix sockets of the operating system.
             is_call = is_current and (address in upstreams or not address.path)
             if not callees and is_call and book.is_unmanaged(caller, address):
-                callees = (external_name(caller, address),)
+                name = external_name(caller, address)
+                # A failed lookup or a moved name must not take the name from an open connection.
+                is_unnamed = name == str(address) and any(map(is_external, last))
+                callees = last if is_unnamed else (name,)
         if callees:
             is_remote = any(it in elsewhere for it in callees)
             behind = (book.remote(caller, address) or remote.get(address, ())) if is_remote else ()
@@ -315,12 +366,19 @@ def _service(current: Service, earlier: Service | None) -> Service:
     return replace(current, listeners=current.listeners or (earlier or current).listeners)
 
 
-def _externals(addresses: dict[str, tuple[KnownAddress, ...]]) -> tuple[ExternalDependency, ...]:
+def _externals(
+    addresses: dict[str, tuple[KnownAddress, ...]], settings: dict[str, tuple[ServerSetting, ...]]
+) -> tuple[ExternalDependency, ...]:
     found: dict[str, set[Address]] = defaultdict(set)
+    kinds: dict[str, str] = {}
     for _, callee, it in _calls(addresses):
         if is_external(callee):
             found[callee].add(it.address)
-    return tuple(ExternalDependency(name, tuple(sorted(found[name]))) for name in sorted(found))
+            kinds[callee] = kind_at(it.address.port)
+    kinds |= {str(it.address): it.kind for own in settings.values() for it in own}
+    return tuple(
+        ExternalDependency(name, tuple(sorted(found[name])), kinds[name]) for name in sorted(kinds)
+    )
 
 
 def _calls(

@@ -41,7 +41,7 @@ class SiteHealth(MapPart, frozen=True):
 
 
 class ExternalHealth(MapPart, frozen=True):
-    """What the callers' sockets show about an external dependency."""
+    """What a fresh connection and the callers' sockets show about an external dependency."""
 
     name: str
     state: Availability = Availability.UNKNOWN

@@ -164,6 +164,9 @@ class ExternalDependency(MapPart, frozen=True):
     name: str
     """``HOST:PORT``, with the host name if that is known. No service's name has a colon."""
     addresses: tuple[Address, ...] = ()
+    """Where connections to it were seen, or where a proxy's configuration has it."""
+    kind: str = ""
+    """The name of an integration, a kind in ``externals.py``, or "" if it is not known."""
 
 
 class Connection(MapPart, frozen=True):

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 
 import msgspec
 
+from engine.observe.topology.externals import ServerSetting
 from engine.observe.topology.model import Service
 from engine.observe.topology.proxy.model import Address, ProxyConfig
 
@@ -44,6 +45,10 @@ class ServiceReading(msgspec.Struct, frozen=True, kw_only=True):
     """The servers to which the service is connected or is connecting."""
     mentions: frozenset[Address] = frozenset()
     """The addresses in its environment, arguments and configuration files."""
+    servers: tuple[ServerSetting, ...] = ()
+    """How it connects to the TCP addresses in its settings."""
+    name_servers: tuple[str, ...] = ()
+    """The addresses of its resolvers, if its settings have a name that needs them."""
     named_sockets: frozenset[Address] = frozenset()
     """The Unix sockets that its own directory in ``/etc`` names. No other service shares those files."""
     resolved: Mapping[str, tuple[str, ...]] = {}

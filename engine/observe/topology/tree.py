@@ -6,6 +6,7 @@ from typing import Literal, NamedTuple
 
 from engine.core.quantities import pluralize
 from engine.observe.topology.builder import is_external
+from engine.observe.topology.externals import title_of
 from engine.observe.topology.model import Connection, Instance, Omission, Route, Site, SystemMap
 from engine.observe.topology.proxy.model import RouteKind
 
@@ -36,6 +37,9 @@ class _Tree:
     def __init__(self, system_map: SystemMap) -> None:
         self.listed: set[str] = set()
         self._services = {it.name: it for it in system_map.services}
+        self._titles = {
+            it.name: f"external {title_of(it.kind)}" for it in system_map.externals if it.kind
+        }
         self._calls: dict[str, list[Connection]] = defaultdict(list)
         routed = {(it.proxy, name) for it in system_map.sites for name in it.callees}
         for it in sorted(system_map.connections, key=lambda it: it.callee):
@@ -73,7 +77,7 @@ class _Tree:
 
     def callee(self, name: str, reason: str, depth: int) -> TreeNode:
         if is_external(name):
-            return TreeNode("external", name, f"{reason}; external")
+            return TreeNode("external", name, f"{reason}; {self._titles.get(name, 'external')}")
         if name in self.listed or depth > MAX_DEPTH:
             return TreeNode("service", name, reason)
         self.listed.add(name)

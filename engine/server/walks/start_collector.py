@@ -20,6 +20,7 @@ from engine.observe.checks.host.starts import START, StartOutcome, StartProblem,
 from engine.observe.checks.mapping.collectors import MapCollector
 from engine.observe.checks.mapping.read.services import SocketSample
 from engine.observe.host import files
+from engine.observe.host.contained import working_process
 from engine.observe.topology.builder import MapMemory
 from engine.observe.topology.mentions import STORE_PORTS
 from engine.observe.topology.model import Provenance
@@ -264,7 +265,7 @@ def _test_need(
     services: Mapping[str, WalkedService], system: LocalSystem, need: _Need
 ) -> StartProblem | None:
     if not need.addresses:
-        error = resolve_inside(services[need.service].pids[0], need.label)
+        error = resolve_inside(working_process(services[need.service].pids[0]), need.label).error
         why = f"{need.label} does not resolve ({error})"
         return StartProblem(StartOutcome.NAME, why) if error else None
     numbers = [system.connect(need.service, address) for address in need.addresses]

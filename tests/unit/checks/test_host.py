@@ -389,7 +389,7 @@ def test_a_link_in_a_container_is_resolved_inside_that_container(tmp_path):
         [sys.executable, "-c", script, tmp_path], stdin=subprocess.PIPE, stdout=subprocess.PIPE
     ) as child:
         child.stdout.readline()
-        assert resolve_inside(child.pid, "db") == ""
+        assert resolve_inside(child.pid, "db").error == ""
 
 
 def test_the_zfs_cache_counts_as_available_memory(monkeypatch):

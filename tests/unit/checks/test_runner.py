@@ -197,7 +197,7 @@ async def test_a_further_suspect_changes_the_inputs_of_a_walk(tmp_path):
 
 def test_a_process_without_host_names_is_not_read_at_each_interval(monkeypatch):
     queried_pids = []
-    monkeypatch.setattr(dns, "_hosts_of", lambda pid: queried_pids.append(pid) or {})
+    monkeypatch.setattr(dns, "hosts_of", lambda pid: queried_pids.append(pid) or {})
     collector = dns.DnsCollector()
     for now_ms, pid in ((0, 7), (3_000, 7), (6_000, 8), (6_000 + dns.RETRY_NAMELESS_MS, 8)):
         collector.collect(

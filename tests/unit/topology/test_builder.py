@@ -3,10 +3,9 @@
 import msgspec
 import pytest
 
-from engine.observe.checks.mapping.externals import external_findings, external_health
 from engine.observe.checks.sites.targets import page_targets
-from engine.observe.checks.traffic_readings import PeerWait, ServiceSockets
 from engine.observe.topology.builder import FORGET_AFTER_MS, MapMemory, build_map, known_connections
+from engine.observe.topology.externals import setting_at
 from engine.observe.topology.mentions import mentioned_addresses, mentioned_sockets
 from engine.observe.topology.model import Host, Listener, Service
 from engine.observe.topology.proxy.model import (
@@ -77,7 +76,7 @@ def test_redirects_belong_to_their_site_and_the_tree_shows_the_whole_path():
         "a.test  (nginx, HTTPS on port 443)",
         "└─ app  (route /; port 3000)",
         "   ├─ db  (observed; port 5432)",
-        "   └─ pay.test:443  (observed; external)",
+        "   └─ pay.test:443  (observed; external HTTP service)",
         "nginx  (port 80, port 443)",
     ]
     assert [it.subject for it in found.omissions] == ["nginx:80"]
@@ -138,16 +137,22 @@ def test_a_thousand_services_and_peers_leave_a_small_memory():
     assert len(msgspec.json.encode(memory)) < 8_000
 
 
-def test_an_awaited_external_dependency_is_a_finding_unless_it_may_be_another_node():
-    app = reading("app", 3000, peers={PAYMENTS})
-    waits = [ServiceSockets(service="app", listens=True, waits_for=PeerWait(address=str(PAYMENTS)))]
-    found = build(app).system_map
+def test_a_configured_dependency_and_its_resolver_stay_on_the_map_without_a_connection():
+    named = (Address("pay.test", 443), Address("a.test", 443), Address("169.254.0.9", 80), local(9))
+    servers = tuple(map(setting_at, named))
+    app = reading("app", 3000, servers=servers, name_servers=("192.0.2.53",))
+    running = build(proxy(site("a.test", local(3000))), app)
+    stopped = build(ServiceReading(service=Service("app")), before=running)
 
-    assert [
-        it.state for it in external_health(found, {PAYMENTS}, external_findings(found, waits))
-    ] == ["down"]
-    assert [it.state for it in external_health(found, (), ())] == ["unknown"]
-    assert not list(external_findings(build(app, declared=[("app", "db", "")]).system_map, waits))
+    for memory in (running, stopped):
+        found = [(it.name, it.kind) for it in memory.system_map.externals]
+        assert found == [("192.0.2.53:53", "dns"), ("pay.test:443", "http")]
+
+
+def test_a_connection_keeps_its_name_while_lookups_fail():
+    named = build(reading("app", 3000, peers={PAYMENTS}, resolved={"pay.test": (PAYMENTS.host,)}))
+    found = build(reading("app", 3000, peers={PAYMENTS}), before=named).system_map
+    assert [it.name for it in found.externals] == ["pay.test:443"]
 
 
 def test_each_backend_with_a_prefix_is_probed_but_a_single_action_is_not():

@@ -4,14 +4,13 @@ import pytest
 from msgspec.structs import replace
 
 from engine.config.node_calls import missing_node_calls
-from engine.observe.checks.mapping.externals import external_findings
 from engine.observe.checks.network.targets import probe_targets
 from engine.observe.checks.traffic.sites import ProxySites
 from engine.observe.checks.traffic.upstreams import Upstream
-from engine.observe.checks.traffic_readings import PeerWait, ServiceSockets
 from engine.observe.fleet.manifest import CallSpec, Manifest, ServiceSpec, Slo
 from engine.observe.topology.announcements import announcement_of
 from engine.observe.topology.builder import MapMemory, build_map
+from engine.observe.topology.externals import setting_at
 from engine.observe.topology.model import (
     Connection,
     Host,
@@ -96,12 +95,10 @@ def test_a_stopped_service_keeps_its_addresses_and_a_local_port_is_not_announced
     assert before.endpoints == after.endpoints == (Endpoint("api", Address("::", 3000)),)
 
 
-def test_a_third_party_is_judged_although_its_caller_also_calls_a_node():
-    found = build(reading("api", peers={Address(DB, 5432), PAYMENTS})).system_map
-    wait = ServiceSockets(service="api", listens=True, waits_for=PeerWait(address=str(PAYMENTS)))
-    assert [it.object.name for it in external_findings(found, [wait], PEERS.node_of)] == [
-        str(PAYMENTS)
-    ]
+def test_a_third_party_is_external_although_its_caller_also_calls_a_node():
+    servers = (setting_at(Address(DB, 5432)), setting_at(PAYMENTS))
+    found = build(reading("api", peers={Address(DB, 5432), PAYMENTS}, servers=servers)).system_map
+    assert [it.name for it in found.externals] == [str(PAYMENTS)]
 
 
 @pytest.mark.parametrize("address", ["169.254.169.254", "127.0.0.1", "224.0.0.1", "fe80::1", "x"])

@@ -56,6 +56,8 @@ class NameLookup(msgspec.Struct, frozen=True, kw_only=True):
     error: str = ""
     took_ms: int = 0
     container: str = ""
+    is_unanswered: bool = False
+    """Whether no name server has given a final answer, which shows nothing about the name."""
 
 
 def called_hosts(environment: Mapping[str, str]) -> dict[str, str]:
@@ -101,6 +103,7 @@ class DnsEvaluator:
                 continue
             is_changed = good not in (None, it.host)
             is_proof = it.host not in services and (is_changed or (good and not any_down))
+            is_proof = is_proof and not it.is_unanswered
             before = f" The variable was {good} before." if is_changed else ""
             unproven = FindingSeverity.WARNING if once else FindingSeverity.INFO
             severity = FindingSeverity.CRITICAL if is_proof else unproven

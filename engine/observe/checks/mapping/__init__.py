@@ -1,1 +1,1 @@
-"""Keeps the map of this machine current, and checks the external dependencies on it."""
+"""Keeps the map of this machine current, and tests the external dependencies on it."""

@@ -8,18 +8,11 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from engine.observe.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
-from engine.observe.checks.debounce import Debouncer
 from engine.observe.checks.mapping.coverage import site_gaps, unmapped_servers
-from engine.observe.checks.mapping.externals import (
-    MIN_WAIT_MS,
-    UNRESPONSIVE,
-    external_findings,
-    external_health,
-)
+from engine.observe.checks.mapping.externals import UNRESPONSIVE
 from engine.observe.checks.mapping.read.services import ServiceReader, Sockets, SocketSample
 from engine.observe.checks.model import CollectorStatus
 from engine.observe.checks.stored_value import StoredValue
-from engine.observe.checks.traffic_readings import ServiceSockets
 from engine.observe.host import identity
 from engine.observe.topology.builder import MapMemory, build_map, is_external
 from engine.observe.topology.model import Connection, Host, Omission, SystemMap
@@ -35,10 +28,10 @@ MapExtension = Callable[[SystemMap], CollectorResult]
 
 
 class MapCollector(Collector):
-    """Builds the map, on which the other collectors rely, and checks its external dependencies."""
+    """Builds the map, on which the other collectors rely."""
 
     name = "map"
-    checks = (UNRESPONSIVE.id,)
+    checks = ()
     interval_s, deep_interval_s = INTERVAL_S, DEEP_INTERVAL_S
     timeout_s = 20.0
     runs_first = is_expensive = True
@@ -47,22 +40,20 @@ class MapCollector(Collector):
         self,
         declared: Sequence[Connection] = (),
         state_dir: Path | None = None,
-        sockets: Callable[[], Sequence[ServiceSockets]] = tuple,
         cluster: Callable[[], MapExtension | None] | None = None,
         with_flows: Collection[str] = (),
     ) -> None:
-        """Start from the map in ``state_dir``. ``sockets`` returns for whom each service waits."""
+        """Start from the map in ``state_dir``."""
         self._cluster, self._with_flows = cluster, with_flows
         self._extension: MapExtension | None = None
         self._extended: object = None
-        self._declared, self._sockets = declared, sockets
+        self._declared = declared
         self._file = StoredValue(state_dir, "map.json", MapMemory)
         self._memory: MapMemory | None = None
         self.left_out = tuple[Omission, ...]()
         """What runs on the machine, and is not monitored."""
         self._reader = ServiceReader()
         self._samples: deque[Sockets] = deque(maxlen=MAX_SAMPLES)
-        self._debouncer = Debouncer(MIN_WAIT_MS)
 
     @property
     def memory(self) -> MapMemory | None:
@@ -101,10 +92,8 @@ class MapCollector(Collector):
         )
         system_map = self._memory.system_map
         calls = [it for it in system_map.connections if not is_external(it.callee)]
-        self._file.save(self._memory, (system_map.sites, calls, self._memory.endpoints), now_ms)
-        found = external_findings(system_map, self._sockets(), context.peers.node_of)
-        findings = self._debouncer.apply(found, now_ms)
-        connected = {to for it in current.sockets.values() for to in it.connected}
+        stable = (system_map.sites, calls, self._memory.endpoints, self._memory.settings)
+        self._file.save(self._memory, stable, now_ms)
         added = self._extension(system_map) if self._extension else CollectorResult()
         delay_s = min(MAX_INTERVAL_S, PAUSE_FACTOR * (time.thread_time() - began_s))
         self.deep_interval_s = max(DEEP_INTERVAL_S, delay_s / 10)
@@ -124,11 +113,10 @@ class MapCollector(Collector):
             machine if context.once else Network(),
         )
         return CollectorResult(
-            tuple(findings),
             unavailable=tuple(
                 CollectorStatus(
                     name=f"connections of {it.name}",
-                    checks=self.checks,
+                    checks=(UNRESPONSIVE.id,),
                     service=it.name,
                     error=it.error,
                     permission="root",
@@ -141,5 +129,4 @@ class MapCollector(Collector):
             system_map=replace(
                 system_map, omissions=(*system_map.omissions, *self.left_out[:MAX_LEFT_OUT])
             ),
-            externals=tuple(external_health(system_map, connected, findings)),
         )

@@ -32,10 +32,13 @@ class TcpSocket(NamedTuple):
     """The time since the newest data in either direction."""
     sent_bytes: int = 0
     received_bytes: int = 0
+    is_lost: bool = False
+    """Whether the other end acknowledges nothing, although data was sent again and again."""
 
     @property
     def awaits_response(self) -> bool:
-        return self.is_connecting or (self.sent_last and self.quiet_ms >= MIN_WAIT_MS)
+        is_unanswered = self.sent_last and self.quiet_ms >= MIN_WAIT_MS
+        return self.is_connecting or self.is_lost or is_unanswered
 
     @property
     def owes_response(self) -> bool:
@@ -56,7 +59,7 @@ def awaited_peer(
     unanswered = Counter(it.peer for it in sockets if it.awaits_response)
     connecting = {it.peer for it in sockets if it.is_connecting}
     active = {it.peer for it in sockets} - {
-        it.peer for it in sockets if it.is_connecting or it.quiet_ms >= MIN_WAIT_MS
+        it.peer for it in sockets if it.is_connecting or it.is_lost or it.quiet_ms >= MIN_WAIT_MS
     }
     peers = dict.fromkeys(peer for it in processes for peer in (*it.waits_for, *it.connected_to))
     for peer in sorted(peers, key=lambda it: -unanswered[it.address]):

@@ -1,6 +1,7 @@
 """The collector that looks up each service's host names as the service itself would."""
 
 import os
+import socket
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
@@ -10,10 +11,11 @@ from engine.observe.checks.host.dns import DnsEvaluator, NameLookup, called_host
 from engine.observe.checks.host.lasting import LastingFindings
 from engine.observe.checks.model import CollectorStatus
 from engine.observe.host import clock, files
-from engine.observe.host.local import HOST
+from engine.observe.host.local import HOST, Resolution
 from engine.observe.host.processes import proc_path
 from engine.observe.host.readings import as_strand, reading
 from engine.observe.host.users import process_user
+from engine.observe.topology.externals import DNS
 
 MAX_SERVICES = 64
 QUERY_TIMEOUT_S = 2.5
@@ -41,7 +43,7 @@ class DnsCollector(Collector):
         """When each process was found to have no host name in its variables."""
 
     def collect(self, context: CheckContext) -> CollectorResult:
-        """Look up the names of all running services, each service in a thread of its own."""
+        """Look up the names of all running services, all side by side."""
         running = [it for it in context.services if it.pids]
         running, skipped = running[:MAX_SERVICES], running[MAX_SERVICES:]
         names = {it.name for it in context.services}
@@ -57,9 +59,9 @@ class DnsCollector(Collector):
         denied: list[str] = []
 
         def look_up(service: ServiceTarget) -> list[NameLookup]:
-            return list(self._look_up(service, context.now_ms))
+            return self._look_up(service, context.now_ms)
 
-        with ThreadPoolExecutor(8) as pool:
+        with ThreadPoolExecutor(16) as pool:
             runs = [pool.submit(as_strand(it.name, look_up), it) for it in running]
             for service, run in zip(running, runs, strict=True):
                 try:
@@ -68,8 +70,11 @@ class DnsCollector(Collector):
                     denied.append(service.name)
                 except FileNotFoundError, ProcessLookupError:
                     continue  # The process has exited.
+        # The check of the resolver reports why a service on the map gets no answers.
+        resolvers = {it.name for it in context.system_map.externals if it.kind == DNS}
+        covered = {it.caller for it in context.system_map.connections if it.callee in resolvers}
         found = self._evaluator.evaluate(
-            lookups,
+            [it for it in lookups if not (it.is_unanswered and it.service in covered)],
             names,
             any_down=any(not it.pids and not it.is_job for it in context.services),
             once=context.once,
@@ -100,50 +105,63 @@ class DnsCollector(Collector):
                 is_omission=True,
             )
 
-    def _look_up(self, service: ServiceTarget, now_ms: int) -> Iterator[NameLookup]:
-        pid = service.pids[0]
-        if not (hosts := _hosts_of(pid)):
-            self._nameless[pid] = now_ms
-        for variable, host in hosts.items():
-            key = (service.name, variable)
-            looked_up_ms, known = self._unused.get(key, (0, None))
-            if known is None or known.host != host or now_ms - looked_up_ms >= RETRY_UNUSED_MS:
-                began_s = clock.monotonic_s()
-                known = NameLookup(
-                    service=service.name,
-                    variable=variable,
-                    host=host,
-                    error=resolve_inside(pid, host),
-                    took_ms=round(1_000 * (clock.monotonic_s() - began_s)),
-                    container="".join(service.containers[:1]),
-                )
-                self._unused.pop(key, None)
-                if not known.error:
-                    self._resolved.add(key)
-                elif key not in self._resolved:
-                    self._unused[key] = (now_ms, known)
-            yield known
+    def _look_up(self, service: ServiceTarget, now_ms: int) -> list[NameLookup]:
+        if not (hosts := hosts_of(service.pids[0])):
+            self._nameless[service.pids[0]] = now_ms
+        with ThreadPoolExecutor(dns.MAX_NAMES) as pool:
+            runs = [
+                pool.submit(as_strand(variable, self._look_up_one), service, variable, host, now_ms)
+                for variable, host in hosts.items()
+            ]
+        return [it.result() for it in runs]
+
+    def _look_up_one(
+        self, service: ServiceTarget, variable: str, host: str, now_ms: int
+    ) -> NameLookup:
+        key = (service.name, variable)
+        looked_up_ms, known = self._unused.get(key, (0, None))
+        if known is not None and known.host == host and now_ms - looked_up_ms < RETRY_UNUSED_MS:
+            return known
+        began_s = clock.monotonic_s()
+        found = resolve_inside(service.pids[0], host)
+        lookup = NameLookup(
+            service=service.name,
+            variable=variable,
+            host=host,
+            error=found.error,
+            took_ms=round(1_000 * (clock.monotonic_s() - began_s)),
+            container="".join(service.containers[:1]),
+            is_unanswered=found.is_unanswered,
+        )
+        self._unused.pop(key, None)
+        if not lookup.error:
+            self._resolved.add(key)
+        elif key not in self._resolved:
+            self._unused[key] = (now_ms, lookup)
+        return lookup
 
 
 @reading("process.called_hosts")
-def _hosts_of(pid: int) -> dict[str, str]:
+def hosts_of(pid: int) -> dict[str, str]:
     """Return the host names in a process's environment variables, except those also in this process's own."""
     entries = files.read_bytes(proc_path(pid, "environ")).decode(errors="replace").split("\0")
     pairs = (it.partition("=") for it in entries)
     return called_hosts({name: it for name, _, it in pairs if os.environ.get(name) != it})
 
 
-def resolve_inside(pid: int, host: str) -> str:
-    """Look up ``host`` with the files, user and network of process ``pid``. Return the error, or "".
+def resolve_inside(pid: int, host: str) -> Resolution:
+    """Look up ``host`` with the files, user and network of process ``pid``.
 
     Raises:
         PermissionError: This process may not enter the network namespace.
     """
     resolver = HOST.resolver_of(pid, process_user(pid))
     if not resolver.is_shared:
-        return resolver.resolve(host, QUERY_TIMEOUT_S).error
+        return resolver.resolve(host, QUERY_TIMEOUT_S)
     try:
-        HOST.look_up(host)
+        return Resolution(HOST.look_up(host))
     except OSError as error:
-        return resolver.obstacle(host) or str(error.strerror or error).lower()
-    return ""
+        if obstacle := resolver.obstacle(host):
+            return Resolution(error=obstacle)
+        why = str(error.strerror or error).lower()
+        return Resolution(error=why, is_unanswered=error.errno == socket.EAI_AGAIN)

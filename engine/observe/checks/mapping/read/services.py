@@ -1,6 +1,7 @@
 """Reads everything that the map needs about the services of this machine."""
 
 from collections.abc import Collection, Sequence
+from contextlib import suppress
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -9,14 +10,20 @@ from engine.observe.checks.collector import ServiceTarget
 from engine.observe.checks.mapping.read.settings import (
     NameCache,
     read_hosts_file,
-    read_mentions,
+    read_name_servers,
     read_own_sockets,
+    read_setting_lines,
 )
 from engine.observe.checks.mapping.read.sockets import ProcessSockets, SocketTable, socket_ids
+from engine.observe.host.contained import working_process
 from engine.observe.host.identity import own_pid
 from engine.observe.host.processes import network_of, process_tree
+from engine.observe.host.readings import NotRecordedError
 from engine.observe.host.visibility import is_hidden
+from engine.observe.topology.externals import ServerSetting, server_settings
+from engine.observe.topology.mentions import mentioned_addresses
 from engine.observe.topology.model import Instance, Service
+from engine.observe.topology.peers import is_routable
 from engine.observe.topology.proxy.container_records import ContainerRecord
 from engine.observe.topology.proxy.containers import read_containers
 from engine.observe.topology.proxy.model import Address
@@ -35,6 +42,23 @@ class _Settings(NamedTuple):
     mentions: frozenset[Address]
     own_sockets: frozenset[Address]
     hosts_file: dict[str, tuple[str, ...]]
+    servers: tuple[ServerSetting, ...]
+    name_servers: tuple[str, ...]
+
+
+def _read_settings(main: int, service: str, now_ms: int) -> _Settings:
+    pid = working_process(main)
+    lines, hosts_file = read_setting_lines(pid), read_hosts_file(pid)
+    mentions = mentioned_addresses(lines)
+    if network_of(pid) != network_of(main):  # There, a local address is the container's own.
+        mentions = frozenset(it for it in mentions if "." in it.host and it.host[:4] != "127.")
+    name_servers: tuple[str, ...] = ()
+    if any("." in it.host and it.host not in hosts_file for it in mentions):
+        with suppress(NotRecordedError):
+            name_servers = read_name_servers(pid)
+    servers = server_settings(lines, mentions)
+    own_sockets = read_own_sockets(main, service)
+    return _Settings(now_ms, mentions, own_sockets, hosts_file, servers, name_servers)
 
 
 class SocketSample:
@@ -54,6 +78,15 @@ class SocketSample:
             for main in service.pids:
                 self.pids[service.name] += (tree := list(process_tree(main, skip=mains)))
                 self.table(main).add_sockets(tree, found)
+                if (inner := working_process(main)) != main:
+                    self._add_remote_peers(inner, tree, found)
+
+    def _add_remote_peers(self, inner: int, tree: Sequence[int], found: ProcessSockets) -> None:
+        """Add the calls that leave a container whose monitor, such as conmon, is the main process."""
+        inside = ProcessSockets(set(), set(), set(), set())
+        self.table(inner).add_sockets(tree, inside)
+        found.connected.update(it for it in inside.connected if is_routable(it.host))
+        found.connecting.update(it for it in inside.connecting if is_routable(it.host))
 
     def table(self, pid: int) -> SocketTable:
         """Return the sockets in the network namespace of process ``pid``."""
@@ -129,12 +162,8 @@ class ServiceReader:
         if not running:
             return reading
         pid = running[0]
-        settings = self._settings[target] = self._settings.get(target) or _Settings(
-            now_ms,
-            read_mentions(pid),
-            read_own_sockets(pid, target.name),
-            read_hosts_file(pid),
-        )
+        settings = self._settings.get(target) or _read_settings(pid, target.name, now_ms)
+        self._settings[target] = settings
         seen = [it[target.name] for it in (*earlier, current.sockets) if target.name in it]
         peers = sorted({to for it in seen for to in (*it.connected, *it.connecting)})[:MAX_PEERS]
         proxy = config_of_processes(current.pids[target.name][:MAX_PROXY_PROCESSES])
@@ -146,6 +175,8 @@ class ServiceReader:
             accepted=frozenset(at for it in seen for at in it.accepted),
             peers=frozenset(peers),
             mentions=settings.mentions if is_client else frozenset(),
+            servers=settings.servers if is_client else (),
+            name_servers=settings.name_servers,
             named_sockets=settings.own_sockets if is_client else frozenset(),
             proxy=proxy,
             error=_NEEDS_ROOT if is_hidden(pid) else "",

@@ -31,7 +31,12 @@ _DIRECTORY_NAME = re.compile(r"\w[\w.-]*")
 
 
 def read_mentions(pid: int) -> frozenset[Address]:
-    """Return the addresses in a process's own variables, its arguments and the files that they name."""
+    """Return the addresses in the settings of a process."""
+    return mentioned_addresses(read_setting_lines(pid))
+
+
+def read_setting_lines(pid: int) -> list[str]:
+    """Return a process's own variables, its arguments and the lines of the files that they name."""
     parents = status_numbers(pid, "PPid")
     inherited = {it for parent in parents for it in proc_text(parent, "environ").split("\0")}
     lines = [it for it in proc_text(pid, "environ").split("\0") if it not in inherited]
@@ -40,7 +45,7 @@ def read_mentions(pid: int) -> frozenset[Address]:
     with suppress(OSError):
         directory = read_link(proc_path(pid, "cwd"))
         lines += _lines(pid, (posixpath.join(directory, it) for it in (".env", *named[:MAX_FILES])))
-    return mentioned_addresses(lines)
+    return lines
 
 
 def read_argument_mentions(pid: int) -> frozenset[Address]:
@@ -73,6 +78,12 @@ def read_hosts_file(pid: int) -> dict[str, tuple[str, ...]]:
         for name in words[1:]:
             found[name] = (*found.get(name, ()), words[0])[:MAX_ADDRESSES_PER_NAME]
     return found
+
+
+@reading("process.name_servers", is_optional=True)
+def read_name_servers(pid: int) -> tuple[str, ...]:
+    """Return the addresses of the name servers that process ``pid`` asks."""
+    return tuple(filter(is_address, HOST.resolver_of(pid, None).servers))
 
 
 def _lines(pid: int, paths: Iterable[str]) -> list[str]:

@@ -13,6 +13,7 @@ from engine.observe.checks.traffic.read.processes import read_listeners
 from engine.observe.checks.traffic.read.tcp_sockets import read_tcp_sockets
 from engine.observe.checks.traffic.sockets import BROKER_PORTS, TcpSocket, awaited_peer
 from engine.observe.checks.traffic_readings import PeerWait, ServiceSockets
+from engine.observe.host.contained import working_process
 from engine.observe.host.processes import network_of
 from engine.observe.topology.peers import Peers
 
@@ -112,7 +113,10 @@ def _awaits_store(incoming: TcpSocket, service: ServiceTarget) -> bool:
 
 def _socket_tables(services: Sequence[ServiceTarget]) -> dict[ServiceTarget, list[TcpSocket]]:
     """Return all TCP sockets in the network namespaces of each service."""
-    networks = {it: {network_of(pid): pid for pid in it.pids} for it in services}
+    networks = {
+        it: {network_of(pid): pid for pid in (*map(working_process, it.pids), *it.pids)}
+        for it in services
+    }
     tables: dict[int, list[TcpSocket]] = {}
     for network, pid in {key: pid for it in networks.values() for key, pid in it.items()}.items():
         with suppress(OSError):

@@ -6,6 +6,8 @@ import struct
 from engine.observe.checks.traffic.sockets import TcpSocket
 from engine.observe.host.socket_tables import dump, plain_address, row_attribute
 
+LOST_AFTER_RETRIES = 3
+"""With the kernel's shortest timeout, that is 1.4 s without any acknowledgement."""
 _INFO = 2
 _ESTABLISHED, _SYN_SENT, _CLOSE_WAIT, _LISTEN = 1, 2, 8, 10
 _STATES = sum(1 << it for it in (_ESTABLISHED, _SYN_SENT, _CLOSE_WAIT, _LISTEN))
@@ -57,6 +59,7 @@ def _parse(message: bytes) -> TcpSocket:
         quiet_ms=min(sent_ms, received_ms),
         sent_bytes=acknowledged,
         received_bytes=received,
+        is_lost=state == _ESTABLISHED and unsent > 0 and retries >= LOST_AFTER_RETRIES,
     )
 
 

@@ -1,0 +1,140 @@
+"""A finding about a dependency needs proof, and its tests keep their rate."""
+
+import pytest
+
+from engine.cli.connect.managed_databases import managed_database_lines
+from engine.observe.checks.datastores.settings import DatastoreConfig
+from engine.observe.checks.mapping.externals import (
+    Call,
+    CallHistory,
+    FreshTest,
+    Outcome,
+    Proof,
+    judge,
+    may_test,
+    resolver_verdicts,
+    untested_verdict,
+)
+from engine.observe.checks.traffic.sockets import TcpSocket
+from engine.observe.topology.externals import server_settings, setting_at
+from engine.observe.topology.mentions import mentioned_addresses
+from engine.observe.topology.model import Connection, ExternalDependency, SystemMap
+from engine.observe.topology.proxy.model import Address
+
+OLD, NEW = "192.0.2.1", "192.0.2.2"
+REFUSED = FreshTest(Outcome.NO_CONNECTION, "connection refused", (OLD,))
+UNTRUSTED = FreshTest(Outcome.UNTRUSTED, "expired", (OLD,))
+
+
+def works(address=OLD):
+    return FreshTest(Outcome.GREETED, addresses=(address,))
+
+
+def call(port=5432, **more):
+    address = Address("x.test", port)
+    return Call(caller="app", name=str(address), setting=setting_at(address), **more)
+
+
+def history(*tests):
+    found = CallHistory()
+    for number, test in enumerate(tests):
+        found.add(test, number)
+    return found
+
+
+@pytest.mark.parametrize(
+    ("port", "tests", "state", "severity", "is_needed"),
+    [
+        (5432, [REFUSED], "unknown", "INFO", False),
+        (5432, [works(), REFUSED], "down", "CRITICAL", True),
+        (443, [works(), REFUSED], "down", "CRITICAL", False),
+        (443, [UNTRUSTED], "unknown", "INFO", False),
+        (443, [works(), UNTRUSTED], "down", "CRITICAL", False),
+        (6379, [FreshTest(Outcome.NO_GREETING)], "unknown", "INFO", False),
+    ],
+)
+def test_a_failure_counts_only_if_the_test_has_passed_before(
+    port, tests, state, severity, is_needed
+):
+    health, finding, _ = judge(call(port), history(*tests), 9, once=False)
+    found = (health.state, finding.severity.name, bool(finding.value & Proof.IS_NEEDED))
+    assert found == (state, severity, is_needed)
+
+
+@pytest.mark.parametrize(
+    ("port", "answers", "is_stale"),
+    [
+        (5432, [OLD, NEW, NEW, NEW], True),
+        (5432, [OLD, NEW, OLD, NEW, NEW, NEW], False),
+        (443, [OLD, NEW, NEW, NEW], False),
+    ],
+)
+def test_a_name_with_rotating_addresses_leaves_no_stale_pool(port, answers, is_stale):
+    connected = call(port, sockets=(TcpSocket(1, 40_000, f"{OLD}:{port}"),))
+    verdict = judge(connected, history(*map(works, answers)), 9, once=False)
+    assert (verdict.finding is not None) == is_stale
+
+
+def test_a_test_from_before_the_loss_proves_no_stale_pool():
+    lost, known = (
+        call(sockets=(TcpSocket(1, 40_000, f"{OLD}:5432", is_lost=True),)),
+        history(works()),
+    )
+    known.is_due(lost, 2_000, deep=True)
+    assert judge(lost, known, 20_000, once=False)[1:] == (None, True)
+
+
+@pytest.mark.parametrize(
+    ("result", "deep", "expected"), [(works(), False, 20), (works(), True, 90), (REFUSED, True, 2)]
+)
+def test_the_number_of_tests_in_twenty_minutes(result, deep, expected):
+    known, count = CallHistory(), 0
+    for now_ms in range(1_000, 1_201_000, 1_000):
+        if known.is_due(call(), now_ms, deep=deep):
+            known.add(result, now_ms)
+            count += 1
+    assert count == expected
+
+
+def test_a_peer_that_no_setting_names_gets_no_connection_and_is_not_up():
+    webhook = call(443, is_observed=True, sockets=(TcpSocket(1, 40_000, f"{OLD}:443"),))
+    assert not may_test(webhook, is_proxy=False)
+    assert untested_verdict(webhook).health.state == "unknown"
+
+
+def test_a_second_name_server_makes_the_first_one_a_warning():
+    silent = history(works(), FreshTest(Outcome.NO_LOOKUP, "does not answer"))
+
+    def severities(other):
+        found = resolver_verdicts(
+            [(call(53), silent), (call(53), other)], is_needed=True, once=False
+        )
+        return [it.finding.severity.name for it in found if it.finding]
+
+    assert (severities(history(works())), severities(silent)) == (["WARNING"], ["CRITICAL"])
+
+
+@pytest.mark.parametrize(
+    ("lines", "expected"),
+    [
+        (["DB=postgresql://u:p@d.test:25060/a"], [("postgres", False, "", "")]),
+        (["R=rediss://r.test:6380", "PGSSLMODE=verify-ca"], [("redis", True, "", "")]),
+        (
+            ["DB_HOST=d.test", "DB_PORT=5432", "PGSSLMODE=verify-ca", "PGSSLROOTCERT=/etc/a.pem"],
+            [("postgres", False, "ca", "/etc/a.pem")],
+        ),
+        (["API=https://a.test", "HTTPS_PROXY=http://p.test:3128"], [("http", False, "", "")]),
+    ],
+)
+def test_the_settings_give_the_protocol_and_the_authorities(lines, expected):
+    found = server_settings(lines, mentioned_addresses(lines))
+    assert [(it.kind, it.is_tls, it.verifies, it.own_authority) for it in found] == expected
+
+
+def test_connect_gives_the_steps_for_a_managed_database_until_it_has_an_account():
+    externals = (ExternalDependency("d.test:3306", kind="mysql"), ExternalDependency("a.test:443"))
+    found = SystemMap(externals=externals, connections=(Connection("app", "d.test:3306", ()),))
+    text = "\n".join(managed_database_lines(found, {}))
+    assert 'address = "d.test:3306"' in text
+    assert "localhost" not in text
+    assert not list(managed_database_lines(found, {"db": DatastoreConfig(address="d.test")}))
