@@ -136,9 +136,7 @@ def is_same_problem(one: TrackedFinding, other: TrackedFinding, manifest: Manife
     """
     kinds = {it.check.cause or it.check.id for it in (one, other)}
     here, there = location_of(one, manifest), location_of(other, manifest)
-    is_shared = one.recorded.object.kind == "external" and (
-        one.recorded.object.name == other.recorded.object.name
-    )
+    is_shared = one.is_of_dependency and (one.recorded.object.name == other.recorded.object.name)
     return len(kinds) == 1 and (here == there or is_shared or there in siblings_of(manifest, here))
 
 

@@ -3,6 +3,7 @@
 This module only builds the evidence of each problem. ``decide`` chooses among the candidates.
 """
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 
@@ -17,6 +18,7 @@ from engine.agents.diagnosis.timing import SETTLE_MS
 from engine.core.types import ServiceName
 from engine.observe.checks.collector import RequestChain, ServiceTarget
 from engine.observe.checks.host.services import SERVICE_DOWN
+from engine.observe.checks.mapping.externals import EXTERNAL, RESOLVER, STALE_POOL, Proof
 from engine.observe.checks.model import (
     CheckedObject,
     CheckFinding,
@@ -27,7 +29,7 @@ from engine.observe.checks.model import (
 )
 from engine.observe.checks.registry import CHECKS
 from engine.observe.checks.sites.catalogue import SITE_DOWN
-from engine.observe.checks.sites.walk_causes import SUSPENDED, WALK_CAUSES, advice_for
+from engine.observe.checks.sites.walk_causes import SUSPENDED, UNRESOLVED, WALK_CAUSES, advice_for
 from engine.observe.checks.tracking import with_chain
 from engine.observe.fleet.finding_refs import check_finding_digest
 from engine.observe.fleet.manifest import (
@@ -85,7 +87,7 @@ def decide_inspection(
     """
     down = [it for it in walks if it.state is Availability.DOWN]
     system_map = report.system_map or SystemMap()
-    findings = _with_walks(report.findings, down, system_map)
+    findings = _with_walks([_met_by(it, down) for it in report.findings], down, system_map)
     manifest = _manifest(services, system_map, findings)
     results = CheckResults(_DEFINITIONS)
     results.add(replace(report, findings=tuple(findings)), report.at_ms, manifest)
@@ -147,6 +149,30 @@ def _with_walks(
         for walk, it in zip(walks, chains, strict=True)
     ]
     return [*reproduced, *(_walked(it, walks, chains) for it in findings)]
+
+
+def _met_by(finding: CheckFinding, walks: Sequence[Walk]) -> CheckFinding:
+    """Make a dependency's finding critical if a failing request of its caller has met that dependency.
+
+    Without a history, a setting that is never used looks like one whose server has failed.
+    """
+    if finding.object.kind != EXTERNAL:
+        return finding
+    names = [it for it in (finding.object.name.rpartition(":")[0], finding.address) if it]
+    pattern = re.compile(rf"(?<![\w.-])(?:{'|'.join(map(re.escape, names))})(?![\w-]|\.\w)")
+    is_silent = finding.check == RESOLVER.id and not finding.value & Proof.HAS_STANDBY
+    for walk in walks:
+        if (cause := walk.cause) is None or finding.service not in cause.services[:1]:
+            continue
+        failed = [f"{it.name} {it.detail}" for it in walk.steps if it.result is StepResult.FAILED]
+        is_lookup = cause.check == UNRESOLVED.id or "name-not-resolved" in map(cause_in, failed)
+        if any(map(pattern.search, failed)) or (is_silent and is_lookup):
+            value = finding.value | Proof.IS_NEEDED
+            return replace(finding, severity=FindingSeverity.CRITICAL, value=int(value))
+        may_explain = finding.check == STALE_POOL.id or (is_silent and walk.is_timeout)
+        if may_explain and not cause.is_confirmed:
+            return replace(finding, severity=FindingSeverity.CRITICAL)
+    return finding
 
 
 def _located(walk: Walk, system_map: SystemMap) -> Walk:

@@ -24,22 +24,33 @@ from engine.agents.symptoms.change_suspects import (
     MEMORY_CHECKS,
     short_resource,
 )
+from engine.agents.symptoms.external_faults import is_needed
 from engine.consensus.state_machine.cause_status import is_specific
 from engine.core.types import FaultKind
 from engine.observe.changes.verdicts.blame import SETTINGS_KINDS, BlameStatus
 from engine.observe.changes.verdicts.ids import Reason
 from engine.observe.changes.verdicts.leaks import LEAK_REASONS
+from engine.observe.checks.mapping.externals import Proof
 from engine.observe.checks.sites.catalogue import (
     DEFINITION_CHECKS,
     DENIED_PATH,
     MISSING_PATH,
     SECURITY_DENIAL,
 )
-from engine.observe.checks.sites.walk_causes import EXITED, NO_LISTENER, UNREACHABLE, WALK_CAUSES
+from engine.observe.checks.sites.walk_causes import (
+    EXITED,
+    LOGGED_ERROR,
+    NO_LISTENER,
+    UNREACHABLE,
+    UNRESOLVED,
+    WAITING,
+    WALK_CAUSES,
+)
 from engine.observe.checks.traffic.load import MIN_HEAVY_REQUESTS
 from engine.observe.checks.traffic.saturation import SATURATION
 from engine.observe.checks.work import JOB_CHECK_IDS, WORK_CHECK_IDS, WORKER_BLOCKED
 from engine.observe.telemetry.check_results import TrackedFinding
+from engine.observe.telemetry.logs import DEPENDENCY_CAUSES
 
 
 class Effect(Enum):
@@ -105,6 +116,9 @@ def _follows_change(subject: Candidate, change: Candidate, _evidence: Evidence) 
     ):
         return False
     resource = short_resource(finding)
+    is_new_address = finding.check.id == DNS_CHECK or (
+        finding.is_of_dependency and not finding.value & Proof.HAS_WORKED
+    )
     return (
         finding.check.id in MEMORY_CHECKS
         or (resource is not None and deployment.judgement.reason is LEAK_REASONS[resource])
@@ -115,8 +129,15 @@ def _follows_change(subject: Candidate, change: Candidate, _evidence: Evidence) 
         )
         or finding.check in DEFINITION_CHECKS
         or finding.check.fault is FaultKind.CRASH
-        or (finding.check.id == DNS_CHECK and not SETTINGS_KINDS.isdisjoint(deployment.kinds))
+        or (is_new_address and not SETTINGS_KINDS.isdisjoint(deployment.kinds))
     )
+
+
+def _is_unneeded_dependency(subject: Candidate, _other: Candidate, evidence: Evidence) -> bool:
+    """Check for a failing dependency that neither the sockets nor the log of its caller point to."""
+    finding = _finding(subject)
+    is_logged = evidence.service(finding.service).logged_cause in DEPENDENCY_CAUSES
+    return finding.is_of_dependency and not (is_needed(finding) or is_logged)
 
 
 def _is_small_surge(subject: Candidate, _other: Candidate, _evidence: Evidence) -> bool:
@@ -237,7 +258,9 @@ def _is_beside_reproduced(subject: Candidate, other: Candidate, evidence: Eviden
         return False
     if other.finding is not None:
         return other.finding.check.is_reproduced
-    leads_to_it = check.id in WALK_CAUSES[other.cause].follows and _concerns(subject, other)
+    is_same_call = _finding(subject).is_of_dependency and other.cause in _FAILED_CALLS
+    leads_to_it = is_same_call or check.id in WALK_CAUSES[other.cause].follows
+    leads_to_it = leads_to_it and _concerns(subject, other)
     return not (leads_to_it and subject.strength is Strength.CONFIRMED)
 
 
@@ -275,6 +298,7 @@ def _outranks_walk(walked: Candidate, ranked: Candidate, evidence: Evidence) -> 
 
 
 _CALLERS_FAULTS = (FaultKind.ERRORS, FaultKind.SLOW, FaultKind.HANG, FaultKind.UNREACHABLE)
+_FAILED_CALLS = (UNREACHABLE.id, UNRESOLVED.id, WAITING.id, LOGGED_ERROR.id)
 _CALLERS_LOGS = ("dependency-fails", BUSY_WORKERS)
 CHANGE, FINDING, WARNING = (Mechanism.CHANGE,), (Mechanism.FINDING,), (Mechanism.WARNING,)
 THREAT, OVERLOAD, RANKING = (Mechanism.THREAT,), (Mechanism.OVERLOAD,), (Mechanism.RANKING,)
@@ -306,6 +330,8 @@ RULES = (
          "an unrelated finding explains the incident as well"),
     Rule("unsettled", FINDING + WARNING, WEAKER, (), _is_unsettled,
          "it can be an effect, and it is very new or came with a release"),
+    Rule("unneeded-dependency", FINDING, WEAKER, (), _is_unneeded_dependency,
+         "nothing shows that the failing requests need this dependency"),
     Rule("small-surge", FINDING, WEAKER, (), _is_small_surge,
          "so few requests may only coincide with the outage"),
     Rule("other-process", FINDING + WARNING, WEAKER, PROCESS, _is_other_death,

@@ -2,6 +2,7 @@
 
 import msgspec
 
+from engine.agents.symptoms.external_faults import has_stale_pool
 from engine.agents.symptoms.logged_causes import line_needing_operator
 from engine.agents.symptoms.orchestrator_findings import finding_needing_operator
 from engine.core.types import (
@@ -80,7 +81,7 @@ def reject_if_operator_needed(
     """
     service = plan.hypothesis.service
     line = line_needing_operator(window, service, now_ms)
-    if line is not None:
+    if line is not None and not has_stale_pool(window, service, now_ms):
         counterevidence = HypothesisEvidence(
             SignalId(service, SignalKind.LOGS), -4_000, line.template
         )

@@ -1,6 +1,7 @@
 """Tells whether the running services that a plan restarts are known to start again. No I/O."""
 
 from engine.agents.symptoms.call_graph import callees_of
+from engine.agents.symptoms.external_faults import failed_fresh_test, is_needed
 from engine.consensus.cluster.action_guards import stops_process
 from engine.core.types import RemediationPlan, Repair, RevertChange, RollBack, ServiceName
 from engine.observe.checks.datastores.connections import (
@@ -14,6 +15,7 @@ from engine.observe.checks.host.starts import (
     StartProblem,
     start_problem_in,
 )
+from engine.observe.checks.mapping.externals import RESOLVER
 from engine.observe.checks.synthetic.certificates import EXPIRED
 from engine.observe.telemetry.sliding_window import SlidingWindow
 
@@ -32,6 +34,12 @@ def start_problem(service: ServiceName, window: SlidingWindow, now_ms: int) -> S
     """Return why a running service is not known to start again, or None."""
     if is_down(service, window, now_ms):
         return None
+    failed = failed_fresh_test(window, service, now_ms)
+    if failed is not None and is_needed(failed):
+        name = failed.recorded.object.name
+        if failed.check.id == RESOLVER.id:
+            return StartProblem(StartOutcome.NAME, f"the resolver {name} does not answer")
+        return StartProblem(StartOutcome.DEPENDENCY, f"a new connection to {name} fails")
     spec, status = window.manifest.spec(service), window.status(service)
     report = window.checks.last_report(spec.node) if spec else None
     needs_test = status is not None and status.alive and status.stops_first
@@ -45,6 +53,9 @@ def _refused_session(
     service: ServiceName, window: SlidingWindow, now_ms: int
 ) -> StartProblem | None:
     """Return a sign that a dependency refuses a new session, although it accepts a TCP connection."""
+    if failed := failed_fresh_test(window, service, now_ms):
+        why = f"a new connection to {failed.recorded.object.name} fails"
+        return StartProblem(StartOutcome.UNTESTED, why)
     logged = window.logs(service, now_ms - REFUSAL_MS, now_ms)
     if any(lines.cause in _LOGGED_REFUSALS for lines in logged):
         return StartProblem(StartOutcome.UNTESTED, "it has logged a refused login or certificate")

@@ -47,7 +47,9 @@ from engine.outputs.summary.findings import (
     failing_sites,
     findings_of,
     is_failover,
+    registry_finding,
     sites_with_error_page,
+    suspected_dependency,
 )
 from engine.outputs.summary.impact import PROBE_CALLER
 from engine.outputs.summary.model import (
@@ -66,7 +68,7 @@ from engine.outputs.summary.outage_times import SAME_END_MS, clipped, total_ms
 from engine.outputs.summary.phrases import anomaly_texts
 from engine.outputs.summary.requested_plans import manual_action_result
 from engine.outputs.summary.traffic_impact import Periods
-from engine.outputs.summary.walks import with_walked_cause
+from engine.outputs.summary.walks import with_dependency, with_walked_cause
 from engine.stream.changes import WhatChanged
 from engine.stream.findings import ShownFinding
 from engine.stream.state import TimelineEntry
@@ -395,6 +397,15 @@ def suspects_of(
     for rank, it in enumerate(hypotheses[:MAX_SUSPECTS]):
         if state_machine is None or state_machine.manifest.spec(it.service) is not None:
             found = describe_hypothesis(it, state_machine, reads)
+            if (
+                not rank
+                and state_machine
+                and (cited := suspected_dependency(incident, state_machine))
+            ):
+                shown = registry_finding(cited)
+                found = with_dependency(
+                    found, next((it for it in texts if it.id == shown.id), shown)
+                )
             # An orchestrator's finding says what is wrong, so only the service has to be certain.
             permille = sum(
                 one.probability_permille for one in hypotheses if one.service == it.service

@@ -10,13 +10,15 @@ from http import HTTPStatus
 
 from msgspec.structs import replace
 
+from engine.agents.diagnosis.citations import cited_id
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.cause_status import incident_cause
 from engine.consensus.state_machine.check_findings import active_findings
 from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
 from engine.core.installation import COMMAND
-from engine.core.types import Digest, Finding, SourceKind
+from engine.core.types import CitationKind, Digest, Finding, SourceKind
 from engine.observe.checks.datastores.replication import PRIMARY_LOST
+from engine.observe.checks.mapping.externals import EXTERNAL
 from engine.observe.checks.model import (
     MAX_TEXT_CHARS,
     CheckFinding,
@@ -177,6 +179,21 @@ def ledger_findings(
             subject = it.service or machine_subject(it.object.node)
             if it.severity == FindingSeverity.CRITICAL and subject in opened_by:
                 yield it
+    if cause is None and (dependency := suspected_dependency(incident, state_machine)):
+        yield dependency
+
+
+def suspected_dependency(
+    incident: IncidentLifecycleState, state_machine: IncidentStateMachine
+) -> Finding | None:
+    """Return the finding about an external dependency on which the leading suspicion rests."""
+    diagnosis = incident.last_conclusive_diagnosis
+    for top in diagnosis.hypotheses[:1] if diagnosis is not None else ():
+        checks = {cited_id(it, CitationKind.CHECK) for it in top.evidence[:1]}
+        for it in active_findings(state_machine).values():
+            if it.object.kind == EXTERNAL and it.service == top.service and it.check in checks:
+                return it
+    return None
 
 
 def _cited(incident: IncidentLifecycleState, state_machine: IncidentStateMachine) -> list[Digest]:

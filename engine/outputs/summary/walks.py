@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from engine.agents.diagnosis.hypotheses import WALKED_PERMILLE
 from engine.core.types import FaultKind
-from engine.observe.checks.model import RequestWalk, WalkedCause
+from engine.observe.checks.model import CheckedObject, RequestWalk, WalkedCause
 from engine.observe.checks.sites import walk_causes
 from engine.observe.checks.sites.catalogue import INVALID_CONFIGURATION
 from engine.outputs.summary.findings import is_symptom
@@ -49,6 +49,20 @@ def leading_walk(findings: Sequence[ShownFinding]) -> RequestWalk | None:
     return next((it.walk for it in findings if it.walk is not None), None)
 
 
+def with_dependency(suspect: SuspectedCause, finding: ShownFinding) -> SuspectedCause:
+    """Return the leading suspect with the fault of its external dependency as its description."""
+    statement, name = finding.short_statement, finding.object.name
+    statement = statement if name in statement else f"{statement}: {name}"
+    found = WalkedCause(
+        check=finding.check,
+        object=CheckedObject(finding.object.kind, finding.object.name),
+        is_confirmed=False,
+        statement=statement[:1].lower() + statement[1:],
+        services=(suspect.service,),
+    )
+    return replace(suspect, walked=found)
+
+
 def with_walked_cause(suspect: SuspectedCause, findings: Sequence[ShownFinding]) -> SuspectedCause:
     """Return the leading suspect with the walk's cause, if that is more specific than its own evidence."""
     walk = leading_walk(findings)
@@ -62,7 +76,7 @@ def with_walked_cause(suspect: SuspectedCause, findings: Sequence[ShownFinding])
         and walk_causes.WALK_CAUSES[found.check].is_reproduced
         and not found.is_confirmed
     )
-    if has_own or not (is_met or _is_about(found, suspect)):
+    if has_own or suspect.walked or not (is_met or _is_about(found, suspect)):
         return suspect
     # The manager may confirm that the service is down, while the reason is only suspected.
     is_vague = suspect.kind in _VAGUE_KINDS and not (suspect.cause_id or suspect.is_confirmed)

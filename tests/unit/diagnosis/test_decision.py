@@ -59,6 +59,11 @@ def finding(check, service="", *, severity=2, onset_ms=ONSET, **more):
     )
 
 
+def external(check):
+    recorded = Finding(check, WEB, ObjectRef("external", "pay.test:443"), 2)
+    return finding(check, WEB)._replace(recorded=recorded)
+
+
 def deployment(service=WEB, status=BlameStatus.BLAMED, **more):
     return Suspicion(
         service, (bytes(32),), (ChangeKind.RELEASE,), ONSET - 1, status, Judgement(), **more
@@ -159,6 +164,7 @@ CASES = {
         "datastore.connections",
     ),
     "small-surge": (evidence(finding("traffic.saturation", WEB, value=90)), "traffic.saturation"),
+    "unneeded-dependency": (evidence(external("external.unresponsive")), "external.unresponsive"),
     "other-process": (evidence(LOCK, services={REDIS: DEAD}), "database.blocked"),
     "other-problem": (
         evidence(OVERLOAD, finding("redis.memory", "elsewhere", severity=1)),

@@ -109,7 +109,9 @@ def _first_choice(view: IncidentView, stopwatch: Stopwatch, now: Now) -> FixChoi
         return FixChoice(needs_operator=bool(incident.attempt.diagnoses))
     if _suspect_needs_operator(view):
         settled_ms = view.cause.finding.onset_ms + SETTLE_MS if view.cause is not None else 0
-        if now.unix_ms < settled_ms and not is_user_facing(incident, view.state_machine.manifest):
+        is_remote = view.cause is not None and view.cause.finding.is_of_dependency
+        is_urgent = not is_remote and is_user_facing(incident, view.state_machine.manifest)
+        if now.unix_ms < settled_ms and not is_urgent:
             # The finding is about to be confirmed, which would page a second time.
             return FixChoice(wait=Wait(WaitReason.READINGS, settled_ms))
         if open_for_ms < LOG_POLL_WAIT_MS and _has_only_late_alarm(view):

@@ -7,6 +7,7 @@ from engine.agents.symptoms.broken_links import answers_any_caller
 from engine.agents.symptoms.check_causes import needs_operator
 from engine.agents.symptoms.delayed_sources import lacks_reason_to_restart
 from engine.agents.symptoms.exception_surges import own_error_spike
+from engine.agents.symptoms.external_faults import has_stale_pool
 from engine.agents.symptoms.logged_causes import (
     find_cause_line,
     is_unmanaged,
@@ -41,6 +42,8 @@ def needs_escalation(
 ) -> bool:
     """Check whether, on this agent's evidence, only an operator can fix the suspected fault."""
     service = suspected.service
+    if has_stale_pool(window, service, now_ms) and not is_unmanaged(window, service):
+        return False  # The errors that it logs come from those connections.
     if (
         suspected.kind is FaultKind.FAILED  # Running a failed job twice may do harm.
         or is_unmanaged(window, service)

@@ -13,6 +13,7 @@ from engine.agents.planning.fixes.harm import possible_harm
 from engine.agents.planning.fixes.processes import DIRECT_SIGNAL_KINDS
 from engine.agents.planning.fixes.remedy import IncidentView
 from engine.agents.symptoms.exception_surges import own_error_spike
+from engine.agents.symptoms.external_faults import has_stale_pool
 from engine.agents.symptoms.logged_causes import find_cause_line
 from engine.agents.symptoms.new_errors import new_errors
 from engine.agents.symptoms.site_outages import services_behind
@@ -77,6 +78,8 @@ def restart_doubt(suspected: Hypothesis, window: SlidingWindow, now_ms: int) -> 
     if awaits_route(window, service, now_ms):
         step = f"check the log and the health check of {service}"
         return RestartDoubt(BLAMED_BY_ELIMINATION, "it is still starting", step, is_futile=True)
+    if has_stale_pool(window, service, now_ms):
+        return None
     return _running_doubt(suspected, window, now_ms)
 
 
