@@ -10,10 +10,12 @@ import msgspec
 from engine.cli import CommandError
 from engine.cli.common.engine_selection import add_engine_arguments, select_engine
 from engine.cli.common.engine_state import read_state
+from engine.cli.common.external_names import externals_named
 from engine.cli.common.operator_client import OperatorClient, run_engine_request
 from engine.cli.common.service_argument import print_selection, service_argument
 from engine.cli.common.submit import submit_and_wait
-from engine.cli.maintenance.start import TIMEOUT_S, parse_duration_argument
+from engine.cli.maintenance.externals import TIMEOUT_S
+from engine.cli.maintenance.start import parse_duration_argument
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.redaction import printable
@@ -39,7 +41,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "target",
         nargs="?",
         metavar="TARGET",
-        help="mute this site, service or warning id (default: list the mutes and known problems)",
+        help="mute this site, service, external dependency or warning id (default: list the mutes and known problems)",
     )
     parser.add_argument(
         "--for",
@@ -57,7 +59,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def add_unmute_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``unmute``."""
-    parser.add_argument("target", metavar="TARGET", help="unmute this site, service or id")
+    parser.add_argument(
+        "target", metavar="TARGET", help="unmute this site, service, external dependency or id"
+    )
     add_engine_arguments(parser)
     parser.set_defaults(send=_unmute, duration_s=0, reason="")
 
@@ -105,6 +109,7 @@ def find_target[Row: (MuteRow, MuteTargetRow)](
     ]
     service = f"service:{service_argument(typed.removeprefix('service:'))}"
     found = found or [it for it in rows.values() if f"{it.kind}:{it.name}" == service]
+    found = found or externals_named(word, rows)
     if len(found) == 1:
         return found[0]
     if found:
@@ -188,7 +193,12 @@ async def _accept(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> 
 
 async def _mute(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> None:
     client, state = OperatorClient(where), await _state(where)
-    row = _select(args.target, state, state.mute_targets, "a site, a service or a warning id")
+    row = _select(
+        args.target,
+        state,
+        state.mute_targets,
+        "a site, a service, an external dependency or a warning id",
+    )
     if row.needs_duration and not args.duration_s:
         raise CommandError("this warning can only be muted for a time. Add --for", exit_code=2)
     until_ms = args.duration_s and client.now_ms + 1_000 * args.duration_s

@@ -11,6 +11,9 @@ from engine.stream.state import MuteRow, MuteTargetRow, ScreenState
 
 NEVER_WORKED = "never-worked"
 """The origin of a site that is a known problem. It is not in the ledger, and cannot be unmuted."""
+EXTERNAL_KIND, MAINTENANCE_REASON = "external", "maintenance"
+"""The maintenance window of an external dependency is a mute whose reason starts with this word."""
+_EXTERNAL_PREFIX = MuteKind.SYMPTOM.target(f"{EXTERNAL_KIND}/")
 DURATIONS_S = {
     "until it recovers": 0,
     "for 1 hour": 3_600,
@@ -27,14 +30,23 @@ def short_id(key: str) -> str:
     return digest_of("mute", key.encode(errors="replace")).hex()[:8]
 
 
+def external_target(name: str) -> str:
+    """Return the target of an external dependency. The ledger has no kind of its own for one."""
+    return f"{_EXTERNAL_PREFIX}{name}"
+
+
 def kind_and_name(target: str) -> tuple[str, str]:
     """Return the kind of ``target``, and the name or id that an operator types for it."""
+    if target.startswith(_EXTERNAL_PREFIX):
+        return EXTERNAL_KIND, target.removeprefix(_EXTERNAL_PREFIX)
     kind, _, name = target.partition(":")
     return kind, name if kind in (MuteKind.SITE, MuteKind.SERVICE) else name.rpartition("/")[2]
 
 
 def subject_of(target: str) -> str:
     """Return what a muted warning or symptom is about, such as ``errors of shop``."""
+    if target.startswith(_EXTERNAL_PREFIX):
+        return ""
     return " of ".join(filter(None, target.partition(":")[2].split("/")[:-1]))
 
 

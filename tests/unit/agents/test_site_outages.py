@@ -25,7 +25,8 @@ from engine.core.types import (
     SignalKind,
     StartService,
 )
-from engine.observe.checks.mapping.externals import UNRESPONSIVE
+from engine.observe.checks.mapping import externals
+from engine.observe.checks.mapping.externals import STALE_POOL, UNRESPONSIVE, Proof
 from engine.observe.checks.model import CheckedObject
 from engine.observe.checks.sites.catalogue import SITE_DOWN
 from engine.observe.checks.synthetic.key_pairs import KEY_MISMATCH
@@ -41,6 +42,7 @@ from engine.outputs.summary.formatting import describe_losses, headline
 from engine.outputs.summary.model import UserImpact
 from engine.reports.incidents.views.current_failures import current_failures
 from engine.reports.incidents.views.fleet import service_rows
+from engine.stream.mutes import external_target
 from engine.stream.state import Health
 from tests.cluster_harness import OPERATOR
 from tests.unit.agents.checked_site import (
@@ -62,7 +64,7 @@ BACKENDS = {"shop.test": WEB, "admin.test": WORKER, "wiki.test": WIKI, "files.te
 
 @pytest.fixture
 def server():
-    return server_with(CHECKS | {it.id: it for it in (SITE_DOWN, UNRESPONSIVE)})
+    return server_with(CHECKS | {it.id: it for it in (SITE_DOWN, *externals.CHECKS)})
 
 
 def server_with(checks):
@@ -333,14 +335,57 @@ def test_a_logged_cause_belongs_to_the_incident_that_named_it_first():
     assert without_claimed_lines(logged("permission-denied"), claimed).kind is FaultKind.REFUSED
 
 
-def test_an_external_dependency_is_the_cause_and_nothing_is_restarted(server):
-    server.find(UNRESPONSIVE, WEB, object=CheckedObject("external", "pay.test:443"))
+def break_dependency(server, check, proof=Proof.HAS_WORKED | Proof.IS_NEEDED):
+    server.find(check, WEB, object=CheckedObject("external", "pay.test:443"), value=int(proof))
+
+
+@pytest.mark.parametrize("check", externals.CHECKS, ids=lambda it: it.id)
+def test_an_external_dependency_is_the_cause_and_only_a_stale_pool_is_restarted(server, check):
+    break_dependency(server, check)
     server.run(15)
     assert not server.incidents
 
     fail(server, "shop.test", 504)
     server.run(30)
-    assert (server.cause.finding.object.name, server.actions) == ("pay.test:443", [])
+    assert server.cause.finding.object.name == "pay.test:443"
+    assert {it.service for it in server.actions} == ({WEB} if check is STALE_POOL else set())
+
+
+def test_a_dependency_that_may_not_be_needed_is_named_as_a_suspect(server):
+    break_dependency(server, UNRESPONSIVE, Proof.HAS_WORKED)
+    fail(server, "shop.test", 500)
+    server.run(30)
+    text = headline(build_summary(server.incidents[0], server.state_machine))
+    assert ("pay.test:443" in text, "(suspected)" in text, server.actions) == (True, True, [])
+
+
+def test_a_long_dead_resolver_still_prevents_a_restart(server):
+    break_dependency(server, externals.RESOLVER)
+    server.run(360, step_s=12)
+    fail(server, "shop.test", 504)
+    server.run(60, step_s=2)
+    assert (len(server.incidents), server.actions) == (1, [])
+
+
+@pytest.mark.parametrize(
+    ("check", "proof", "expected"),
+    [
+        (UNRESPONSIVE, Proof.IS_NEEDED, [["wiki.test"]]),
+        (UNRESPONSIVE, Proof.HAS_WORKED, [["shop.test"], ["wiki.test"]]),
+        (STALE_POOL, Proof.IS_NEEDED, [["shop.test"], ["wiki.test"]]),
+    ],
+)
+def test_a_muted_dependency_covers_only_the_failures_that_it_causes(server, check, proof, expected):
+    mute = MuteStarted(
+        server.harness.command(), external_target("pay.test:443"), server.now_ms + 10**6
+    )
+    server.harness.submit(OPERATOR, mute)
+    break_dependency(server, check, proof)
+    fail(server, "shop.test", 500)
+    server.run(45, step_s=3)
+    fail(server, "wiki.test", 500)
+    server.run(21, step_s=3)
+    assert open_sites(server) == expected
 
 
 def test_a_site_is_named_without_its_probe_only_if_no_other_leads_to_the_service(server):

@@ -9,9 +9,11 @@ from functools import cached_property
 
 from engine.agents.diagnosis.scope import causes_of, initial_services, joined_services, scope_of
 from engine.agents.planning.detect import detection
-from engine.agents.symptoms.call_graph import with_dependencies
+from engine.agents.symptoms.call_graph import callees_of, with_dependencies
 from engine.agents.symptoms.change_suspects import sharing_suspected_release
+from engine.agents.symptoms.external_faults import is_needed
 from engine.agents.symptoms.finding_anomalies import signal_of
+from engine.agents.symptoms.logged_causes import find_cause_line
 from engine.agents.symptoms.mute_targets import finding_target, findings_behind, symptom_targets
 from engine.agents.symptoms.recovery import ALARM_PERMILLE
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
@@ -19,13 +21,17 @@ from engine.consensus.state_machine.check_findings import active_findings
 from engine.core.types import MuteKind, MuteOrigin, ServiceName, SignalId, SignalKind
 from engine.observe.fleet.finding_refs import is_visitors
 from engine.observe.telemetry.check_results import TrackedFinding
+from engine.observe.telemetry.logs import DEPENDENCY_CAUSES
 from engine.observe.telemetry.probe_failures import PROBE
 from engine.observe.telemetry.samples import USERS
 from engine.observe.telemetry.sliding_window import SlidingWindow
 from engine.observe.topology.health import Availability
+from engine.stream.mutes import EXTERNAL_KIND, external_target, kind_and_name
 
 PROBE_FAILS_MS = 10_000
 """How long the probe must fail before a muted incident pages again."""
+TEST_MS = 15_000
+"""How long a failure counts as muted while the test of a muted dependency has no result."""
 _REQUEST_KINDS = frozenset(
     {SignalKind.ERRORS, SignalKind.LATENCY, SignalKind.TRAFFIC, SignalKind.LOGS}
 )
@@ -58,12 +64,17 @@ class MuteFilter:
             **{key: it.origin for key, it in state_machine.mutes.items()},
         }
         """The origin of each mute, by target."""
-        has_sites = any(it.startswith(MuteKind.SITE) for it in self.origins)
+        self._externals = {
+            name for kind, name in map(kind_and_name, self.origins) if kind == EXTERNAL_KIND
+        }
+        self._cut_off = dict(self._cut_off_callers()) if self._externals else {}
+        """The mute of the dependency because of which a service fails, by service."""
+        has_sites = self._cut_off or any(it.startswith(MuteKind.SITE) for it in self.origins)
         self._sites = list(window.checks.sites.values()) if has_sites else []
 
     def of_service(self, service: str) -> str:
         """Return the mute of ``service``, or of its sites if it serves nothing but muted sites."""
-        if own := self._muted(MuteKind.SERVICE.target(service)):
+        if own := self._of_own(service):
             return own
         sites = [it for it in self._sites if service in it.callees]
         if not sites or any(it.proxy == service for it in self._sites):
@@ -75,8 +86,10 @@ class MuteFilter:
     def of_finding(self, finding: TrackedFinding) -> str:
         """Return the mute of the finding itself, of its site or of its service."""
         found = self._muted(finding_target(finding)) or self._of_site(finding.site)
+        if finding.is_of_dependency and not finding.check.restart_helps:
+            found = found or self._muted(external_target(finding.recorded.object.name))
         if found or finding.site:
-            return found or self._muted(MuteKind.SERVICE.target(finding.service))
+            return found or self._of_own(finding.service)
         shared = self._of_failing_sites(finding.service) if finding.is_traffic else ""
         return self.of_service(finding.service) or shared
 
@@ -269,7 +282,31 @@ class MuteFilter:
         return _all(found)
 
     def _of_site(self, name: str) -> str:
-        return self._muted(MuteKind.SITE.target(name))
+        if (own := self._muted(MuteKind.SITE.target(name))) or not self._cut_off:
+            return own
+        site = self._window.checks.sites.get(name)
+        return _all(self._cut_off.get(it, "") for it in site.callees) if site else ""
+
+    def _of_own(self, service: str) -> str:
+        return self._muted(MuteKind.SERVICE.target(service)) or self._cut_off.get(service, "")
+
+    def _cut_off_callers(self) -> Iterator[tuple[str, str]]:
+        """Yield each service that fails because of a muted dependency, or may, with that mute."""
+        window, now_ms = self._window, self._now_ms
+        untested = window.checks.undecided_waits(now_ms)
+        for finding in window.checks.current(now_ms):
+            service, name = finding.service, finding.recorded.object.name
+            if not finding.is_critical:
+                continue
+            if finding.is_of_dependency and name in self._externals:
+                if finding.check.restart_helps:
+                    continue  # The provider's work is over, and the caller has not recovered.
+                line = find_cause_line(window, service, now_ms)
+                if is_needed(finding) or (line is not None and line.cause in DEPENDENCY_CAUSES):
+                    yield service, external_target(name)
+            elif finding.is_traffic and service in untested and now_ms - finding.onset_ms < TEST_MS:
+                muted = sorted(callees_of(service, window) & self._externals)
+                yield from ((service, external_target(it)) for it in muted[:1])
 
     def _muted(self, target: str) -> str:
         return target if target in self.origins else ""

@@ -32,6 +32,7 @@ from engine.observe.telemetry.check_results import TrackedFinding
 from engine.observe.telemetry.samples import HealthCheckResult
 from engine.observe.telemetry.sliding_window import SlidingWindow
 from engine.observe.topology.health import Availability
+from engine.stream.mutes import EXTERNAL_KIND, kind_and_name
 
 RECOVERY_MS = 60_000
 """A target has recovered once this agent has seen it healthy for this long without a break."""
@@ -193,6 +194,11 @@ class MuteReporter:
             if name in sites:
                 return sites[name].state is Availability.UP
             return bool(sites) and all(it.name != name for it in window.checks.sites.values())
+        if (named := kind_and_name(target))[0] == EXTERNAL_KIND:
+            health = window.checks.external_health(now_ms).get(named[1])
+            if health is None:
+                return window.checks.is_reporting(now_ms)
+            return health.state is Availability.UP
         check, _, rest = name.partition("/")
         service = name if kind == MuteKind.SERVICE else rest.partition("/")[0]
         if service and window.manifest.spec(service) is None:

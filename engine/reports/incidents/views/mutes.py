@@ -16,7 +16,7 @@ from engine.observe.topology.health import Availability
 from engine.outputs.notify.engine_status import ActiveWarning, EngineStatusReport
 from engine.outputs.summary.names import label
 from engine.stream.findings import KNOWN_PROBLEM_CHECK, FindingObject, ShownFinding
-from engine.stream.mutes import NEVER_WORKED, kind_and_name, subject_of
+from engine.stream.mutes import NEVER_WORKED, external_target, kind_and_name, subject_of
 from engine.stream.state import MuteRow, MuteTargetRow
 
 MAX_ROWS = 1_024
@@ -45,6 +45,7 @@ class MuteView:
         }
         self._filter = MuteFilter(state_machine, window, now_ms, probe_host, started_ms=started_ms)
         self._health = window.checks.site_health(now_ms)
+        self._externals = window.checks.external_health(now_ms)
         self._findings = {it.digest.hex(): it for it in window.checks.uncleared(now_ms)}
         self._causes: dict[str, frozenset[str]] = {
             it.key: causes_of(it) for it in state_machine.open_incidents
@@ -115,7 +116,7 @@ class MuteView:
         return replace(warning, is_muted=False) if target.startswith(MuteKind.FINDING) else warning
 
     def target_rows(self, warnings: Sequence[ActiveWarning]) -> dict[str, MuteTargetRow]:
-        """Return the sites, services and warnings that an operator can mute, by target."""
+        """Return the sites, services, external dependencies and warnings that an operator can mute, by target."""
         rows = sorted(self._targets(warnings), key=lambda it: not it.problem)
         return {it.target: it for it in rows[:MAX_ROWS]}
 
@@ -158,6 +159,9 @@ class MuteView:
                 health.detail or "down" if health and health.state is Availability.DOWN else ""
             )
             yield _target_row(MuteKind.SITE.target(site.name), problem)
+        for name, external in self._externals.items():
+            problem = external.detail if external.state is Availability.DOWN else ""
+            yield _target_row(external_target(name), problem)
         troubled = {
             name: f"incident #{it.key.rpartition('#')[2]}"
             for it in self._state_machine.open_incidents
