@@ -319,7 +319,8 @@ def _offer_accounts(args: argparse.Namespace, found: ScanResult) -> None:
     from engine.cli.connect.monitoring_accounts import offer_monitoring_accounts
     from engine.core.paths import DataPaths
 
-    offer_monitoring_accounts(found.services, args.file, DataPaths(data_dir_for(args.file)), args)
+    paths = DataPaths(data_dir_for(args.file))
+    offer_monitoring_accounts(found.services, args.file, paths, args, system_map=found.system_map)
 
 
 def _print_lines(*lines: str) -> None:

@@ -8,6 +8,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from engine.cli.common.prompts import TerminalPrompter
+from engine.cli.connect.managed_databases import managed_database_lines
 from engine.config.discovery.settings_diff import configured_names
 from engine.config.loader import read_settings
 from engine.consensus.cluster.action_catalogue import risk_of, tag_of
@@ -45,6 +46,7 @@ from engine.observe.fleet.manifest import Manifest, ServiceSpec
 from engine.observe.host.processes import proc_text
 from engine.observe.platforms.discovered import DiscoveredService
 from engine.observe.platforms.registry import binding_type
+from engine.observe.topology.model import SystemMap
 
 GUIDE = "docs/how-to/datastores.md"
 
@@ -56,6 +58,7 @@ def offer_monitoring_accounts(
     args: argparse.Namespace,
     *,
     is_node: bool = False,
+    system_map: SystemMap | None = None,
 ) -> None:
     """Offer to create a monitoring account in each monitored data store that the settings give no access to.
 
@@ -81,6 +84,8 @@ def offer_monitoring_accounts(
             if server := find_server(target, targets):
                 _report_administrator_login(target.name, server.type, paths)
         return
+    for line in managed_database_lines(system_map or SystemMap(), configured):
+        _print(line)
     observed = wanted if is_node else _only_observed(manifest, rules)
     decided = {name: it.end_sessions for name, it in configured.items()}
     observed = {

@@ -74,6 +74,15 @@ class MysqlDriver(StoreDriver):
             f"GRANT SELECT ON performance_schema.* TO {users};",
         ]
 
+    def remote_statements(self, secret: str) -> list[str]:
+        # A managed server lets nobody turn off its binary log, and has no local clients.
+        user = f"{ACCOUNT_NAME}@'%'"
+        return [
+            f"CREATE USER {user} IDENTIFIED BY '{secret}' WITH MAX_USER_CONNECTIONS 5;",
+            *(it.replace(", ".join(_USERS), user) for it in self.creation_statements(secret)[3:]),
+            self.signal_statement(user),
+        ]
+
     def signal_statement(self, account: str) -> str:
         # MariaDB runs the first comment. MySQL 8 runs the second, which MariaDB skips.
         privilege = "/*M! CONNECTION ADMIN */ /*!80000 CONNECTION_ADMIN */"

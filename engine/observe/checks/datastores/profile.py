@@ -139,6 +139,10 @@ class StoreProfile:
         """Return the statements that create the monitoring account, or reset it if it exists."""
         return []
 
+    def remote_statements(self, secret: str) -> list[str]:
+        """Return the statements that create an account that may log in over a network and end sessions."""
+        return [*self.creation_statements(secret), self.signal_statement("")]
+
     def signal_statement(self, account: str) -> str:
         """Return the statement that lets an account, or else the monitoring account, end sessions."""
         return ""
