@@ -5,12 +5,14 @@ import argparse
 from engine.cli.common.engine_selection import add_engine_arguments
 from engine.cli.common.node_selection import select_engine_or_node
 from engine.cli.common.operator_client import run_engine_request
+from engine.cli.common.service_argument import service_argument
 from engine.cli.maintenance.start import resume
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "service",
+        type=service_argument,
         nargs="*",
         help="end the maintenance of these services or external dependencies (default: all)",
     )

@@ -11,7 +11,7 @@ from engine.cli.common.external_names import externals_named
 from engine.cli.common.operator_client import OperatorClient
 from engine.cli.common.submit import submit_and_wait
 from engine.core.paths import DataPaths
-from engine.core.types import MAX_TEXT, MuteEnded, MuteStarted
+from engine.core.types import MAX_TEXT, MuteEnded, MuteKind, MuteStarted
 from engine.stream.local_instances import EngineLocator
 from engine.stream.mutes import EXTERNAL_KIND, MAINTENANCE_REASON
 from engine.stream.remote import RemoteEngine
@@ -28,7 +28,7 @@ class ExternalWindows:
         self._client = client
 
     async def start(self, typed: Sequence[str], until_ms: int, why: str) -> list[str]:
-        """Start a window for each external dependency in ``typed``, and return the other arguments."""
+        """Start a window for each external dependency in ``typed``, and return the possible services."""
         targets = (await self._state()).mute_targets if typed else {}
         chosen = {row.target for it in typed for row in externals_named(it, targets)}
         reason = ": ".join(filter(None, (MAINTENANCE_REASON, " ".join(why.split()))))[:MAX_TEXT]
@@ -37,7 +37,11 @@ class ExternalWindows:
             await submit_and_wait(self._client, start, TIMEOUT_S)
         if chosen:
             await self._state(lambda it: chosen <= it.mutes.keys())
-        return [it for it in typed if not externals_named(it, targets)]
+        return [
+            it
+            for it in typed
+            if MuteKind.SERVICE.target(it) in targets or not externals_named(it, targets)
+        ]
 
     async def active(self) -> dict[str, MuteRow]:
         """Return the active windows, by target."""

@@ -74,6 +74,7 @@ def add_start_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``maintenance start``."""
     parser.add_argument(
         "service",
+        type=service_argument,
         nargs="+",
         metavar="SERVICE",
         help="put these services or external dependencies into maintenance",
@@ -111,7 +112,7 @@ async def _start_maintenance(
                 "a node's key may start a maintenance window of at most 24 hours. Shorten --for, "
                 "or run the command on the engine's host"
             )
-        services = [await resolve_service(client, service_argument(it)) for it in services]
+        services = [await resolve_service(client, it) for it in services]
 
         def make_operation(command: CommandId) -> MaintenanceStarted:
             return MaintenanceStarted(command, tuple(map(ServiceName, services)), until_ms, why)
@@ -137,10 +138,11 @@ async def resume(where: DataPaths | RemoteEngine, typed: list[str]) -> None:
     await externals.end(ended)
     for row in ended:
         print(f"{row.name}: maintenance ended")
-    services = [service_argument(it) for it in typed if not externals_named(it, active)]
+    status = await fetch_config_status(client)
+    planned = status.maintenance_until_ms
+    services = [it for it in typed if it in planned or not externals_named(it, active)]
     if typed and not services:
         return
-    status = await fetch_config_status(client)
     node = own_node(client, status)
     own = {it.name for it in status.fleet.service if it.node == node}
     named = [selected_entry(status.fleet, it, node) for it in services] or sorted(

@@ -7,9 +7,11 @@ import pytest
 
 from engine.cli import mute
 from engine.cli.change import record as change_record
+from engine.cli.common.external_names import externals_named
 from engine.cli.common.service_argument import service_argument
 from engine.cli.maintenance import start as maintenance_start
 from engine.config.services import take_fleet
+from engine.stream.state import MuteTargetRow
 
 
 @pytest.mark.parametrize("written", ["php8.2-fpm", "postgresql@15-main", "OrderService", "web"])
@@ -35,3 +37,11 @@ def test_other_text_does_not_become_the_name_of_a_service(typed):
 @pytest.mark.parametrize("typed", ["host-Web1", "host-DB_2"])
 def test_the_name_of_a_machine_keeps_its_spelling(typed):
     assert service_argument(typed) == typed
+
+
+@pytest.mark.parametrize("typed", ["db.vendor.test", "db.vendor.test:5432", "DB.vendor.test"])
+def test_a_host_names_its_external_dependency(typed):
+    rows = {
+        it: MuteTargetRow(it, "external", it, "") for it in ("db.vendor.test:5432", "db.test:25")
+    }
+    assert externals_named(service_argument(typed), rows) == [rows["db.vendor.test:5432"]]
