@@ -117,7 +117,7 @@ def _follows_change(subject: Candidate, change: Candidate, _evidence: Evidence) 
         return False
     resource = short_resource(finding)
     is_new_address = finding.check.id == DNS_CHECK or (
-        finding.is_of_dependency and not finding.value & Proof.HAS_WORKED
+        finding.is_of_dependency and finding.value & Proof.UNPROVEN != 0
     )
     return (
         finding.check.id in MEMORY_CHECKS

@@ -15,7 +15,7 @@ def dependency_faults(window: SlidingWindow, service: str, now_ms: int) -> list[
 
 def is_needed(finding: TrackedFinding) -> bool:
     """Check whether the caller is shown to be affected by the fault of its dependency."""
-    return bool(finding.value & Proof.IS_NEEDED)
+    return not finding.value or bool(finding.value & Proof.IS_NEEDED)
 
 
 def has_stale_pool(window: SlidingWindow, service: str, now_ms: int) -> bool:

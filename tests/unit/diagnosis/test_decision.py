@@ -41,6 +41,7 @@ from engine.observe.changes.verdicts.blame import (
     cited_change,
 )
 from engine.observe.changes.verdicts.rules import Judgement
+from engine.observe.checks.mapping.externals import Proof
 from engine.observe.checks.model import CheckedObject, WalkedCause
 from engine.observe.checks.registry import CHECKS
 from engine.observe.checks.sites.walk_causes import WALK_CAUSES
@@ -61,7 +62,7 @@ def finding(check, service="", *, severity=2, onset_ms=ONSET, **more):
 
 def external(check):
     recorded = Finding(check, WEB, ObjectRef("external", "pay.test:443"), 2)
-    return finding(check, WEB)._replace(recorded=recorded)
+    return finding(check, WEB, value=Proof.HAS_WORKED)._replace(recorded=recorded)
 
 
 def deployment(service=WEB, status=BlameStatus.BLAMED, **more):

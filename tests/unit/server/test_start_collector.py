@@ -10,6 +10,7 @@ import pytest
 from engine.observe.checks.collector import CheckContext, ServiceFiles, ServiceTarget
 from engine.observe.checks.host.starts import StartOutcome
 from engine.observe.checks.model import CheckReport
+from engine.observe.host.names import Resolution
 from engine.observe.walk.model import WalkedService
 from engine.server.walks import start_collector
 from engine.server.walks.start_collector import RETEST_MS, StartCollector
@@ -61,7 +62,9 @@ def machine(monkeypatch, request):
         ):
             found = Machine(process.pid, server)
             monkeypatch.setattr(
-                start_collector, "resolve_inside", lambda _, host: found.errors.get(host, "")
+                start_collector,
+                "resolve_inside",
+                lambda _, host: Resolution(error=found.errors.get(host, "")),
             )
             monkeypatch.setattr(start_collector, "ANSWER_S", 60.0)
             assert not found.outcomes(deep=False)
@@ -82,7 +85,7 @@ def test_a_name_that_has_stopped_resolving_prevents_it(machine):
 
 def test_a_silent_resolver_prevents_it(machine, monkeypatch):
     ended = threading.Event()
-    monkeypatch.setattr(start_collector, "resolve_inside", lambda *_: ended.wait())
+    monkeypatch.setattr(start_collector, "resolve_inside", lambda *_: ended.wait() and Resolution())
     monkeypatch.setattr(start_collector, "ANSWER_S", 1.0)
     try:
         assert machine.outcomes() == [StartOutcome.NAME]

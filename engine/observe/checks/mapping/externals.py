@@ -112,7 +112,8 @@ CHECK_IDS = frozenset(it.id for it in CHECKS)
 class Proof(IntFlag):
     """The value of a finding: what is known about the caller's use of the dependency."""
 
-    NONE = 0
+    UNPROVEN = 8
+    """Nothing is known. This is not 0, which is the value of a wait in the stored reports of earlier releases."""
     HAS_WORKED = 1
     IS_NEEDED = 2
     """The caller is shown to be affected. Otherwise the failure may only coincide with an outage."""
@@ -250,7 +251,9 @@ def judge(call: Call, history: CallHistory, now_ms: int, *, once: bool) -> Verdi
     if former := _former_peer(call, history, test, once=once):
         problem = f"lead to {former}, which that name no longer has"
         finding = _stale_pool(call, problem, former)
-        guess = msgspec.structs.replace(finding, severity=FindingSeverity.WARNING, value=0)
+        guess = msgspec.structs.replace(
+            finding, severity=FindingSeverity.WARNING, value=Proof.UNPROVEN.value
+        )
         return Verdict(working, guess if once else finding)
     if not call.is_in_trouble:
         return Verdict(working)
@@ -332,7 +335,7 @@ def _failed(call: Call, history: CallHistory, test: FreshTest, *, once: bool) ->
             f"The fault is at the provider, in the network or in the settings of {call.caller}."
         )
     is_cut_off = is_store(setting.kind) and (check is CERTIFICATE or not call.sockets)
-    proof = Proof.HAS_WORKED if history.passed else Proof.NONE
+    proof = Proof.HAS_WORKED if history.passed else Proof.UNPROVEN
     if is_used and (call.is_in_trouble or is_cut_off):
         proof |= Proof.IS_NEEDED
     unproven = FindingSeverity.WARNING if once else FindingSeverity.INFO
@@ -352,7 +355,7 @@ def resolver_verdicts(
     """Return the verdict on each name server of one caller. ``is_needed`` if a name in use has failed."""
     tested = [(call, it, it.test) for call, it in resolvers if it.test is not None]
     has_other = any(test.works for _, _, test in tested)
-    proof = Proof.HAS_WORKED | Proof.IS_NEEDED if is_needed else Proof.NONE
+    proof = Proof.HAS_WORKED | Proof.IS_NEEDED if is_needed else Proof.UNPROVEN
     proof = Proof.HAS_STANDBY if has_other else proof
     verdicts: list[Verdict] = []
     for call, history, test in tested:
