@@ -8,6 +8,7 @@ from engine.observe.checks.collector import Collector, ServiceTarget
 from engine.observe.checks.datastores.collectors import datastore_collectors
 from engine.observe.checks.host.collectors import host_collectors
 from engine.observe.checks.mapping.collectors import MapCollector, MapExtension
+from engine.observe.checks.mapping.read.dependencies import DependencyCollector
 from engine.observe.checks.network.collectors import NetworkCollector
 from engine.observe.checks.plugins.read.plugin import PluginCollector
 from engine.observe.checks.settings import ChecksConfig
@@ -55,9 +56,8 @@ def machine_collectors(
         yield sockets
     if services and config.map:
         flows = [it.service for it in config.flow]
-        yield (
-            mapper := MapCollector(connections, state_dir, lambda: sockets.readings, cluster, flows)
-        )
+        yield (mapper := MapCollector(connections, state_dir, cluster, flows))
+        yield DependencyCollector(lambda: mapper.memory, lambda: sockets.readings)
         yield SiteCollector(
             config.site,
             state_dir,

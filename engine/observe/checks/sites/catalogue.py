@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from engine.core.types import FaultKind
-from engine.observe.checks.mapping.externals import UNRESPONSIVE
+from engine.observe.checks.mapping import externals
 from engine.observe.checks.model import Check, CheckRole
 
 SITE_DOWN = Check(
@@ -190,4 +190,4 @@ WALK_CHECKS = (
     *(DENIED_PATH, MISSING_PATH, BLOCKED_CONNECTION, LOST_LISTENER),
     *(INVALID_CONFIGURATION, FILE_LOCK, SECURITY_DENIAL, *DEFINITION_CHECKS, STALE_ADDRESS),
 )
-CHECKS = (SITE_DOWN, SITE_CHANGED, SITE_REMOVED, PORT_UNRESPONSIVE, UNRESPONSIVE, *WALK_CHECKS)
+CHECKS = (SITE_DOWN, SITE_CHANGED, SITE_REMOVED, PORT_UNRESPONSIVE, *externals.CHECKS, *WALK_CHECKS)
