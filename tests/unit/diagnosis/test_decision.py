@@ -41,6 +41,7 @@ from engine.observe.changes.verdicts.blame import (
     cited_change,
 )
 from engine.observe.changes.verdicts.rules import Judgement
+from engine.observe.checks.mapping.externals import Proof
 from engine.observe.checks.model import CheckedObject, WalkedCause
 from engine.observe.checks.registry import CHECKS
 from engine.observe.checks.sites.walk_causes import WALK_CAUSES
@@ -57,6 +58,11 @@ def finding(check, service="", *, severity=2, onset_ms=ONSET, **more):
     return TrackedFinding(
         f"{check} {service}".encode(), recorded, CHECKS[check], (), onset_ms, NOW, **more
     )
+
+
+def external(check):
+    recorded = Finding(check, WEB, ObjectRef("external", "pay.test:443"), 2)
+    return finding(check, WEB, value=Proof.HAS_WORKED)._replace(recorded=recorded)
 
 
 def deployment(service=WEB, status=BlameStatus.BLAMED, **more):
@@ -159,6 +165,7 @@ CASES = {
         "datastore.connections",
     ),
     "small-surge": (evidence(finding("traffic.saturation", WEB, value=90)), "traffic.saturation"),
+    "unneeded-dependency": (evidence(external("external.unresponsive")), "external.unresponsive"),
     "other-process": (evidence(LOCK, services={REDIS: DEAD}), "database.blocked"),
     "other-problem": (
         evidence(OVERLOAD, finding("redis.memory", "elsewhere", severity=1)),
