@@ -793,6 +793,9 @@ class TrafficCollector(Collector):
                 return False
         if (service, WIRE) not in self._logs or self._has_log(service):
             return True
+        proxies = {it.proxy for it in self._map.sites if service in it.callees} - {service}
+        if any(behind in proxies for _, behind in self._totals):
+            return False  # An outer proxy has counted the requests to the inner one.
         if any(service in (it.proxy, *it.callees) for it in self._map.sites):
             return True
         # On the wire, the calls of other services look like those of users.

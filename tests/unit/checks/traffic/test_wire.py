@@ -9,6 +9,7 @@ from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from engine.observe.changes.verdicts.traffic import WHOLE, by_route
 from engine.observe.checks.collector import CheckContext, ServiceTarget
@@ -41,6 +42,9 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 class Handler(BaseHTTPRequestHandler):
     protocol_version, disable_nagle_algorithm = "HTTP/1.1", True
     def do_GET(self):
+        if "Drop" in self.headers:
+            self.close_connection = True
+            return
         time.sleep(float(self.headers.get("Delay", 0)))
         self.send_response_only(int(self.headers.get("Status", 200)))
         self.send_header("Content-Length", "0")
@@ -90,6 +94,11 @@ class Machine:
             self.connections[key].request("GET", path, headers=visitor | headers)
             self.connections[key].getresponse().read()
 
+    def drop(self):
+        with pytest.raises(ConnectionError):
+            self.visit("/", Drop="1")
+        self.connections.clear()
+
     def collect(self):
         self.now_ms += 1_000
         pids = tuple(it.pid for it in self.processes)
@@ -118,6 +127,41 @@ def test_each_request_is_counted_once_for_its_site(stack):
     assert machine.totals() == [("proxy", "app", 10, 3)]
     kept = machine.collector.requests("app", 0, machine.now_ms)[0]
     assert {(it.site, it.sample.route) for it in kept} == {("shop.test", "GET /orders/:id")}
+
+
+@pytest.mark.parametrize(("proxy", "failed"), [("proxy", 1), ("app", 0)])
+def test_a_closed_connection_is_a_failure_only_of_an_application(stack, proxy, failed):
+    machine = Machine(stack)
+    site = Site("shop.test", proxy, ("shop.test",), routes=(Route("/", RouteKind.FILES),))
+    machine.map = replace(machine.map, sites=(site,))
+    machine.collect()
+    machine.visit("/", 2)
+    machine.drop()
+    assert machine.totals() == [("app", "", 2 + failed, failed)]
+
+
+def test_a_request_through_two_proxies_enters_once(stack):
+    machine = Machine(stack, replicas=2)
+    route = Route("/", RouteKind.UPSTREAM, (Address("10.9.0.2", PORT),), ("inner",))
+    sites = (*machine.map.sites, Site("inner", "app", routes=(route,)))
+    services = (*machine.map.services, replace(machine.map.services[1], name="inner"))
+    system_map = replace(machine.map, sites=sites, services=services)
+    pairs = zip(("app", "inner"), machine.processes, strict=True)
+    targets = (
+        ServiceTarget(name="proxy"),
+        *(ServiceTarget(name=a, pids=(b.pid,)) for a, b in pairs),
+    )
+    for step in (1, 2):
+        context = CheckContext(
+            now_ms=machine.now_ms + step, services=targets, system_map=system_map
+        )
+        traffic = machine.collector.collect(context).traffic
+        machine.visit("/", 3)
+        machine.visit("/", 3, replica=1)
+    assert {it.service: (it.requests, it.is_entry) for it in traffic} == {
+        "proxy": (3, True),
+        "inner": (3, False),
+    }
 
 
 def test_a_failing_route_is_found_although_the_front_page_works(stack):

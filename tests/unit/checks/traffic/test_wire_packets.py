@@ -76,6 +76,12 @@ def test_an_interim_response_is_not_the_result():
     assert outcomes(packet(GET, 0), reply(interim, 1), final) == [(500, 80)]
 
 
+def test_a_final_response_is_found_in_the_packet_of_an_interim_one():
+    both = b"HTTP/1.1 100 Continue\r\n\r\n" + OK
+    closes = reply(b"", 5_000, flags=FIN | ACK, number=7 + len(both))
+    assert outcomes(packet(GET, 0), reply(both, 3), closes) == [(200, 3)]
+
+
 def test_a_server_that_closes_without_a_response_has_failed():
     assert outcomes(packet(GET, 0), reply(b"", 40, flags=FIN | ACK)) == [(502, 40)]
 

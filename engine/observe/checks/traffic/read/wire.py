@@ -59,6 +59,8 @@ class _Hop(NamedTuple):
     upstream: str
     site: str
     """The only site of the backend, to which a proxy may not pass the host name."""
+    may_drop: bool
+    """Whether it is a proxy that runs no application, so that only a rule leaves a request unanswered."""
 
 
 class _Network:
@@ -92,6 +94,7 @@ class WireMeter:
         self._followed, self._followed_ms = current, now_ms
         owners, targets = counted_for(system_map), {it.name: it for it in services}
         proxies = {site.proxy for site in system_map.sites}
+        embedding = {it.proxy for it in system_map.sites if any(at.is_embedded for at in it.routes)}
         earlier, self._networks, self.watched, self.errors = self._networks, {}, set(), {}
         self.sources = {name: it for name, it in self.sources.items() if name in owners.values()}
         for source in self.sources.values():
@@ -103,10 +106,11 @@ class WireMeter:
             if not (listeners and service.name in owners and service.name in targets):
                 continue
             target, owner = targets[service.name], owners[service.name]
-            hop = _Hop(owner, "", "")
+            hop = _Hop(owner, "", "", service.name in proxies and service.name not in embedding)
             if owner != service.name:
                 sites = [it.name for it in system_map.sites if service.name in it.callees]
-                hop = _Hop(owner, ROUTED + service.name, sites[0] if len(sites) == 1 else "")
+                site = sites[0] if len(sites) == 1 else ""
+                hop = hop._replace(upstream=ROUTED + service.name, site=site)
             try:
                 for pid, container in _replicas(target, {at.port for at in listeners}):
                     network = self._network(pid, earlier)
@@ -194,7 +198,7 @@ class WireMeter:
                 if (hop := network.hops.get(server := (segment.server, segment.port))) is None:
                     continue
                 seen[server] += 1
-                if (request := network.exchanges.add(segment)) is not None:
+                if (request := network.exchanges.add(segment, may_drop=hop.may_drop)) is not None:
                     request.upstream, request.site = hop.upstream, hop.site
                     self.sources[hop.owner].requests.append(request)
                     ended[server] += 1

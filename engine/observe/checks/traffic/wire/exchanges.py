@@ -18,6 +18,8 @@ from engine.observe.checks.traffic.wire.packets import Segment, SegmentKind
 
 MAX_OPEN = 4_096
 """The unanswered requests of one network. The oldest make room."""
+DROPPED = 444
+"""nginx's status for a request whose connection a rule has closed."""
 _REQUEST, _RESPONSE = SegmentKind.REQUEST, SegmentKind.RESPONSE
 
 
@@ -35,8 +37,11 @@ class Exchanges:
     def __init__(self) -> None:
         self._open: dict[tuple[bytes, int, bytes], _OpenRequest] = {}
 
-    def add(self, segment: Segment) -> Request | None:
-        """Return the request that ``segment`` ends, with its status and its duration, or None."""
+    def add(self, segment: Segment, *, may_drop: bool = False) -> Request | None:
+        """Return the request that ``segment`` ends, with its status and its duration, or None.
+
+        ``may_drop`` is whether the server closes the connections of unwanted requests on purpose.
+        """
         key, kind = (segment.server, segment.port, segment.client), segment.kind
         known = self._open.get(key)
         if known is None or known.number != segment.number:
@@ -53,7 +58,7 @@ class Exchanges:
             known.number = (known.number + segment.size) % 2**32
             return None
         elif kind is SegmentKind.SERVER_CLOSED:
-            status = BAD_GATEWAY
+            status = DROPPED if may_drop else BAD_GATEWAY
         elif kind is SegmentKind.CLIENT_CLOSED and duration_ms >= MIN_CLIENT_WAIT_MS:
             # A client that closes sooner may still read the response.
             status, known.abandoned_ms = ABANDONED, known.abandoned_ms or duration_ms

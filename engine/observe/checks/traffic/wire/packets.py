@@ -23,7 +23,10 @@ _TCP_HEADER = struct.Struct("!HHIIBB")
 _STAMP = struct.Struct("qq")
 _REQUEST_LINE = re.compile(rb"([A-Z]{3,7}) ([!-~]+)(?: HTTP/1\.[01]\r?\n|\Z)")
 """A long target may exceed the copy of the packet."""
-_STATUS_LINE = re.compile(rb"HTTP/1\.[01] ([1-5]\d\d)")
+_STATUS_LINE = re.compile(
+    rb"(?:HTTP/1\.[01] 10[023](?:[^\r\n]*+\r\n)+?\r\n)?HTTP/1\.[01] ([1-5]\d\d)"
+)
+"""An interim response may share its packet with the final one."""
 
 
 class SegmentKind(IntEnum):
