@@ -199,8 +199,9 @@ def test_a_redirect_loop_through_another_name_is_an_outage(server, other, rules,
     assert server.walked().state == state
 
 
-def test_a_loop_that_changes_the_scheme_may_work_behind_a_cdn(app):
-    app.pages["/"] = reply(301, Location=f"https://a.test:{app.address.port}/")
+@pytest.mark.parametrize("location", ["https://a.test:{port}/", "http://a.test/"])
+def test_a_loop_that_changes_the_scheme_or_the_port_may_end_at_another_server(app, location):
+    app.pages["/"] = reply(301, Location=location.format(port=app.address.port))
     route = Route("/", RouteKind.UPSTREAM)
     site = Site("a.test", "proxy", ("a.test",), app.address, routes=(route,))
     result = probe_page(PageTarget(site, "/", route), 0, 60)

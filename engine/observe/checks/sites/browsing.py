@@ -38,6 +38,7 @@ MAX_COOKIES, MAX_COOKIE_CHARS = 16, 4_096
 MAX_PROBED_UPSTREAMS = 2
 EMPTY_PAGE = "an empty page with HTTP 200"
 _REDIRECTS = (301, 302, 303, 307, 308)
+_DEFAULT_PORTS = (80, 443)
 _REFUSALS = (400, 403, 404, 421)
 _LOOPBACK = re.compile(r"localhost|127\.[\d.]+|0\.0\.0\.0|::1")
 _EXPIRED = re.compile(r"(?i);\s?(?:max-age=(?:0|-\d+)\b|expires=[^;]{0,20}1970)")
@@ -85,7 +86,7 @@ def visit_page(target: PageTarget, send: Send) -> ProbeResult:
     site, url, route = target.site, urlsplit(target.url), target.route
     cookies, seen = dict[str, str](), set[object]()
     hops: list[tuple[SplitResult, Route | None]] = []
-    is_exact = True  # With a change of the scheme, a browser may reach another port or a CDN.
+    is_exact = True  # With a change of the scheme or the port, a browser may reach another server.
     while True:
         hops.append((url, route))
         seen.add((url, *cookies.values()))
@@ -104,6 +105,7 @@ def visit_page(target: PageTarget, send: Send) -> ProbeResult:
         if isinstance(following, ProbeResult):
             result = following
             break
+        is_exact &= following.port == url.port or url.port in (None, *_DEFAULT_PORTS)
         if (following, *cookies.values()) in seen or len(hops) > MAX_REDIRECTS:
             is_certain = is_exact and (following, *cookies.values()) in seen
             result = _unusable(REDIRECT_LOOP)._replace(is_failure=is_certain)
