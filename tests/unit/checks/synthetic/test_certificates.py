@@ -89,6 +89,17 @@ def test_an_expired_self_signed_certificate_is_critical_if_all_visitors_get_it(
         assert found(collector(services=PROXY), **context) == [(EXPIRED, severity, SITE, "proxy")]
 
 
+def test_an_expired_self_signed_certificate_of_only_one_port_shuts_out_no_other_site(tmp_path):
+    with (
+        serving(tls=presenting(tmp_path, issue(SITE, -400)), ports=TLS_PORTS) as old,
+        serving(tls=presenting(tmp_path, issue(SITE, 400)), ports=TLS_PORTS) as new,
+    ):
+        addresses = (Address("127.0.0.1", it.server_port) for it in (old, new))
+        sites = tuple(Site(str(it), "proxy", address=it, is_tls=True) for it in addresses)
+        context = {"services": PROXY, "system_map": SystemMap(sites=sites), "once": True}
+        assert found(collector(services=PROXY), **context) == [(EXPIRED, INFO, SITE, "proxy")]
+
+
 def test_handshakes_are_rare_until_an_incident_and_the_listener_is_blamed(tmp_path):
     with serving(tls=presenting(tmp_path, issue(SITE, 60, by=ROOT)), ports=TLS_PORTS) as server:
         checker = collector(server.url, PROXY)

@@ -370,7 +370,7 @@ class CertificateCollector(Collector):
         own = (
             reading.chain
             for it, reading in self._readings.items()
-            if (it.service, it.port) == (endpoint.service, endpoint.port)
+            if it.service == endpoint.service and it.port in ports
         )
         return all(it.is_tls for it in sites) and all(it[0] == leaf for it in own if it)
 
