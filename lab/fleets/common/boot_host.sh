@@ -33,7 +33,8 @@ if [ ! -e /etc/prepared ]; then
   tr -d - </proc/sys/kernel/random/uuid >/etc/machine-id
   install -d -g systemd-journal -m 2755 /var/log/journal "/var/log/journal/$(cat /etc/machine-id)"
   mkdir -p /etc/systemd/system.conf.d
-  printf '[Manager]\nDefaultEnvironment=AWS_EC2_METADATA_DISABLED=true\n' >/etc/systemd/system.conf.d/environment.conf
+  # A Python that is not Debian's has authorities of its own, and would reject the receivers' certificate.
+  printf '[Manager]\nDefaultEnvironment=AWS_EC2_METADATA_DISABLED=true SSL_CERT_DIR=/etc/ssl/certs\n' >/etc/systemd/system.conf.d/environment.conf
   bash -eu "$HERE/files/prepare.sh" "$1" 8<&-
   touch /etc/prepared
 fi
