@@ -15,6 +15,7 @@ LOG_PATTERNS = LogPatterns(
         ),
         "rights-refused": (("noperm", r"\bnoperm this user has no permissions\b"),),
         "settings-refused": ("fatal config file error",),
+        "database-read-only": ("can't write against a read only",),
         "memory-limit": ("oom command not allowed",),
         "connections-used-up": ("max number of clients reached",),
     },

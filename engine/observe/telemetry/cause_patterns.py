@@ -1,22 +1,60 @@
-"""Log message patterns that identify known causes, and context rules that refine them. No I/O.
+"""The known cause of each error code, the phrases of errors without a code, and context rules. No I/O.
 
-Each entry has a lower-case substring that occurs in every matching line, plus a regular expression
+Each phrase has a lower-case substring that occurs in every matching line, plus a regular expression
 if the substring alone is ambiguous. Most lines contain none of the substrings and need no further
 matching. The regular expressions use only bounded repetition. A message that only one technology
 writes belongs in its integration's ``log_patterns.py``.
 """
 
 from collections.abc import Mapping
+from http import HTTPStatus
 
+from engine.observe.telemetry.error_codes import CodeKind
 from engine.observe.telemetry.log_patterns import LOG_PATTERNS, CausePattern
 
-_NOT_ACCESS_LOG = r"^(?!.*\b(?:get|post|put|patch|delete|head|options) \\?[\"']?/)"
-"""Excludes lines about requests that the service served itself, which have a path but no host."""
-_5XX = r"\b5[0-3]\d\b(?=$|[^\w\s]| (?:internal|bad|service|gateway|server|error|from|on|after|when|while)\b)"
-_ANSWERED = r"(?:answer|return|respond|repli|reply|fail)(?:s|ed|ing)?"
-_KEY = r"[ -](?:access )?(?:token|key|secret)"
-_OWN_KEY = rf"(?:service(?: account)?|machine|deploy|bot|integration){_KEY}"
-_ANY_KEY = rf"(?:api|oauth2?){_KEY}"
+CAUSE_BY_CODE: Mapping[CodeKind, Mapping[str, str]] = {
+    CodeKind.ERRNO: {
+        "EACCES": "permission-denied",
+        "EDQUOT": "disk-full",
+        "EMFILE": "files-used-up",
+        "ENOMEM": "memory-used-up",
+        "ENOSPC": "disk-full",
+        "EROFS": "read-only",
+    },
+    CodeKind.SQLSTATE: {
+        "25006": "database-read-only",
+        "28000": "rights-refused",
+        "28P01": "credential-refused",
+        "42501": "rights-refused",
+        **dict.fromkeys(("42703", "42P01", "42S02", "42S22"), "schema-mismatch"),
+        "53100": "disk-full",
+        "53300": "connections-used-up",
+        "55P03": "locked",
+        **dict.fromkeys(("XX001", "XX002"), "data-damaged"),
+    },
+    CodeKind.HTTP: {
+        str(HTTPStatus.UNAUTHORIZED): "call-unauthorized",
+        str(HTTPStatus.PAYMENT_REQUIRED): "quota-used-up",
+        str(HTTPStatus.FORBIDDEN): "call-forbidden",
+        str(HTTPStatus.TOO_MANY_REQUESTS): "rate-limited",
+        **dict.fromkeys(map(str, range(500, 600)), "dependency-fails"),
+    },
+    CodeKind.RESOLVER: {
+        "EAI_AGAIN": "resolver-fails",
+        "EAI_FAIL": "resolver-fails",
+        "": "name-not-resolved",
+    },
+    CodeKind.TLS: {
+        "CERT_HAS_EXPIRED": "certificate-expired",
+        "CERT_NOT_YET_VALID": "clock-wrong",
+        "": "certificate-untrusted",
+    },
+}
+"""The id of the cause for each code. "" stands for all other codes of a kind."""
+
+_OWN_KEY = (
+    r"(?:service(?: account)?|machine|deploy|bot|integration)[ -](?:access )?(?:token|key|secret)"
+)
 _CLIENT_CONTEXT = (
     r"\b(?:incoming|inbound|rejecting|reject(?:s|ed)?(?! by))\b|\b(?:request|call|login|token|key)s? (?:of|from|by) "
     r"|\b(?:customer|client|user|tenant|caller|partner|visitor|consumer)s?\b|\bauthenticat\w{1,4} (?:the )?request\b"
@@ -27,11 +65,6 @@ _NO_CLIENT_CONTEXT = rf"^(?!.*(?:{_CLIENT_CONTEXT}))"
 
 A service that rejects a client's key logs the same words as a service whose own key is rejected.
 """
-_CALLED = (
-    r"(?=.*(?:https?://|\b(?:calling|calls? to|upstream|our)\b|\b(?:response|answer|reply) (?:of|from) "
-    r"|\b(?:answered|responded|returned|replied|said)\b))"
-)
-"""Requires the line to mention an outgoing call."""
 _POOL_TIMEOUT = (
     r"\b(?:time[d-]? ?out|could not|couldn't|cannot|unable to)\b.{0,40}?"
     r"\b(?:acquir|obtain|fetch|get|wait|check|borrow)\w{0,4}(?: out| for)?(?: an?)?(?: open| new)? connection\b"
@@ -39,17 +72,8 @@ _POOL_TIMEOUT = (
 
 _GENERAL: Mapping[str, tuple[CausePattern, ...]] = {
     "disk-full": (
-        # ENOSPC and EDQUOT messages of C libraries, also used by Python, Go, Rust, Java, Node and
-        # nginx.
-        *("no space left on device", "disk quota exceeded", ("enospc", r"\benospc\b(?!: system)")),
-        ("[errno", r"\[errno (?:28|122)\]"),
-        *("auf dem gerät ist kein speicherplatz", "aucun espace disponible sur le périphérique"),  # codespell:ignore ist,espace
-        *("no queda espacio en el dispositivo", "spazio esaurito sul d", "sem espaço livre no disp"),
-        *("não há espaço disponível no disp", "geen ruimte meer over op", "brak miejsca na urządzeni"),
-        *("на устройстве не осталось свободного", "デバイスに空き領域がありません"),
-        *("设备上没有空间", "裝置上已無多餘空間", "장치에 남은 공간이 없음"),
-        # .NET, SQLite, MySQL, Elasticsearch, Redis, and common custom messages.
-        *("not enough space on the disk", "out of disk space"),
+        # SQLite, MySQL, Elasticsearch, and common custom messages.
+        "out of disk space",
         ("full", r"(?:\b(?:disk|file ?system|partition)|/dev/\w{2,20})(?: space)?(?: is)?(?: now)? full\b"),
         ("is full", r"\bthe table [\"'`][^\"'`]{0,64}[\"'`] is full"),
         *("read-only-allow-delete", "read-only / allow delete"),
@@ -71,17 +95,11 @@ _GENERAL: Mapping[str, tuple[CausePattern, ...]] = {
         ("input/output error", r"could not (?:read|write|fsync|open|extend).{1,300}input/output error"),
         *("ext4-fs error", "remounting filesystem read-only"),
     ),
-    "read-only": (
-        ("read-only file system", r"\[errno 30\]|\berofs\b|(?:: |\()read-only file system"),
-    ),
     "data-damaged": (
         "database disk image is malformed",
     ),
-    "certificate-expired": (
-        ("certificate has expired", r"^(?!.*client ssl certificate verify)"),
-        *("certificateexpired", "certificate expired", "expired certificate", "certificate: expired"),
-        ("path validation failed", r"validity check failed|expired"),
-    ),
+    # SQLite, Oracle, SQL Server.
+    "schema-mismatch": ("no such column: ", "no such table: ", "ora-00904", "ora-00942", "invalid column name "),
     "certificate-out-of-time": (
         # .NET, and many custom messages, do not distinguish "expired" from "not yet valid".
         "nottimevalid",
@@ -94,7 +112,6 @@ _GENERAL: Mapping[str, tuple[CausePattern, ...]] = {
     "quota-used-up": (
         *("insufficient_quota", "exceeded your current quota", "billing hard limit"),
         *("dailylimitexceeded", "servicequotaexceeded", "daily message quota exceeded"),
-        ("payment required", r"\b402\b.{0,20}payment required"),
         ("exceeded quota:", r"\bforbidden: exceeded quota:"),
         # Google's daily quota. Per-minute rate limits have another message and clear on their own.
         ("quotaexceeded", r"\bquotaexceeded\b"),
@@ -116,15 +133,11 @@ _GENERAL: Mapping[str, tuple[CausePattern, ...]] = {
         *("invalid_grant: invalid jwt", "aadsts7000215", "aadsts7000222"),
         ("api key provided", r"\b(?:invalid|incorrect) api key provided:"),
         ("expired", rf"{_NO_CLIENT_CONTEXT}.*(?:\b{_OWN_KEY}\b.{{0,40}}\bexpired\b|\bexpired {_OWN_KEY}\b)"),
-        ("expired", rf"{_NO_CLIENT_CONTEXT}{_CALLED}.*(?:\b{_ANY_KEY}\b.{{0,40}}\bexpired\b|\bexpired {_ANY_KEY}\b)"),
-        ("expired", rf"{_NO_CLIENT_CONTEXT}.*https?://[^\s\"']{{1,300}}+.{{0,80}}\btoken (?:has |is )?expired\b"),
         ("authentication", r"\bsmtp\w{0,30}\b.{0,20}\b535\b"),
         *("permission denied (publickey", "token expired and refresh token is not set"),
     ),
     "permission-denied": (
-        # EACCES from C libraries: with its number, after a system call's name, or as an exception
-        # class.
-        ("permission denied", r"\[errno 13\]|\beacces\b|\(13: perm|\(os error 13\)|permissionerror"),
+        # Applications use EACCES's message for their own users too, so it needs a system call.
         (": permission denied", r"^(?!.*\buser ).*\b(?:open|mkdir|create|write|read|stat|unlink|remove|rename|exec) [^\s:]{1,250}: permission denied"),
         *("connect: permission denied", "bind: permission denied"),
         ("(permission denied)", r"filenotfoundexception: "),
@@ -146,16 +159,7 @@ _GENERAL: Mapping[str, tuple[CausePattern, ...]] = {
         *("clock skew too great", "check that your computer's clock is set correctly"),
         # Clustered systems: etcd, Ceph, CockroachDB.
         ("clock", r"\bclock (?:difference against peer|skew detected|synchronization error)\b"),
-        # A certificate that is not yet valid: OpenSSL, GnuTLS, Node, Java, rustls, mbed TLS.
-        ("not yet valid", r"^(?!.*expired)(?!.*client ssl certificate verify).*\bcertificate\b"),
-        ("not valid yet", r"^(?!.*client ssl certificate verify).*\b(?:certificate|release file)\b"),
-        *("certificatenotyetvalid", "notvalidyet"),
-        "validity starts in the future",
-    ),
-    "name-not-resolved": (
-        *("getaddrinfo enotfound", "no such host", "name or service not known", "unknownhost"),
-        *("nodename nor servname provided", "could not resolve host", "name does not resolve"),
-        *("could not translate host name", "host not found in upstream"),
+        ("not valid yet", r"\brelease file\b"),  # apt
     ),
     "settings-refused": (
         # Several servers, PHP, Django, Spring, Prometheus.
@@ -181,13 +185,12 @@ _GENERAL: Mapping[str, tuple[CausePattern, ...]] = {
         ("lock file", r"\block file \S{1,100} already exists"),
     ),
     "memory-used-up": (
-        # Python, the JVM, .NET, Node, Go, C++ and Rust, Ruby, C libraries.
+        # Python, the JVM, .NET, Node, Go, C++ and Rust, Ruby.
         ("memoryerror", r"(?<![a-z])(?:no)?memoryerror\b"),
         *("java.lang.outofmemoryerror", "system.outofmemoryexception", "heap out of memory"),
         # The OOM killer, as reported by the kernel and by systemd.
         *("out of memory: killed process", "failed with result 'oom-kill'"),
         *("runtime: out of memory", "std::bad_alloc", "memory allocation of"),
-        ("cannot allocate memory", r"\[errno 12\]|\benomem\b|: cannot allocate memory"),
     ),
     "memory-limit": (
         # PHP, ClickHouse, Elasticsearch.
@@ -202,14 +205,9 @@ _GENERAL: Mapping[str, tuple[CausePattern, ...]] = {
         *("can't start new thread", "can't create thread", "failed to create new os thread"),
         ("pthread_create", r"\bpthread_create\W.{0,60}resource temporarily unavailable"),
     ),
-    "files-used-up": (
-        ("too many open files", r"too many open files(?! in system)"),
-        # Node and Erlang log the error's symbolic name.
-        *(("emfile", r"\bemfile\b"), "out of file descriptors"),
-    ),
+    "files-used-up": ("out of file descriptors",),
     "connections-used-up": (
-        # MySQL (1040), PostgreSQL (53300), MongoDB, Oracle.
-        "too many connections",
+        # MongoDB, Oracle.
         "too many open connections",
         *("ora-00018", "ora-00020"),
         # Pool timeouts: Rails, Prisma, Knex, Tomcat, DBCP, .NET, psycopg, r2d2, sqlx, MongoDB.
@@ -223,28 +221,6 @@ _GENERAL: Mapping[str, tuple[CausePattern, ...]] = {
         *("timeout exceeded when trying to connect", "failed to retrieve a connection from pool"),
         "connection pool timeout",
         "connection pool exhausted",  # psycopg2, redigo
-    ),
-    "dependency-fails": (
-        # requests, httpx, reqwest, axios, got, aiohttp, urllib.
-        ("server error", r"\b5\d\d server error: .{0,200} for url\b|server error \\?'[^']{0,80}' for url"),
-        ("failed with status code", r"failed with status code 5\d\d\b"),
-        ("response code", r"\bresponse code 5\d\d \("),
-        ("clientresponseerror", r"\b5\d\d, message="),
-        ("http error", r"\bhttp error 5\d\d: "),
-        # .NET, Spring. Go has no standard message for this.
-        ("does not indicate success", r"success: 5\d\d\b"),
-        ("httpservererrorexception", ""),
-        ("from", r"\b5\d\d [a-z ]{3,40} from (?:get|post|put|patch|delete|head) \S{0,8}://"),
-        ("unexpected", rf"{_NOT_ACCESS_LOG}.*\bunexpected (?:http )?(?:response )?status(?: code)?:? 5\d\d\b"),
-        # Custom messages: "billing API returned HTTP 503", "503 from https://…".
-        *(
-            (verb, rf"{_NOT_ACCESS_LOG}.*\b{_ANSWERED}(?: with)?(?: an?)?(?: (?:http|status|code|error)){{0,3}}:? {_5XX}")
-            for verb in ("answer", "return", "respond", "repl")
-        ),
-        ("://", rf"https?://[^\s\"']{{1,300}}+\W{{0,3}} .{{0,40}}\b(?:{_ANSWERED}|got|gave|status|http|error)\b.{{0,20}}{_5XX}"),
-        ("://", rf"{_NOT_ACCESS_LOG}(?=.*https?://).*\b5\d\d (?:internal server error|bad gateway|service unavailable|gateway time-?out)\b"),
-        ("from", r"\b(?:status|http|error)(?: code)?:? 5[0-3]\d (?:returned |received )?from \S"),
-        ("://", r"\b5[0-3]\d\b[^:]{0,40}\b(?:from|for|by|calling)\b.{0,20}://"),
     ),
 }  # fmt: skip
 _TABLES = (*(it.causes for it in LOG_PATTERNS.all.values()), _GENERAL)
@@ -270,6 +246,11 @@ _CUSTOMER_ENDPOINTS = (
     "",
 )
 """Matches calls to customer-supplied addresses, whose failures the customer has to fix."""
+_CLIENT_CERTIFICATES = (
+    r"\bhandshake error from\b(?!.*\bremote error\b)|client ssl certificate verify|could not accept ssl",
+    "",
+)
+"""Matches a server's complaint about a client's certificate, which the client has to fix."""
 CAUSE_OVERRIDES: Mapping[str, tuple[tuple[str, str], ...]] = {
     "disk-full": (
         # The kernel returns ENOSPC and EDQUOT for many limited resources (shm_open, semget,
@@ -291,26 +272,28 @@ CAUSE_OVERRIDES: Mapping[str, tuple[tuple[str, str], ...]] = {
     ),
     "certificate-expired": (
         _CUSTOMER_ENDPOINTS,
-        # A client's expired certificate is the client's problem.
-        (r"\bhandshake error from\b(?!.*\bremote error\b)", ""),
+        _CLIENT_CERTIFICATES,
         # Go uses one message for both cases and appends which one applies.
         (r"\bis after\b", "certificate-expired"),
         (r"\bis before\b", "clock-wrong"),
         (r"\bor (?:is )?not yet valid", "certificate-out-of-time"),
     ),
     "certificate-out-of-time": (_CUSTOMER_ENDPOINTS,),
-    "clock-wrong": (_CUSTOMER_ENDPOINTS,),
-    "dependency-fails": (_CUSTOMER_ENDPOINTS,),
+    "certificate-untrusted": (_CUSTOMER_ENDPOINTS, _CLIENT_CERTIFICATES),
+    "clock-wrong": (_CUSTOMER_ENDPOINTS, _CLIENT_CERTIFICATES),
+    **dict.fromkeys(
+        ("dependency-fails", "call-unauthorized", "call-forbidden", "rate-limited"),
+        (_CUSTOMER_ENDPOINTS,),
+    ),
+    # A customer's own name server can fail too.
+    **dict.fromkeys(("name-not-resolved", "resolver-fails"), (_CUSTOMER_ENDPOINTS,)),
+    # A policy denies rows to the application's users on purpose.
+    "rights-refused": ((r"\brow-level security\b", ""),),
     "credential-refused": (
         _CUSTOMER_ENDPOINTS,
         (r"\bsignature (?:expired|not yet current): |\bin a reasonable timeframe\b", "clock-wrong"),
     ),
-    "quota-used-up": ((r"\bper ?minute|\bretry in \d", ""),),
-    "name-not-resolved": (
-        _CUSTOMER_ENDPOINTS,
-        # The name server is not responding, so the name itself may be correct.
-        (r"\btemporary failure in name resolution|\beai_again\b|\bserver misbehaving\b", ""),
-    ),
+    "quota-used-up": ((r"\bper ?minute|\bretry in \d", "rate-limited"),),
     "disk-broken": ((r"\bdev (?:fd|sr|loop)\d", ""),),
     "workers-used-up": ((r"\[(?:terminated|shutting down)\b", ""),),
     "memory-used-up": (

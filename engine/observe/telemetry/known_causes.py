@@ -1,4 +1,4 @@
-"""Recognition of known failure causes from log messages. No I/O.
+"""Recognition of known failure causes from the codes and phrases in log messages. No I/O.
 
 Most causes need a person: a restart does not free a disk, renew a certificate or fix a third
 party's service. A few are fixed by a restart (``KnownCause.restart_fixes``) but are visible only in the
@@ -16,10 +16,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from engine.observe.telemetry.cause_patterns import CAUSE_OVERRIDES, CAUSE_PATTERNS
+from engine.observe.telemetry.cause_patterns import CAUSE_BY_CODE, CAUSE_OVERRIDES, CAUSE_PATTERNS
+from engine.observe.telemetry.error_codes import MAX_CHARACTERS, CodeKind, codes_in, has_code
 
-MAX_CHARACTERS = 4_096
-"""Maximum number of characters examined per line."""
 MAX_HOST = 253
 """Maximum length of a host name (RFC 1035)."""
 
@@ -37,6 +36,10 @@ class KnownCause(msgspec.Struct, frozen=True):
     """Whether it is often transient, so that a single occurrence is ignored."""
     restart_fixes: bool = False
     """Whether a restart fixes it, at least temporarily, so that it need not be escalated."""
+    may_be_routine: bool = False
+    """Whether healthy applications log it too, so that it opens an incident only as a new, lasting error."""
+    is_of_statement: bool = False
+    """Whether a data store logs it about a client's statement, so that it is no fault of that store."""
 
 
 class CauseMatch(NamedTuple):
@@ -79,6 +82,22 @@ CAUSES: Mapping[str, KnownCause] = {
         may_come_with_release=True,
     ),
     "data-damaged": KnownCause("stored data is corrupt", "restore the data from a backup"),
+    "database-read-only": KnownCause(
+        "its database is read-only",
+        "after a failover, restart the service so that it connects to the new primary; "
+        "otherwise make the database writable",
+        may_come_with_release=True,
+        may_pass=True,
+        restart_fixes=True,
+        is_of_statement=True,
+    ),
+    "schema-mismatch": KnownCause(
+        "its database lacks a column or table",
+        "run the missing migration, or return to the release that matches the schema",
+        may_come_with_release=True,
+        may_be_routine=True,
+        is_of_statement=True,
+    ),
     "certificate-expired": KnownCause(
         "a certificate has expired", "renew the certificate, and reload the server that uses it"
     ),
@@ -112,6 +131,20 @@ CAUSES: Mapping[str, KnownCause] = {
     ),
     "clock-wrong": KnownCause(
         "a machine's clock is wrong", "correct the clock, and synchronize it with NTP"
+    ),
+    "certificate-untrusted": KnownCause(
+        "it cannot verify a server's certificate",
+        "add the server's authority to the service's trusted certificates, or correct the "
+        "server's chain and host names",
+        may_come_with_release=True,
+        may_be_routine=True,
+    ),
+    "resolver-fails": KnownCause(
+        "the DNS resolver fails",
+        "check the name servers in /etc/resolv.conf, and do not restart the service, which "
+        "would lose its open connections",
+        may_come_with_release=True,  # Docker's resolver fails in the same way for a misspelt name.
+        may_be_routine=True,
     ),
     "name-not-resolved": KnownCause(
         "a host name cannot be resolved",
@@ -163,6 +196,25 @@ CAUSES: Mapping[str, KnownCause] = {
         may_pass=True,
         restart_fixes=True,
     ),
+    "call-unauthorized": KnownCause(
+        "a service that it calls rejects its key (HTTP 401)",
+        "renew the key or token for the called service, and update it in the configuration",
+        may_come_with_release=True,
+        may_be_routine=True,
+    ),
+    "call-forbidden": KnownCause(
+        "a service that it calls denies it access (HTTP 403)",
+        "check the key, its permissions and the allowed addresses at the called service",
+        may_come_with_release=True,
+        may_be_routine=True,
+    ),
+    "rate-limited": KnownCause(
+        "a service that it calls limits its request rate (HTTP 429)",
+        "send fewer requests to the called service, or have its limit raised",
+        may_come_with_release=True,
+        may_pass=True,
+        may_be_routine=True,
+    ),
     "dependency-fails": KnownCause(
         "a service that it calls returns errors", "contact the owner of the called service"
     ),
@@ -180,6 +232,7 @@ def _compiled() -> tuple[tuple[CauseMatch, re.Pattern[str] | None], ...]:
 
 
 _ROWS = _compiled()
+_PRECEDENCE = {cause: rank for rank, cause in enumerate(CAUSES)}
 _OVERRIDES = {
     cause: tuple((re.compile(pattern), other) for pattern, other in rows)
     for cause, rows in CAUSE_OVERRIDES.items()
@@ -190,9 +243,12 @@ _ESCAPED = re.compile(r"""\\(["'\\])""")
 _STATES_ERROR = re.compile(
     # error="…", "reason": "…", Errcode: 28 "…", OSError(28, '…'), Os { kind: …, message: "…" },
     # Elasticsearch's TransportError(429, 'name', '…'), and quoted errors of other programs.
-    r"(?<![a-z])(?:err(?:or|no|msg|code)?(?:[_.]\w{1,20})?|reason|cause|code|type|msg|exception)"
+    r"(?<![a-z])(?:err(?:or|no|msg|code)?(?:[_.]\w{1,20})?|reason|cause|code|sqlstate|type|msg|exception)"
     r"[\"']?\s{0,2}(?:=>|[:=])\s{0,2}(?:\d{1,5} )?\\?$|(?:error|exception)\(\d{1,5}, (?:'\w{1,40}', )?$|kind: \w{1,20}, message: $"
-    r"|\b(?:sent in stderr:|message from server:|failed with result) $"
+    r"|\b(?:sent in stderr:|message from server:|failed with result|(?:client|server) error) $"
+)
+_HTTP_ERRORS = frozenset(
+    {"dependency-fails", "call-unauthorized", "call-forbidden", "rate-limited"}
 )
 _BEFORE = 64
 """Number of characters before a quotation that are searched for an error field name."""
@@ -221,7 +277,7 @@ def reports_known_cause(typed_line: str) -> bool:
     status does not count, because any request log line can contain one.
     """
     sign = match_cause(typed_line)
-    if sign is None or sign.cause == "dependency-fails":
+    if sign is None or sign.cause in _HTTP_ERRORS:
         return False
     before = typed_line.lower().partition(sign.words)[0]
     return _HYPOTHETICAL.search(before) is None
@@ -241,16 +297,40 @@ def match_cause(text: str) -> CauseMatch | None:
     lowered = text[:MAX_CHARACTERS].lower()
     rows = _PLAIN_ROWS if lowered.isascii() else _ROWS
     candidates = [row for row in rows if row[0].words in lowered]
-    if not candidates:
+    if not candidates and not _coded_causes(lowered):
         return None
     normalized = _QUOTED.sub(_keep_error_quote, " ".join(lowered.split()))
     if _RESOLVED.search(normalized) is not None:
         return None
+    found = _coded_causes(normalized)
     for sign, pattern in candidates:
         if sign.words in normalized and (pattern is None or pattern.search(normalized) is not None):
-            cause = _refine_cause(sign.cause, lowered)
-            return CauseMatch(cause, sign.words) if cause else None
-    return None
+            found.append(sign)
+            break
+    if not found:
+        return None
+    sign = min(found, key=lambda it: _PRECEDENCE[it.cause])
+    cause = _refine_cause(sign.cause, lowered)
+    return CauseMatch(cause, sign.words) if cause else None
+
+
+def is_servers_connection_limit(text: str) -> bool:
+    """Check whether a database has refused a connection because it is full, unlike a client's own pool."""
+    return has_code(text, CodeKind.SQLSTATE, "53300")
+
+
+def _coded_causes(text: str) -> list[CauseMatch]:
+    """Return the cause of each code in ``text``. Messages come first, because masking keeps their words."""
+    found: list[CauseMatch] = []
+    codes = codes_in(text)
+    stated = {it.value for it in codes if not it.is_message}
+    for code in sorted(codes, key=lambda it: not it.is_message):
+        causes = CAUSE_BY_CODE[code.kind]
+        cause = causes.get(code.value) or causes.get("")
+        # An application denies its own users permission in the words of EACCES.
+        if cause and (code.value != "EACCES" or code.value in stated):
+            found.append(CauseMatch(cause, code.words))
+    return found
 
 
 def _refine_cause(cause: str, line: str) -> str:
@@ -281,7 +361,7 @@ _NAMED = tuple(
     re.compile(pattern + _HOST)
     for pattern in (
         r"(?i)\bhttps?://(?:[^\s/@\"']{1,256}@)?",
-        r"(?i)\b(?:enotfound|lookup|unknownhostexception:|host name|resolve host:?|failed to resolve|in upstream) ",
+        r"(?i)\b(?:enotfound|eai_again|lookup|unknownhostexception:|host name|resolve host:?|failed to resolve|in upstream) ",
         r"\bhost=",
         r"(?i)\b(?:calls?|calling|requests?|response)(?: (?:to|of|from))? (?:the |service )?(?=\S+ (?:failed|answered|returned|responded)\b)",
         r"(?i)\b5\d\d (?:returned |received )?from ",

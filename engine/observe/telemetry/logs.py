@@ -17,7 +17,7 @@ import msgspec
 
 from engine.core.truncate import truncate_log_line, unwrap_upstream_error
 from engine.observe.telemetry.encodings import HEAD_BYTES, Utf8Transcoder
-from engine.observe.telemetry.known_causes import CauseMatch, dependency_in, match_cause
+from engine.observe.telemetry.known_causes import CAUSES, CauseMatch, dependency_in, match_cause
 from engine.observe.telemetry.log_fields import with_source
 from engine.observe.telemetry.samples import LogObservation
 from engine.observe.telemetry.service_names import ServiceNames
@@ -45,7 +45,7 @@ PROBLEM_LEVELS = frozenset({"warning", "error", "critical"})
 """The levels of the lines that are searched for known causes."""
 
 
-DEPENDENCY_CAUSES = frozenset({"dependency-fails", "name-not-resolved"})
+DEPENDENCY_CAUSES = frozenset({"dependency-fails", "name-not-resolved", "resolver-fails"})
 """Causes that lie in the host that the line names. The swarm can fix them if that is a fleet service."""
 
 
@@ -113,7 +113,9 @@ def match_line_cause(text: str, fleet: ServiceNames) -> CauseMatch | None:
 def _cause_template(text: str, sign: CauseMatch) -> str:
     """Return the template of a line with a known cause, keeping the blamed host unmasked."""
     template = mask_around(text, sign.words)
-    host = dependency_in(text) if sign.cause in DEPENDENCY_CAUSES else ""
+    # With its host, a routine error about each of many hosts would be a new line.
+    is_named = sign.cause in DEPENDENCY_CAUSES and not CAUSES[sign.cause].may_be_routine
+    host = dependency_in(text) if is_named else ""
     if host and host not in template.lower():
         template = _ADDRESS.sub(lambda _: host, template, count=1)
     return template[:MAX_TEMPLATE_CHARACTERS]

@@ -74,8 +74,10 @@ _THROWN = re.compile(
     r"|(?<![\w.])(?:\w+\.)*(?:errors?|exceptions?|exc)\.[A-Z]\w*(?=: |$)"
     # A Ruby exception class, before a message in parentheses or in parentheses after it.
     r"|(?<![\w.])(?:[A-Z]\w*::)+[A-Z]\w*(?= \(|\)$)"
+    # JavaScript's base class, at the start of a line or in a structured line's exception field.
+    r"|(?:^|\[)Error: "
     # Messages of a crashed program or request.
-    r"|\b(?i:uncaught|unhandled|panicked at|segmentation fault|core dumped|fatal error)\b|^\W*panic:"
+    r"|\b(?i:uncaught|unhandled|panicked at|segmentation fault|core dumped|fatal error|panic serving)\b|^\W*panic:"
 )
 
 

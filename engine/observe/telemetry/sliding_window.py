@@ -66,7 +66,7 @@ from engine.observe.telemetry.samples import health_source_name as health_source
 from engine.observe.telemetry.samples import probe_source_name as probe_source_name
 from engine.observe.telemetry.series import LinkSeries
 from engine.observe.telemetry.severity import is_frame, names_exception
-from engine.observe.telemetry.stacks import introduces_next_line
+from engine.observe.telemetry.stacks import introduces_next_line, is_named_as_cause
 from engine.observe.telemetry.target_readings import TargetReadings
 from engine.observe.telemetry.waiting_connections import WaitingConnections
 
@@ -906,19 +906,13 @@ class SlidingWindow:
                 found[key] = found.get(key, 0) + row.count
                 if not row.relayed:
                     seen_here.add(key)
-        ranked = sorted(
-            (item for item in found.items() if not is_frame(item[0][1])),
-            key=lambda item: (
-                introduces_next_line(item[0][1]),
-                -item[1],
-                not names_exception(item[0][1]),
-                item[0],
-            ),
+        return _by_relevance(
+            [
+                LogCount(level, text, count, cause, (level, text, cause) not in seen_here)
+                for (level, text, cause), count in found.items()
+                if not is_frame(text)
+            ]
         )
-        return [
-            LogCount(level, text, count, cause, (level, text, cause) not in seen_here)
-            for (level, text, cause), count in ranked
-        ]
 
     @property
     def size(self) -> int:
@@ -926,6 +920,23 @@ class SlidingWindow:
         rings: list[Sized] = [*self._links.values(), *self._health.values()]
         rings += [*self._alive.values(), *self._logs.values(), self._misses]
         return sum(len(ring) for ring in rings)
+
+
+def _by_relevance(lines: list[LogCount]) -> list[LogCount]:
+    """Sort log lines by frequency, and never put a framework's header before its exceptions."""
+    thrown = [it.count for it in lines if it.level == "error" and names_exception(it.template)]
+    # A header is logged once for each trace, and the last trace may not have been read yet.
+    max_header_count, top_count = sum(thrown) + bool(thrown), max(thrown, default=0)
+
+    def rank(line: LogCount) -> tuple[bool, int, bool, bool, tuple[str, ...]]:
+        is_exception = names_exception(line.template)
+        may_be_header = line.level == "error" and line.count <= max_header_count
+        count = min(line.count, top_count) if may_be_header else line.count
+        is_wrapper = not is_named_as_cause(line.template)
+        text = line.level, line.template, line.cause
+        return introduces_next_line(line.template), -count, not is_exception, is_wrapper, text
+
+    return sorted(lines, key=rank)
 
 
 def _has_crashed(before: ServiceStatus, now: ServiceStatus) -> bool:

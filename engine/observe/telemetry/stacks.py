@@ -1,13 +1,15 @@
-"""Recognition of stack traces in logs, and of the line that names the exception. No I/O.
+"""Recognition of stack traces in logs, and of their innermost exceptions. No I/O.
 
 Most runtimes print the exception before the frames. Python prints it last, so the line after its
 frames is the exception, whatever its class name. All other lines only give locations.
 """
 
 import re
+from collections.abc import Sequence
 from enum import Enum, auto
 from functools import lru_cache
 
+from engine.observe.telemetry.error_codes import codes_in
 from engine.observe.telemetry.severity import is_frame
 
 MAX_LINES_PER_FRAME = 32
@@ -29,6 +31,22 @@ _RUBY_EXCEPTION = re.compile(
     r"[^\s:]{1,300}:\d{1,9}:in [^:]{1,200}: .*\((?:[A-Z]\w*::)*[A-Z]\w*\)$"
 )
 """A Ruby exception line: location, message and the class in parentheses."""
+_EXCEPTION_LINE = re.compile(
+    # A class with a usual suffix, one in a module of errors, and one of Ruby.
+    r"(?:[\w$]{1,80}(?:\.|::|\\)){0,20}(?:[A-Z][\w$]{0,80})?(?:Exception|Error|Throwable)(?:\$\w{1,80})?(?:: |:?$| [(\[])"
+    r"|(?:\w{1,80}\.){0,20}(?:errors?|exceptions?|exc)\.[A-Z]\w{0,80}: |(?:[A-Z]\w{0,80}::){1,20}[A-Z]\w{0,80}(?:: | \()"
+)
+_LINK = re.compile(
+    # The JVM, Rails, pino; Node.js; .NET; Laravel. Then Python's two sentences, and PHP.
+    r"(?P<cause>(?:[Cc]aused by:|Causes:|\[cause\]:|--->|\[previous exception\]) *)"
+    r"|(?P<wrapper>The above exception was the direct cause.*|Next (?=[\w\\]{1,200}: ))"
+    r"|(?P<handler>During handling of the above exception.*)"
+)
+"""What announces another exception of the same trace: a deeper one, or one that wraps those above it."""
+_FAILED_LOOKUP = re.compile(
+    r"[\w.]{0,200}(?:(?:Key|Index|Attribute)Error|DoesNotExist|StopIteration)\b"
+)
+"""Python code catches these as a matter of course, so they do not explain an error in their handler."""
 
 
 class StackLineKind(Enum):
@@ -85,6 +103,54 @@ class Stack:
     def end(self) -> None:
         """End the current stack trace, so that later lines are not part of it."""
         self._is_open = self._ends_with_thrown = False
+
+
+def exception_chains(lines: Sequence[str]) -> list[list[int]]:
+    """Return the indexes of the exception lines of each trace in ``lines``, the innermost first.
+
+    Exceptions with a code come before those without one.
+    """
+    chains: list[list[int]] = []
+    stack, link, after_ruby = Stack(), "", False
+    for index, line in enumerate(lines):
+        text = line.strip().lstrip("| ")
+        part = stack.part(text, is_inner=line[:1] in (" ", "\t"))
+        if marker := _LINK.match(text):
+            link, text = marker.lastgroup or "", text[marker.end() :]
+        if not text or part in (StackLineKind.FRAME, StackLineKind.HEAD):
+            continue
+        # Ruby prints a cause right after the frames of its wrapper.
+        is_ruby = part is StackLineKind.THROWN and _RUBY_EXCEPTION.match(text) is not None
+        link, after_ruby = link or ("cause" if is_ruby and after_ruby else ""), is_ruby
+        if not (marker or part is StackLineKind.THROWN or _EXCEPTION_LINE.match(text)):
+            continue
+        if not (link and chains):
+            chains.append([index])
+        elif link == "cause" or (link == "handler" and _FAILED_LOOKUP.match(lines[chains[-1][0]])):
+            chains[-1].insert(0, index)
+        else:
+            chains[-1].append(index)
+        link = ""
+    for chain in chains:
+        if len(chain) > 1:
+            chain.sort(key=lambda index: not codes_in(lines[index]))
+    return chains
+
+
+def is_named_as_cause(line: str) -> bool:
+    """Check whether a line is marked as the cause of the exception above it."""
+    marker = _LINK.match(line.lstrip())
+    return marker is not None and marker.lastgroup == "cause"
+
+
+def innermost_first(trace: str) -> str:
+    """Return ``trace`` without its frames, and with the innermost exception of a chain at its start."""
+    lines = trace.splitlines()
+    chain = next((it for it in exception_chains(lines) if len(it) > 1), None)
+    if chain is None:
+        return without_frames(trace)
+    exceptions = (_LINK.sub("", lines[index].strip(), count=1) for index in chain)
+    return "\n".join(dict.fromkeys(exceptions))
 
 
 @lru_cache(maxsize=4_096)

@@ -13,8 +13,9 @@ from collections.abc import Mapping
 
 import msgspec
 
+from engine.observe.telemetry.error_codes import codes_in
 from engine.observe.telemetry.levels import is_error_level, severity_of, severity_of_number
-from engine.observe.telemetry.stacks import truncate_stack, without_frames
+from engine.observe.telemetry.stacks import innermost_first, truncate_stack
 
 MESSAGES = (
     *("msg", "message", "body", "log", "event", "@message", "@m", "@mt", "short_message"),
@@ -57,6 +58,14 @@ ERRORS = (
     *("attr.message.msg", "attr.error.errmsg"),
 )
 """Field names for an error message."""
+_CODE_FORMS = {
+    **dict.fromkeys(("code", "cause.code"), "code {}"),
+    "sqlstate": "SQLSTATE {}",
+    # An error's own ``status`` is the one that the service sends.
+    "response.status": "request failed with status {}",
+}
+"""The fields of an error object that hold its code, each with a form that ``codes_in`` reads."""
+MAX_CODE_CHARACTERS = 48
 SYSLOG_SEVERITIES = (
     "critical",
     "critical",
@@ -154,11 +163,22 @@ def _number(value: object) -> int | None:
 
 def exception_in(found: Mapping[str, object]) -> str:
     """Return the exception's type, its message or both from a line's fields; "" if there is none."""
-    thrown = without_frames(first_text(found, EXCEPTION_FIELDS))
+    thrown = innermost_first(first_text(found, EXCEPTION_FIELDS))
     words = first_text(found, ERRORS)
-    if not words or words in thrown:
-        return thrown
-    return f"{thrown}: {words}" if thrown and "\n" not in thrown else words
+    # A wrapper's message must not displace the cause that its trace names.
+    if words and words not in thrown and not codes_in(thrown):
+        thrown = f"{thrown}: {words}" if thrown and "\n" not in thrown else words
+    return with_code(thrown, found)
+
+
+def with_code(error: str, found: Mapping[str, object]) -> str:
+    """Append to an error's text the code that only a field of its log line has."""
+    for name, form in _CODE_FORMS.items() if error else ():
+        value = found.get(f"err.{name}") or found.get(f"error.{name}")
+        code = form.format(value)[:MAX_CODE_CHARACTERS] if isinstance(value, str | int) else ""
+        if code and codes_in(code) and not codes_in(error):
+            return f"{error} ({code})"
+    return error
 
 
 def stack_in(found: Mapping[str, object]) -> str:

@@ -8,23 +8,33 @@ import re
 from collections import Counter
 from collections.abc import Sequence
 from functools import lru_cache
-from typing import NamedTuple, cast
-
-import msgspec
+from typing import NamedTuple
 
 from engine.core.redaction import redact_example
+from engine.observe.telemetry.error_codes import CodeKind, codes_in, has_code
 from engine.observe.telemetry.levels import without_harmless
+from engine.observe.telemetry.stacks import (
+    PYTHON_TRACEBACK_HEAD,
+    exception_chains,
+    is_named_as_cause,
+)
+from engine.observe.telemetry.structured import (
+    ERRORS,
+    EXCEPTION_FIELDS,
+    STACKS,
+    fields_in,
+    with_code,
+)
 from engine.observe.topology.proxy.model import Address
 
 MAX_LINE_CHARS, MAX_MENTIONS, MAX_EXAMINED = 1_000, 4, 200
-MAX_QUOTE_CHARS, MAX_JSON_CHARS, MAX_TRACE_LINES = 300, 20_000, 60
+MAX_QUOTE_CHARS, MAX_JSON_CHARS, MAX_TRACE_LINES = 300, 65_536, 60
 MAX_WEIGHED_LINES = 2_048
 """The walks of an incident read the same lines every few seconds. The results for this many are cached."""
 _SEVERE_WEIGHT = 4
 RELAYED = re.compile(r"in stderr|AH01071")
 """A line in a proxy's log that a FastCGI application wrote to its standard error."""
-_ERROR_KEYS = ("err", "error", "exception")
-_TEXT_KEYS = ("stack", "exc_info", "stack_trace", *_ERROR_KEYS, "message", "msg", "event", "log")
+_TEXT_KEYS = (*STACKS, *EXCEPTION_FIELDS, *ERRORS, "message", "msg", "event", "log")
 _LAUNCHER = re.compile(
     r"(?i)exited with (?:status|code)|could not start server|Action '.*' failed"
     r"|error\(?s\)? found in configuration"
@@ -62,11 +72,6 @@ _NOT_SERVED = re.compile(
     r'" (?:failed|is not found) \((?:2|20|36): |(?<![Ff]ile )\bNot Found: /|No route matches|No route found for'
 )
 """A line about a URL that does not exist. The visitor has chosen the other words in it."""
-_UNRESOLVED = re.compile(
-    r"(?i)name or service not known|name resolution|\bENOTFOUND|EAI_AGAIN|getaddrinfo|no such host"
-    r"|could not (?:translate|resolve) host|host not found|could not be resolved|UnknownHost"
-    r"|unknown (?:mysql )?server host|\blookup \S+ on \S+:53"
-)
 _PATH = re.compile(r"(?:(?<![\w/.:~-])|(?<=unix:))/(?:[\w.@+-]+/)*[\w.@+-]*[\w@+-]")
 _REQUEST = re.compile(
     r"\b(?:GET|HEAD|POST|PUT|PATCH|DELETE)[^\w/]{1,4}/[^\s\"']*|Server Error: /\S*$"
@@ -90,18 +95,17 @@ _OTHER_PORT = re.compile(
 )
 _OWN_VARIABLE = re.compile(r"(?:HTTP_|APP_|SERVER_)?PORT=|\w*(?:BIND|LISTEN|URLS|CMD_ARGS)\w*=")
 _CALLEE = re.compile(r"[A-Z][A-Z\d_]*=|\S*(?<!tcp)(?<!unix)://(?!0\.0\.0\.0)")
-_ERROR_NUMBERS = (
-    (
-        errno.EADDRINUSE,
-        r"address already in use|EADDRINUSE|connection in use|port (?:\d+ )?(?:is )?(?:already )?in use",
-    ),
-    (errno.EROFS, r"read-?only file system|\bEROFS\b"),
-    (errno.ENOSPC, r"no space left|ENOSPC|quota exceeded"),
-    (errno.EACCES, r"permission denied|\bEACCES\b|not permitted|not (?:readable|writable)"),
-    (errno.ENOENT, r"no such file|\bENOENT\b|not found|cannot find|does not exist|failed opening"),
-    (errno.ECONNREFUSED, r"connection refused|ECONNREFUSED|can't connect|could not connect"),
-    (errno.ETIMEDOUT, r"timed out|ETIMEDOUT|timeout expired"),
-)
+_TESTED_NUMBERS = {
+    errno.EADDRINUSE: r"connection in use|port (?:\d+ )?(?:is )?(?:already )?in use",
+    errno.EROFS: r"read-?only file system",
+    errno.ENOSPC: r"no space left|quota exceeded",
+    errno.EACCES: r"permission denied|not permitted|not (?:readable|writable)",
+    errno.ENOENT: r"no such file|not found|cannot find|does not exist|failed opening",
+    errno.ECONNREFUSED: r"can't connect|could not connect",
+    errno.ETIMEDOUT: r"timed out|timeout expired",
+}
+"""The errors that a walk can test, by precedence, each with how programs paraphrase it without a code."""
+_SAME_TEST = {"EDQUOT": "ENOSPC", "EPERM": "EACCES"}
 
 
 class LoggedError(NamedTuple):
@@ -141,8 +145,8 @@ class LoggedError(NamedTuple):
 
     @property
     def is_unresolved(self) -> bool:
-        """Whether the line says that a host name has no address."""
-        return _UNRESOLVED.search(self.line) is not None
+        """Whether the line reports a failed lookup of a host name."""
+        return has_code(self.line, CodeKind.RESOLVER)
 
     @property
     def is_write(self) -> bool:
@@ -169,11 +173,16 @@ def decisive_error(lines: Sequence[str]) -> LoggedError | None:
 
 def errors_in(lines: Sequence[str]) -> list[LoggedError]:
     """Return the different errors in ``lines``, the most decisive one first."""
-    lines = [it[:MAX_LINE_CHARS].rstrip() for line in lines for it in _unpacked(line)]
-    ranked = sorted((-weight, at) for at, it in enumerate(lines) if (weight := _weight(it)))
-    positions = [at for _, at in ranked if not _is_fragment(lines, at)]
-    # Java prints the innermost exception last, and Python prints it first.
-    positions[:0] = [at for at, it in enumerate(lines) if it.startswith("Caused by: ")][-1:]
+    lines = _unpacked(lines)
+    chains = exception_chains(lines)
+    weights = _weights(lines, chains)
+    # The exceptions of a trace keep its place among the other errors, and change places with each other.
+    places = {at: (min(chain), depth) for chain in chains for depth, at in enumerate(chain)}
+    positions = [at for at, weight in enumerate(weights) if weight and not _is_fragment(lines, at)]
+    positions.sort(key=lambda at: (-weights[at], places.get(at, (at, 0))))
+    # A JVM logs harmless traces while it starts, and the one that has ended it last.
+    wrapped = (it[0] for it in chains if any(lines[at].startswith("Caused by: ") for at in it))
+    positions[:0] = list(wrapped)[-1:]
     found: dict[str, LoggedError] = {}
     for at in positions[:MAX_EXAMINED]:
         error = _error_at(lines, at)
@@ -189,31 +198,61 @@ def _is_fragment(lines: Sequence[str], at: int) -> bool:
 
 
 def severe_errors(lines: Sequence[str]) -> list[tuple[LoggedError, int]]:
-    """Return the different exceptions and severe errors in ``lines``, and how often each occurs."""
-    texts = (it[:MAX_LINE_CHARS] for line in lines for it in _unpacked(line))
-    severe = [it for it in texts if _weight(it) >= _SEVERE_WEIGHT][-MAX_EXAMINED:]
+    """Return the different innermost exceptions and severe errors in ``lines``, and how often each occurs."""
+    texts = _unpacked(lines)
+    chains = exception_chains(texts)
+    wrappers = {at for chain in chains for at in chain[1:]}
+    weights = enumerate(_weights(texts, chains))
+    severe = [texts[at] for at, it in weights if it >= _SEVERE_WEIGHT and at not in wrappers]
+    severe = severe[-MAX_EXAMINED:]
     errors = [error for it in severe if not (error := _error_at([it], 0)).is_visitors]
     counts, different = Counter(it.key for it in errors), {it.key: it for it in errors}
     return [(error, counts[key]) for key, error in different.items()]
 
 
-def _unpacked(line: str) -> list[str]:
-    """Return the message and the stack trace of a line in JSON, and any other line as it is."""
-    if not line.startswith("{") or len(line) > MAX_JSON_CHARS:
-        return [line]
-    try:
-        entry = msgspec.json.decode(line, type=dict[str, object])
-    except msgspec.DecodeError, RecursionError:
-        return [line]
-    inner = next((it for key in _ERROR_KEYS if isinstance(it := entry.get(key), dict)), {})
-    fields = {**entry, **cast("dict[str, object]", inner)}
-    texts = [it for key in _TEXT_KEYS if isinstance(it := fields.get(key), str)]
+def _weights(lines: Sequence[str], chains: Sequence[Sequence[int]]) -> list[int]:
+    """Return how decisive each line is, or 0 if it is no error."""
+    weights = [_weight(it) for it in lines]
+    exceptions = {at for chain in chains for at in chain}
+    for chain in chains:
+        for at in chain:
+            weights[at] = _weight(lines[at].lstrip(" \t|"), is_exception=True)
+        weights[chain[0]] = max(weights[at] for at in chain)
+    for at, line in enumerate(lines[:-1]):
+        # A framework's header, such as "Internal Server Error: /cart", only announces its trace.
+        is_header = at + 1 in exceptions or lines[at + 1] == PYTHON_TRACEBACK_HEAD
+        if is_header and weights[at] == _SEVERE_WEIGHT and at not in exceptions:
+            is_own_error = _EXCEPTION.search(_REQUEST.sub("", line)) or is_named_as_cause(line)
+            weights[at] -= not is_own_error
+    return weights
+
+
+def _unpacked(lines: Sequence[str]) -> list[str]:
+    return [it[:MAX_LINE_CHARS].rstrip() for line in lines for it in _texts_of(line)]
+
+
+@lru_cache(MAX_EXAMINED)
+def _json_texts(line: str) -> tuple[str, ...]:
+    """Return the lines of a JSON line's stack trace, error and message."""
+    if not (fields := fields_in(line)):
+        return (line,)
     # A line about a request has no message of its own, and may hold any text of a visitor.
-    return [it for text in texts for it in text.splitlines()[:MAX_TRACE_LINES]]
+    texts = dict.fromkeys(it for key in _TEXT_KEYS if isinstance(it := fields.get(key), str))
+    found: list[str] = []
+    for text in texts:
+        lines = text.splitlines()
+        # The innermost exception may follow hundreds of frames.
+        later = [it for it in lines[MAX_TRACE_LINES:] if is_named_as_cause(it) or it[:1].strip()]
+        found += (*lines[:MAX_TRACE_LINES], *later[-MAX_TRACE_LINES:])
+    return (with_code(found[0], fields), *found[1:]) if found else ()
+
+
+def _texts_of(line: str) -> Sequence[str]:
+    return _json_texts(line) if line.startswith("{") and len(line) <= MAX_JSON_CHARS else (line,)
 
 
 def _error_at(lines: Sequence[str], index: int) -> LoggedError:
-    line = _PROXY_PREFIX.sub("", lines[index].partition(", client: ")[0])
+    line = _PROXY_PREFIX.sub("", lines[index].partition(", client: ")[0]).lstrip(" \t|")
     details = (it[1] for it in map(_DETAIL.search, lines[index + 1 : index + 2]) if it)
     # Apache's configuration test gives the reason on the next line.
     following = lines[index + 1 : index + 2] if re.search(r" of /\S+:$", line) else ()
@@ -239,21 +278,28 @@ def _error_at(lines: Sequence[str], index: int) -> LoggedError:
 
 
 @lru_cache(MAX_WEIGHED_LINES)
-def _weight(line: str) -> int:
-    if _FRAME.match(line) or _MANAGER.search(line) or not _ERROR.search(without_harmless(line)):
+def _weight(line: str, *, is_exception: bool = False) -> int:
+    if _FRAME.match(line) or _MANAGER.search(line) or _OTHER_PORT.search(line):
         return 0
-    if _OTHER_PORT.search(line):
+    rest = without_harmless(line)
+    if not (_ERROR.search(rest) or (is_exception and rest == line)):
         return 0
     if _LAUNCHER.search(line):
         return 1
-    if _EXCEPTION.search(line) or _SEVERE.search(line):
-        return 5 if _error_number(line) else 4
-    return 1 if _MILD.match(line) else 3 if _error_number(line) else 2
+    is_specific = bool(_error_number(line) or codes_in(line))
+    if is_exception or _EXCEPTION.search(line) or _SEVERE.search(line):
+        return _SEVERE_WEIGHT + is_specific
+    return 1 if _MILD.match(line) else 2 + is_specific
 
 
 @lru_cache(MAX_WEIGHED_LINES)
 def _error_number(line: str) -> int:
-    return next((it for it, words in _ERROR_NUMBERS if re.search(words, line, re.IGNORECASE)), 0)
+    """Return the error of the operating system that a line reports and a walk can test, or 0."""
+    if codes := codes_in(line):
+        names = {_SAME_TEST.get(it.value, it.value) for it in codes}
+        return next((it for it in _TESTED_NUMBERS if errno.errorcode[it] in names), 0)
+    paraphrases = _TESTED_NUMBERS.items()
+    return next((it for it, words in paraphrases if re.search(words, line, re.IGNORECASE)), 0)
 
 
 def _addresses(line: str) -> tuple[Address, ...]:
