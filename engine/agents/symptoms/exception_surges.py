@@ -1,4 +1,4 @@
-"""Detection of error-log spikes: new exceptions that a service logs repeatedly. No I/O.
+"""Detection of error-log spikes: new errors that a service logs repeatedly. No I/O.
 
 Without request metrics, only the log shows that a running, responsive service fails every page.
 Each line is compared with the log's own history, and is routine if it occurred in an earlier burst.
@@ -9,11 +9,17 @@ clicks. Exceptions caused by a client's request or disconnect are ignored.
 import re
 from functools import lru_cache
 
-from engine.agents.symptoms.logged_causes import ACCESS_DENIED_CAUSES, RECENT_MS
+from engine.agents.symptoms.log_bursts import burst_of
+from engine.agents.symptoms.logged_causes import (
+    ACCESS_DENIED_CAUSES,
+    RECENT_MS,
+    is_clients_fault,
+    is_store,
+)
 from engine.core.types import ServiceName
-from engine.observe.telemetry.bins import BIN_S
-from engine.observe.telemetry.history import LogKey
-from engine.observe.telemetry.severity import HIGH_SEVERITY, names_exception
+from engine.observe.telemetry.known_causes import CAUSES
+from engine.observe.telemetry.log_examples import is_part_of_trace
+from engine.observe.telemetry.severity import names_exception
 from engine.observe.telemetry.sliding_window import LogCount, SlidingWindow
 
 ERROR_LEVELS = ("error", "critical")
@@ -21,12 +27,12 @@ LOOKBACK_MS = 2 * RECENT_MS
 """A spike is over if its line has not been logged for this long."""
 MIN_HISTORY_S = 120.0
 """History that a log needs before any line in it can count as new."""
-MAX_GAP_BINS = 3
-"""Maximum distance in bins between two lines of the same burst."""
 MIN_SPIKE_BINS = 4
 """Number of bins in one burst that make a spike, which takes 45 seconds."""
 LEVEL_WEIGHTS = {"critical": 2}
 """How many bins one bin counts for, by the log level that the program itself chose."""
+MIN_PLAIN_HISTORY_S, MIN_PLAIN_BINS, MIN_PLAIN_LINES = 600.0, 8, 20
+"""An error without an exception or a code is more often harmless, so it must be newer and last longer."""
 
 _CLASS = re.compile(
     # The exception's class is named first. A file name may look like a class, and the class in "PHP
@@ -60,6 +66,10 @@ _CLIENT_ERROR_WORDS = re.compile(
     r"|handshak(?:e|ing)|ssl|tls)\b(?![-./]\w)"
 )
 """Words that indicate a client error in a line without an exception, unless in a file name."""
+_HANDLED_WORDS = re.compile(
+    r"(?i)\b(?:not found|no route|invalid|malformed|retry\w*|falling back)\b"
+)
+"""Words of a plain error line about a bad request, or about a failure that the program survives."""
 
 
 @lru_cache(maxsize=4_096)
@@ -74,23 +84,16 @@ def is_client_error(template: str) -> bool:
 
 
 def find_error_spike(window: SlidingWindow, service: ServiceName, now_ms: int) -> LogCount | None:
-    """Return the exception line that ``service`` has newly begun to log repeatedly, or None.
+    """Return the error line that ``service`` has newly begun to log repeatedly, or None.
 
     The cause may lie in ``service`` or in one of its dependencies.
     """
     if now_ms - window.logged_ms(service) > LOOKBACK_MS:
         return None
-    lately = [
-        it
-        for it in window.logs(service, now_ms - LOOKBACK_MS, now_ms)
-        if (it.level == "critical" or (it.level == "error" and names_exception(it.template)))
-        and it.cause not in ACCESS_DENIED_CAUSES
-        and not is_client_error(it.template)
-    ]
     witnesses: dict[int, int] = {}
-    new = []
-    for line in lately:
-        stretch = _new_burst_bins(window, service, line)
+    new: list[LogCount] = []
+    for line in window.logs(service, now_ms - LOOKBACK_MS, now_ms):
+        stretch = _new_burst_bins(window, service, line, now_ms)
         for bin_index in stretch:
             witnesses[bin_index] = max(
                 witnesses.get(bin_index, 0), LEVEL_WEIGHTS.get(line.level, 1)
@@ -99,8 +102,7 @@ def find_error_spike(window: SlidingWindow, service: ServiceName, now_ms: int) -
             new.append(line)
     if sum(witnesses.values()) < MIN_SPIKE_BINS or len(witnesses) < 2:
         return None
-    # Prefer a line that names the exception.
-    return max(new, key=lambda it: (names_exception(it.template), it.count), default=None)
+    return max(new, key=lambda it: (bool(it.cause), names_exception(it.template)), default=None)
 
 
 def own_error_spike(window: SlidingWindow, service: ServiceName, now_ms: int) -> LogCount | None:
@@ -138,20 +140,40 @@ def last_new_exception(window: SlidingWindow, service: ServiceName, now_ms: int)
     return next((it for it in templates if names_exception(it) and it not in before), "")
 
 
-def _new_burst_bins(window: SlidingWindow, service: ServiceName, line: LogCount) -> list[int]:
-    """Return the indexes of the time bins in which a log line's current burst occurred.
+def _new_burst_bins(
+    window: SlidingWindow, service: ServiceName, line: LogCount, now_ms: int
+) -> tuple[int, ...]:
+    """Return the time bins of a line's current burst, or none unless it is a new error of ``service``."""
+    if line.level not in ERROR_LEVELS or line.cause in ACCESS_DENIED_CAUSES:
+        return ()
+    if is_clients_fault(line) and is_store(window, service):
+        return ()
+    # The code shows that the service's own call has failed, even if the class is AuthenticationError.
+    is_coded = bool(line.cause) and CAUSES[line.cause].may_be_routine
+    if not is_coded and is_client_error(line.template):
+        return ()
+    burst = burst_of(window, service, line, now_ms)
+    if is_coded or line.level == "critical" or names_exception(line.template):
+        return burst.bins if burst.history_s >= MIN_HISTORY_S and not burst.is_routine else ()
+    is_new = burst.history_s >= MIN_PLAIN_HISTORY_S and not burst.earlier_bins
+    is_lasting = len(burst.bins) >= MIN_PLAIN_BINS and burst.lines >= MIN_PLAIN_LINES
+    return (
+        burst.bins
+        if is_new and is_lasting and _is_plain_fault(window, service, line, now_ms)
+        else ()
+    )
 
-    Return an empty list if the line was already frequent before the burst.
-    """
-    history = window.history
-    number = history.templates.number_of_typed(line.template)
-    counted = history.logs.get(LogKey(service, number, HIGH_SEVERITY))
-    if counted is None or history.logs_from_s is None:
-        return []
-    bin_indexes = [it.index for it in counted.bins]
-    first = len(bin_indexes) - 1
-    while first > 0 and bin_indexes[first] - bin_indexes[first - 1] <= MAX_GAP_BINS:
-        first -= 1
-    has_past = bin_indexes[first] * BIN_S - history.logs_from_s >= MIN_HISTORY_S
-    is_new = MIN_SPIKE_BINS * first <= len(bin_indexes) - first
-    return bin_indexes[first:] if has_past and is_new else []
+
+def _is_plain_fault(
+    window: SlidingWindow, service: ServiceName, line: LogCount, now_ms: int
+) -> bool:
+    """Check whether an error line without an exception can show an application's own fault."""
+    # Proxies and data stores log the mistakes of their clients as errors.
+    if is_store(window, service) or any(it.proxy == service for it in window.checks.sites.values()):
+        return False
+    if is_part_of_trace(line.template) or _HANDLED_WORDS.search(line.template):
+        return False
+    # The header of a trace has been judged with its exception.
+    lately = window.logs(service, now_ms - LOOKBACK_MS, now_ms)
+    thrown = sum(it.count for it in lately if names_exception(it.template))
+    return line.count > 2 * thrown

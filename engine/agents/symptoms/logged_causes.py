@@ -10,12 +10,13 @@ configured orchestrator manages is also escalated at once.
 from itertools import groupby
 
 from engine.agents.symptoms.change_suspects import suspected_release_ms
+from engine.agents.symptoms.log_bursts import burst_of
 from engine.core.lifecycle import STARTING_STATES
 from engine.core.stats.bayes import log_bayes_factor
 from engine.core.types import ServiceName
 from engine.observe.checks.host.disks import FULL
 from engine.observe.platforms.discovered import kind_of
-from engine.observe.telemetry.known_causes import CAUSES
+from engine.observe.telemetry.known_causes import CAUSES, is_servers_connection_limit
 from engine.observe.telemetry.series import CounterInterval
 from engine.observe.telemetry.sliding_window import Link, LogCount, SlidingWindow
 
@@ -42,6 +43,7 @@ ACCESS_DENIED_CAUSES = frozenset({"credential-refused", "rights-refused"})
 """Causes that a datastore logs when it rejects a client, including unknown clients."""
 DEPENDENCY_FAILURE = "dependency-fails"
 """The only cause that lies in another service, which may be part of the fleet."""
+RESOLVER_FAILURE = "resolver-fails"
 
 
 def released_ms(window: SlidingWindow, service: ServiceName, now_ms: int) -> int | None:
@@ -59,13 +61,26 @@ def line_needing_operator(
 ) -> LogCount | None:
     """Return the log line that names a cause that only an operator can fix, or None."""
     log_count = find_cause_line(window, service, now_ms)
-    if log_count is None or CAUSES[log_count.cause].restart_fixes:
+    if log_count is None:
         return None
+    if CAUSES[log_count.cause].restart_fixes:
+        return log_count if _is_refused_by_remote_store(log_count, window, service) else None
     return (
         None
         if log_count.cause == FULL.cause and _has_space_again(window, service, now_ms)
         else log_count
     )
+
+
+def _is_refused_by_remote_store(
+    line: LogCount, window: SlidingWindow, service: ServiceName
+) -> bool:
+    """Check whether a database outside the fleet is full. Nothing shows who holds its connections."""
+    if not is_servers_connection_limit(line.template) or is_store(window, service):
+        return False
+    callees = [it.callee for it in window.manifest.call if it.caller == service]
+    possible = callees or [it.name for it in window.manifest.service]
+    return not any(is_store(window, it) for it in possible)
 
 
 def _has_space_again(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
@@ -120,6 +135,7 @@ def _recent_cause_line(
     recovered_ms = window.checks.site_recovered_ms.get(service, 0)
     log_counts = window.logs(service, max(now_ms - span_ms, recovered_ms), now_ms)
     lately = [it for it in log_counts if it.cause and it.level in HIGH_SEVERITY_LEVELS]
+    lately = [it for it in lately if not _is_misleading(it, window, service, now_ms)]
     if not lately:
         return None
     # A cause that is often transient, such as a lock, must be logged repeatedly.
@@ -146,6 +162,20 @@ def _recent_cause_line(
     return next((it for it in lately if it.template not in everyday), None)
 
 
+def _is_misleading(
+    line: LogCount, window: SlidingWindow, service: ServiceName, now_ms: int
+) -> bool:
+    """Check whether the cause in ``line`` is a client's mistake, routine, or the effect of another fault."""
+    cause = CAUSES[line.cause]
+    if cause.is_of_statement and is_store(window, service):
+        return True
+    # A container runtime's resolver fails for the name of a stopped container.
+    callees = (it.callee for it in window.manifest.call if it.caller == service)
+    if line.cause == RESOLVER_FAILURE and any(window.dead_for(it, now_ms)[0] for it in callees):
+        return True
+    return cause.may_be_routine and burst_of(window, service, line, now_ms).is_routine
+
+
 def was_fatal(line: LogCount, window: SlidingWindow, service: ServiceName) -> bool:
     """Check whether ``service`` ran out of memory and exited, so that it could not repeat ``line``."""
     at_ms = window.last_logged_ms(service, line.template) if line.cause == OUT_OF_MEMORY else None
@@ -154,7 +184,7 @@ def was_fatal(line: LogCount, window: SlidingWindow, service: ServiceName) -> bo
     )
 
 
-def _is_store(window: SlidingWindow, service: ServiceName) -> bool:
+def is_store(window: SlidingWindow, service: ServiceName) -> bool:
     """Check whether a service is a datastore.
 
     The service's kind decides. An HTTP service that calls nothing also counts if its name suggests
@@ -173,7 +203,7 @@ def _refuses_a_caller(window: SlidingWindow, service: ServiceName, now_ms: int) 
 
     That is the case if a caller logs a denial too, or if the datastore is or was just down, which a denial cannot cause.
     """
-    if not _is_store(window, service):
+    if not is_store(window, service):
         return False
     callers = [it.caller for it in window.manifest.call if it.callee == service]
     known = [ServiceName(it) for it in callers if window.manifest.spec(it) is not None]
@@ -214,7 +244,9 @@ def logs_cause_repeatedly(window: SlidingWindow, service: ServiceName, now_ms: i
         log_count.cause == DEPENDENCY_FAILURE and _http_dependencies(window, service)
     ):
         return False  # Logs arrive before the call data that would show which service is at fault.
-    if log_count.cause in ACCESS_DENIED_CAUSES and _is_store(window, service):
+    if CAUSES[log_count.cause].may_be_routine:
+        return False  # It must last, as any other new error.
+    if log_count.cause in ACCESS_DENIED_CAUSES and is_store(window, service):
         return False  # Outsiders guess passwords all day. A rejected service of the fleet logs that itself.
     lately = window.logs(service, now_ms - RECENT_MS, now_ms)
     return sum(it.count for it in lately if it.cause == log_count.cause) >= MIN_REPEATS
@@ -227,18 +259,27 @@ def still_logs_cause(
 
     Only lines since ``since_ms`` count. A fault that a restart fixes counts only if it was logged recently.
     """
-    asks, is_store = _http_dependencies(window, service), _is_store(window, service)
+    asks = _http_dependencies(window, service)
     log_counts = [
         it
         for it in window.logs(service, since_ms, now_ms)
-        if it.cause and not (is_store and it.cause in ACCESS_DENIED_CAUSES)
+        if it.cause and not CAUSES[it.cause].may_be_routine
     ]
+    if is_store(window, service):
+        log_counts = [it for it in log_counts if not is_clients_fault(it)]
     lately = {it.cause for it in window.logs(service, now_ms - RECENT_MS, now_ms)}
     return any(
         it.cause in lately
         if CAUSES[it.cause].restart_fixes
         else not (it.cause == DEPENDENCY_FAILURE and asks)
         for it in log_counts
+    )
+
+
+def is_clients_fault(line: LogCount) -> bool:
+    """Check whether a data store that logs ``line`` only rejects a client's login or statement."""
+    return line.cause in ACCESS_DENIED_CAUSES or bool(
+        line.cause and CAUSES[line.cause].is_of_statement
     )
 
 

@@ -20,7 +20,9 @@ from engine.observe.telemetry.sliding_window import SlidingWindow
 REFUSAL_MS = 300_000
 """A logged refusal of this age still casts doubt on a new session."""
 _REFUSES_SESSIONS = frozenset({CONNECTIONS.id, POOL_EXHAUSTED.id, EXPIRED.id, "walk.login"})
-_LOGGED_REFUSALS = frozenset({"credential-refused", "certificate-expired"})
+_LOGGED_REFUSALS = frozenset(
+    {"credential-refused", "certificate-expired", "certificate-untrusted", "resolver-fails"}
+)
 
 
 def is_down(service: ServiceName, window: SlidingWindow, now_ms: int) -> bool:
