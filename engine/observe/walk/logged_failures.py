@@ -1,12 +1,24 @@
-"""Finds the failures of a site whose probed page works, in the errors that its application logs. No I/O."""
+"""Finds the failures that no probe shows, in the errors that applications and data stores log. No I/O."""
 
 import math
 import re
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
+from engine.observe.checks.model import CheckedObject
+from engine.observe.checks.sites.walk_causes import LOGGED_ERROR
+from engine.observe.telemetry.known_causes import cause_in
+from engine.observe.telemetry.log_patterns import LOG_PATTERNS
 from engine.observe.topology.model import Site
-from engine.observe.walk.errors import RELAYED, LoggedError, quoted, severe_errors
+from engine.observe.walk.errors import (
+    MAX_EXAMINED,
+    MAX_LINE_CHARS,
+    RELAYED,
+    LoggedError,
+    quoted,
+    severe_errors,
+)
 from engine.observe.walk.inquiry import Inquiry
 from engine.observe.walk.model import (
     NEW_S,
@@ -23,6 +35,8 @@ from engine.observe.walk.relevance import stopped_store
 from engine.observe.walk.suspects import nearby_changes, suspected, unproven_cause
 
 RECENT_S, MIN_REPEATS, MAX_ERRORS, TIMESTAMP_SLACK_S = 60, 3, 3, 1
+REFUSALS_S, STARTUP_S = 300, 15
+"""A store's refusals count for this long, except for those while it starts."""
 _UNPARSABLE_CODE = re.compile(r"Parse error|\b(?:Syntax|Indentation)Error\b(?!.*JSON)")
 _ABSENT_CODE = re.compile(
     r"\b(?:Import|ModuleNotFound|Load)Error\b|(?:Class|Interface|Trait) \S+ not found"
@@ -75,6 +89,38 @@ def logged_failure(
                 cause = unproven_cause(service, error, system)
                 return LoggedFailure(cause, is_broken) if cause is not None else None
     return None
+
+
+def store_refusal(store: WalkedService, system: System, inquiry: Inquiry) -> Cause | None:
+    """Return the error with which a running data store keeps refusing clients, whatever its text.
+
+    The client may be a stranger or a health check, so the cause is only suspected.
+    """
+    if not (store.is_store and store.is_running):
+        return None
+    lines = system.recent_lines(store.name)
+    if _repeated_refusal(lines, REFUSALS_S) is None:
+        return None
+    span_s = min(REFUSALS_S, system.uptime_s(store.name) - STARTUP_S)
+    if (found := _repeated_refusal(lines, span_s)) is None:
+        return None
+    error, count = found
+    inquiry.steps.append(Step(f"{store.name} keeps logging", StepResult.FAILED, quoted(error)))
+    statement = f"{store.name} has logged {count} times: {quoted(error)}."
+    subject = CheckedObject("service", store.name)
+    return Cause(False, subject, statement, store.log_command, (store.name,), check=LOGGED_ERROR.id)
+
+
+def _repeated_refusal(lines: Iterable[LogLine], span_s: float) -> tuple[LoggedError, int] | None:
+    """Return the most frequent severe error or known cause of a store, with its count, if it repeats."""
+    routine = [it.routine for it in LOG_PATTERNS.all.values() if it.routine]
+    recent = [it.text for it in lines if it.age_s <= span_s]
+    texts = [text for text in recent if not any(re.search(it, text) for it in routine)]
+    # Some stores log a refusal only as a warning.
+    known = [LoggedError(it[:MAX_LINE_CHARS]) for it in texts[-MAX_EXAMINED:] if cause_in(it)]
+    counts = Counter(it.key for it in known)
+    errors = (*severe_errors(texts), *((it, counts[it.key]) for it in reversed(known)))
+    return max((it for it in errors if it[1] >= MIN_REPEATS), key=lambda it: it[1], default=None)
 
 
 def _errors(lines: Iterable[LogLine], span_s: float = RECENT_S) -> list[tuple[LoggedError, int]]:
