@@ -111,7 +111,7 @@ _TLS: _Messages = {
         *("certificatenotyetvalid", "notvalidyet", "validity starts in the future"),
     ),
     "CERT_REVOKED": ("certificate revoked",),
-    "DEPTH_ZERO_SELF_SIGNED_CERT": (("signed certificate", r"(?:error|failed|problem|reason): self.signed certificate"),),
+    "DEPTH_ZERO_SELF_SIGNED_CERT": (("signed certificate", r"(?:^|: )self.signed certificate(?! [a-z])"),),
     "SELF_SIGNED_CERT_IN_CHAIN": ("signed certificate in certificate chain",),
     "UNABLE_TO_VERIFY_LEAF_SIGNATURE": ("unable to verify the first certificate",),
     "UNABLE_TO_GET_ISSUER_CERT_LOCALLY": (

@@ -244,7 +244,7 @@ _STATES_ERROR = re.compile(
     # error="…", "reason": "…", Errcode: 28 "…", OSError(28, '…'), Os { kind: …, message: "…" },
     # Elasticsearch's TransportError(429, 'name', '…'), and quoted errors of other programs.
     r"(?<![a-z])(?:err(?:or|no|msg|code)?(?:[_.]\w{1,20})?|reason|cause|code|sqlstate|type|msg|exception)"
-    r"[\"']?\s{0,2}(?:=>|[:=])\s{0,2}(?:\d{1,5} )?\\?$|(?:error|exception)\(\d{1,5}, (?:'\w{1,40}', )?$|kind: \w{1,20}, message: $"
+    r"[\"']?\s{0,2}(?:=>|[:=])\s{0,2}(?:\d{1,5} )?\\?$|(?:error|exception)(?:: )?\(\d{1,5}, (?:'\w{1,40}', )?$|kind: \w{1,20}, message: $"
     r"|\b(?:sent in stderr:|message from server:|failed with result|(?:client|server) error) $"
 )
 _HTTP_ERRORS = frozenset(
@@ -294,12 +294,12 @@ def cause_in(text: str) -> str:
 
 def match_cause(text: str) -> CauseMatch | None:
     """Return the first known cause in ``text`` with the substring that matched, or None."""
-    lowered = text[:MAX_CHARACTERS].lower()
+    lowered = " ".join(text[:MAX_CHARACTERS].lower().split())
     rows = _PLAIN_ROWS if lowered.isascii() else _ROWS
     candidates = [row for row in rows if row[0].words in lowered]
     if not candidates and not _coded_causes(lowered):
         return None
-    normalized = _QUOTED.sub(_keep_error_quote, " ".join(lowered.split()))
+    normalized = _QUOTED.sub(_keep_error_quote, lowered)
     if _RESOLVED.search(normalized) is not None:
         return None
     found = _coded_causes(normalized)

@@ -24,7 +24,8 @@ _LEADS_ON = re.compile(r":(?: \[[^\[\]]{0,80}\]){0,4}$")
 _NESTED_EXCEPTION = re.compile(
     # An indented exception line, in a nested or fully indented trace. Source lines that raise one
     # start differently.
-    r"(?:\W|Caused by: |Suppressed: )*(?:\w{1,80}\.){0,20}[A-Z]\w{0,80}(?:Exception|Error|Throwable|Group)(?=:| \(|$)"
+    r"(?:\W|Caused by: |Suppressed: |cause\]: )*"
+    r"(?:(?:\w{1,80}\.){0,20}[A-Z]\w{0,80}(?:Exception|Error|Throwable|Group)(?=:| \(|$)|Error: )"
 )
 
 _RUBY_EXCEPTION = re.compile(
@@ -32,9 +33,10 @@ _RUBY_EXCEPTION = re.compile(
 )
 """A Ruby exception line: location, message and the class in parentheses."""
 _EXCEPTION_LINE = re.compile(
-    # A class with a usual suffix, one in a module of errors, and one of Ruby.
-    r"(?:[\w$]{1,80}(?:\.|::|\\)){0,20}(?:[A-Z][\w$]{0,80})?(?:Exception|Error|Throwable)(?:\$\w{1,80})?(?:: |:?$| [(\[])"
+    # A class with a usual suffix, one in a module of errors, one of Ruby, and PHP's uncaught one.
+    r"\[?(?:[\w$]{1,80}(?:\.|::|\\)){0,20}(?:[A-Z][\w$]{0,80})?(?:Exception|Error|Throwable)(?:\$\w{1,80})?(?:: |:?$| [(\[])"
     r"|(?:\w{1,80}\.){0,20}(?:errors?|exceptions?|exc)\.[A-Z]\w{0,80}: |(?:[A-Z]\w{0,80}::){1,20}[A-Z]\w{0,80}(?:: | \()"
+    r"|.{0,80}\bFatal error: +Uncaught "
 )
 _LINK = re.compile(
     # The JVM, Rails, pino; Node.js; .NET; Laravel. Then Python's two sentences, and PHP.

@@ -257,7 +257,9 @@ def _error_at(lines: Sequence[str], index: int) -> LoggedError:
     # Apache's configuration test gives the reason on the next line.
     following = lines[index + 1 : index + 2] if re.search(r" of /\S+:$", line) else ()
     line = " ".join((line, *details, *following))
-    before = lines[max(0, index - 6) : index][::-1]
+    # If another server has sent the error, the frame above it is only that of a driver.
+    is_received = any(it.kind is not CodeKind.ERRNO for it in codes_in(line))
+    before = () if is_received else lines[max(0, index - 6) : index][::-1]
     frames = (_PYTHON_FRAME.match(it) or _NODE_SOURCE.match(it) for it in before)
     requested = _PATH.findall(" ".join(_REQUEST.findall(line)))
     named = (it for it in _PATH.findall(_REQUEST.sub(" ", line)) if it not in requested)

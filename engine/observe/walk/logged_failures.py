@@ -96,7 +96,8 @@ def store_refusal(store: WalkedService, system: System, inquiry: Inquiry) -> Cau
 
     The client may be a stranger or a health check, so the cause is only suspected.
     """
-    if not (store.is_store and store.is_running):
+    # What a check has found in the store says more than its log.
+    if not (store.is_store and store.is_running) or store.known_causes:
         return None
     lines = system.recent_lines(store.name)
     if _repeated_refusal(lines, REFUSALS_S) is None:
@@ -106,21 +107,28 @@ def store_refusal(store: WalkedService, system: System, inquiry: Inquiry) -> Cau
         return None
     error, count = found
     inquiry.steps.append(Step(f"{store.name} keeps logging", StepResult.FAILED, quoted(error)))
-    statement = f"{store.name} has logged {count} times: {quoted(error)}."
+    statement = f"{store.name} has logged {count} times in the last minutes: {quoted(error)}."
     subject = CheckedObject("service", store.name)
     return Cause(False, subject, statement, store.log_command, (store.name,), check=LOGGED_ERROR.id)
 
 
-def _repeated_refusal(lines: Iterable[LogLine], span_s: float) -> tuple[LoggedError, int] | None:
-    """Return the most frequent severe error or known cause of a store, with its count, if it repeats."""
+def _repeated_refusal(lines: Sequence[LogLine], span_s: float) -> tuple[LoggedError, int] | None:
+    """Return a store's most frequent refusal with its count, if it has repeated and is not over."""
+    current = {error.key for error, _ in _refusals(lines, min(span_s, RECENT_S))}
+    found = _refusals(lines, span_s) if current else []
+    repeated = (it for it in found if it[1] >= MIN_REPEATS and it[0].key in current)
+    return max(repeated, key=lambda it: it[1], default=None)
+
+
+def _refusals(lines: Iterable[LogLine], span_s: float) -> list[tuple[LoggedError, int]]:
+    """Count the severe errors and the known causes in a store's log."""
     routine = [it.routine for it in LOG_PATTERNS.all.values() if it.routine]
     recent = [it.text for it in lines if it.age_s <= span_s]
     texts = [text for text in recent if not any(re.search(it, text) for it in routine)]
     # Some stores log a refusal only as a warning.
     known = [LoggedError(it[:MAX_LINE_CHARS]) for it in texts[-MAX_EXAMINED:] if cause_in(it)]
     counts = Counter(it.key for it in known)
-    errors = (*severe_errors(texts), *((it, counts[it.key]) for it in reversed(known)))
-    return max((it for it in errors if it[1] >= MIN_REPEATS), key=lambda it: it[1], default=None)
+    return [*severe_errors(texts), *((it, counts[it.key]) for it in reversed(known))]
 
 
 def _errors(lines: Iterable[LogLine], span_s: float = RECENT_S) -> list[tuple[LoggedError, int]]:

@@ -30,7 +30,7 @@ def walk(line, ages_s=(5, 20, 40), uptime_s=3_600, *, is_store=True):
 def test_a_repeated_refusal_is_quoted_as_a_suspicion(line):
     found = walk(line)
     assert (found.state, found.cause.is_confirmed) == (Availability.UNKNOWN, False)
-    assert found.cause.summary.startswith("db has logged 3 times: “")
+    assert found.cause.summary.startswith("db has logged 3 times in the last minutes: “")
     assert line[-20:] in found.cause.summary
 
 
@@ -48,7 +48,7 @@ def test_routine_errors_are_no_refusals(line):
 
 def test_few_or_old_refusals_and_those_of_a_start_do_not_count():
     assert walk(UNKNOWN, (5, 20)).cause is None
-    assert walk(UNKNOWN, (400, 410, 420)).cause is None
+    assert walk(UNKNOWN, (90, 100, 110)).cause is None
     assert walk(UNKNOWN, (50, 51, 52), uptime_s=55).cause is None
 
 
