@@ -238,7 +238,9 @@ _OVERRIDES = {
     for cause, rows in CAUSE_OVERRIDES.items()
 }
 _PLAIN_ROWS = tuple(row for row in _ROWS if row[0].words.isascii())
-_QUOTED = re.compile(r"""(?<!\\)"(?:[^"\\]++|\\.)*+"|(?<![\w\\])'(?:[^'\\]++|\\.)*+'""", re.DOTALL)
+_QUOTED = re.compile(
+    r"""(?<!\\)"(?:[^"\\]++|\\.)*+"|(?<![\w\\!?])(?<!\w>)'(?:[^'\\]++|\\.)*+'""", re.DOTALL
+)
 _ESCAPED = re.compile(r"""\\(["'\\])""")
 _STATES_ERROR = re.compile(
     # error="…", "reason": "…", Errcode: 28 "…", OSError(28, '…'), Os { kind: …, message: "…" },

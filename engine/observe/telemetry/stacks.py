@@ -123,7 +123,9 @@ def exception_chains(lines: Sequence[str]) -> list[list[int]]:
             continue
         # Ruby prints a cause right after the frames of its wrapper.
         is_ruby = part is StackLineKind.THROWN and _RUBY_EXCEPTION.match(text) is not None
-        link, after_ruby = link or ("cause" if is_ruby and after_ruby else ""), is_ruby
+        if is_ruby and after_ruby and line != lines[min(chains[-1])]:
+            link = "cause"
+        after_ruby = is_ruby
         if not (marker or part is StackLineKind.THROWN or _EXCEPTION_LINE.match(text)):
             continue
         if not (link and chains):

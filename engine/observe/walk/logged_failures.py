@@ -92,7 +92,7 @@ def logged_failure(
 
 
 def store_refusal(store: WalkedService, system: System, inquiry: Inquiry) -> Cause | None:
-    """Return the error with which a running data store keeps refusing clients, whatever its text.
+    """Return the errors with which a running data store keeps refusing clients, whatever their text.
 
     The client may be a stranger or a health check, so the cause is only suspected.
     """
@@ -100,24 +100,30 @@ def store_refusal(store: WalkedService, system: System, inquiry: Inquiry) -> Cau
     if not (store.is_store and store.is_running) or store.known_causes:
         return None
     lines = system.recent_lines(store.name)
-    if _repeated_refusal(lines, REFUSALS_S) is None:
+    if not _repeated_refusals(lines, REFUSALS_S):
         return None
     span_s = min(REFUSALS_S, system.uptime_s(store.name) - STARTUP_S)
-    if (found := _repeated_refusal(lines, span_s)) is None:
+    sentences: list[str] = []
+    for error, count in _repeated_refusals(lines, span_s)[:MAX_ERRORS]:
+        inquiry.steps.append(Step(f"{store.name} keeps logging", StepResult.FAILED, quoted(error)))
+        sentences.append(
+            f"{store.name} has logged {count} times in the last minutes: {quoted(error)}."
+        )
+    if not sentences:
         return None
-    error, count = found
-    inquiry.steps.append(Step(f"{store.name} keeps logging", StepResult.FAILED, quoted(error)))
-    statement = f"{store.name} has logged {count} times in the last minutes: {quoted(error)}."
-    subject = CheckedObject("service", store.name)
-    return Cause(False, subject, statement, store.log_command, (store.name,), check=LOGGED_ERROR.id)
+    subject, kind = CheckedObject("service", store.name), LOGGED_ERROR.id
+    cause = Cause(False, subject, sentences[0], store.log_command, (store.name,), check=kind)
+    return cause.with_evidence(*sentences[1:])
 
 
-def _repeated_refusal(lines: Sequence[LogLine], span_s: float) -> tuple[LoggedError, int] | None:
-    """Return a store's most frequent refusal with its count, if it has repeated and is not over."""
+def _repeated_refusals(lines: Sequence[LogLine], span_s: float) -> list[tuple[LoggedError, int]]:
+    """Return a store's refusals that have repeated and are not over, the most frequent first."""
     current = {error.key for error, _ in _refusals(lines, min(span_s, RECENT_S))}
-    found = _refusals(lines, span_s) if current else []
-    repeated = (it for it in found if it[1] >= MIN_REPEATS and it[0].key in current)
-    return max(repeated, key=lambda it: it[1], default=None)
+    found: dict[str, tuple[LoggedError, int]] = {}
+    for error, count in _refusals(lines, span_s) if current else ():
+        if count >= MIN_REPEATS and error.key in current:
+            found.setdefault(error.key, (error, count))
+    return sorted(found.values(), key=lambda it: -it[1])
 
 
 def _refusals(lines: Iterable[LogLine], span_s: float) -> list[tuple[LoggedError, int]]:

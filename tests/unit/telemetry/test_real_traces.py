@@ -38,8 +38,8 @@ def expected(name):
     return CAUSE_BY_FAULT[name.split()[-1]]
 
 
-def live_causes(lines):
-    reader, counter = LogReader(LogFormat.PLAIN, "shop"), TemplateCounter()
+def live_causes(lines, form=LogFormat.PLAIN):
+    reader, counter = LogReader(form, "shop"), TemplateCounter()
     for line in lines:
         if (record := reader.read(line.encode(), 1.0)) is not None:
             counter.add(record.severity, record.body)
@@ -56,7 +56,8 @@ def as_json(name):
 @pytest.mark.parametrize("name", TRACES)
 def test_a_trace_has_one_cause_for_the_diagnosis_and_the_walk(name):
     lines = TRACES[name].splitlines()
-    assert live_causes(lines) == {expected(name)} - {""}
+    journal = [json.dumps({"MESSAGE": it, "PRIORITY": "6"}) for it in lines]
+    assert live_causes(lines) == live_causes(journal, LogFormat.JOURNALD) == {expected(name)} - {""}
     assert cause_in(decisive_error(lines).line) == expected(name)
 
 
@@ -74,6 +75,7 @@ def test_a_trace_has_the_same_cause_inside_json(name):
         ("requests dns", "socket.gaierror:"),
         ("java mariadb read-only", "Caused by: java.sql.SQLException:"),
         ("node fetch dns", "[cause]: Error: getaddrinfo"),
+        ("ruby 401", "/usr/lib/ruby/"),
         ("php pg column", "PHP Fatal error:  Uncaught PDOException:"),
     ],
 )

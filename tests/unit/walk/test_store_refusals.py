@@ -15,7 +15,11 @@ UNKNOWN = 'FATAL:  database "ledger" is not currently accepting connections'
 def walk(line, ages_s=(5, 20, 40), uptime_s=3_600, *, is_store=True):
     class Logged(LocalSystem):
         def recent_lines(self, service):
-            return [LogLine(it, f"2031-03-04 10:00:07 UTC [{700 + it}] {line}") for it in ages_s]
+            return [
+                LogLine(age_s, f"2031-03-04 10:00:07 UTC [{700 + age_s}] {text}")
+                for age_s in ages_s
+                for text in line.splitlines()
+            ]
 
         def uptime_s(self, service):
             return uptime_s
@@ -44,6 +48,12 @@ def test_a_repeated_refusal_is_quoted_as_a_suspicion(line):
 )
 def test_routine_errors_are_no_refusals(line):
     assert walk(line).cause is None
+
+
+def test_one_refusal_does_not_hide_another():
+    found = walk(f'{UNKNOWN}\nFATAL:  role "audit" is not permitted to log in')
+    assert "accepting connections" in found.cause.summary
+    assert "not permitted to log in" in found.cause.summary
 
 
 def test_few_or_old_refusals_and_those_of_a_start_do_not_count():
