@@ -59,4 +59,6 @@ LOG_PATTERNS = LogPatterns(
         "data-damaged": ("database page corruption",),
         "settings-refused": (("unknown variable", r"\b(?:mysqld|mariadbd): unknown variable"),),
     },
+    # Health checks, and this product's own checks, try the socket without a password.
+    routine=r"Access denied for user '(?:root|mysql)'@'localhost'(?! \(using password: YES)",
 )

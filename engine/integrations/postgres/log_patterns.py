@@ -71,6 +71,6 @@ LOG_PATTERNS = LogPatterns(
             ("invalid value for parameter", r"\bfatal: invalid value for parameter"),
         ),
     },
-    # The last is the result of the usual health check, pg_isready without a user.
-    routine=r'FATAL: +(?:terminating |connection to client lost|role "root" does not exist)',
+    # Health checks, and this product's own checks, try the role of the system's user.
+    routine=r'FATAL: +(?:terminating |connection to client lost|role "(?:root|postgres|nobody)" does not exist)',
 )

@@ -119,6 +119,13 @@ def test_a_code_counts_if_only_a_field_has_it(fields, cause):
     assert cause_in(decisive_error(lines).line) == cause
 
 
+def test_a_long_json_line_in_the_journal_keeps_its_error():
+    error = {"message": "Request failed with status code 401", "request": {"dump": "x " * 4_000}}
+    line = json.dumps({"level": 50, "err": error, "msg": "no"})
+    entry = json.dumps({"MESSAGE": line, "PRIORITY": "6"})
+    assert live_causes([entry], LogFormat.JOURNALD) == {"call-unauthorized"}
+
+
 def test_the_resolvers_numbers_are_those_of_the_c_library():
     for number, name in RESOLVER_NUMBERS.items():
         assert getattr(socket, name) == int(number)

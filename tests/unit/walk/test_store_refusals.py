@@ -42,7 +42,8 @@ def test_a_repeated_refusal_is_quoted_as_a_suspicion(line):
     "line",
     [
         "FATAL:  terminating connection due to idle-session timeout",
-        'FATAL:  role "root" does not exist',
+        'FATAL:  role "postgres" does not exist',
+        "[Warning] Access denied for user 'root'@'localhost' (using password: NO)",
         'ERROR:  duplicate key value violates unique constraint "tags_pkey"',
     ],
 )

@@ -20,7 +20,7 @@ from engine.observe.telemetry.adapters.log_prefixes import (
 )
 from engine.observe.telemetry.known_causes import cause_in, reports_known_cause
 from engine.observe.telemetry.levels import find_level, severity_of, without_harmless
-from engine.observe.telemetry.log_fields import with_source
+from engine.observe.telemetry.log_fields import MAX_SOURCE_CHARS, with_source
 from engine.observe.telemetry.records import MAX_BODY, LogRecord
 from engine.observe.telemetry.severity import looks_like_failure
 from engine.observe.telemetry.stacks import Stack, StackLineKind, truncate_stack, without_frames
@@ -332,8 +332,10 @@ def _journald(line: str, now_s: float) -> _ParsedLine | None:
         return _ParsedLine(at_s, severity, message, is_inner=message[:1] in (" ", "\t"))
     # A program that logs to the journal directly sets the priority on purpose.
     is_meant = found.get("_TRANSPORT", "stdout") != "stdout"
+    # A long JSON line is cut off later, and could then no longer be parsed.
+    body = parsed.body if parsed.source and len(message) > MAX_SOURCE_CHARS else message
     return parsed._replace(
-        at_s=at_s, body=message, severity=parsed.severity or ("info" if is_meant else "")
+        at_s=at_s, body=body, severity=parsed.severity or ("info" if is_meant else "")
     )
 
 
