@@ -27,7 +27,7 @@ from engine.observe.checks.model import (
 )
 from engine.observe.checks.registry import CHECKS
 from engine.observe.checks.sites.catalogue import SITE_DOWN
-from engine.observe.checks.sites.walk_causes import SUSPENDED, WALK_CAUSES, advice_for
+from engine.observe.checks.sites.walk_causes import LOGGED_ERROR, SUSPENDED, WALK_CAUSES, advice_for
 from engine.observe.checks.tracking import with_chain
 from engine.observe.fleet.finding_refs import check_finding_digest
 from engine.observe.fleet.manifest import (
@@ -272,6 +272,7 @@ def _as_cause(
     if walked is None or not (leading.finding is None or check.is_reproduced):
         return cause
     found = (it.cause for it in walks if it.cause and it.cause.object == walked.object)
+    logged = CAUSES.get(cause_in(walked.statement)) if check is LOGGED_ERROR else None
     return replace(
         cause,
         object=walked.object,
@@ -279,7 +280,8 @@ def _as_cause(
         evidence=(walked.evidence,) if walked.evidence else (),
         fix=replace(
             cause.fix,
-            advice=advice_for(walked),
+            advice=f"{logged.name}: {logged.remedy}" if logged else advice_for(walked),
+            restart_helps=logged.restart_fixes if logged else cause.fix.restart_helps,
             command=walked.next_command,
             is_repair=walked.is_repair,
         ),

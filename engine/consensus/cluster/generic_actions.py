@@ -58,6 +58,10 @@ def block_seconds(action: GenericAction) -> int:
     return next((it.number for it in action.parameters if it.name == "seconds"), 0)
 
 
+STALE_POOL = "stale-pool"
+"""The resource of a service whose pooled connections lead to a demoted server."""
+
+
 def exhausted_restart(
     service: ServiceName, resource: str, node: str, instance: InstanceId
 ) -> GenericAction:

@@ -14,7 +14,7 @@ from engine.observe.walk.addresses import WEB_PORTS, is_local
 from engine.observe.walk.errors import decisive_error
 from engine.observe.walk.inner_proxies import empty_root, follow_inner_proxy
 from engine.observe.walk.inquiry import MAX_ADDRESSES, Inquiry, Symptom
-from engine.observe.walk.logged_failures import logged_failure
+from engine.observe.walk.logged_failures import logged_failure, store_refusal
 from engine.observe.walk.logins import login_failure
 from engine.observe.walk.model import (
     LOG_SLACK_S,
@@ -248,6 +248,8 @@ def walk_service(
         state, summary = Availability.DOWN, f"{name} is not running"
     elif cause is not None:
         state, summary = Availability.DOWN, f"{name} is running, but a test has failed"
+    elif cause := store_refusal(service, system, inquiry):
+        summary = f"{name} is running, but keeps logging an error"
     elif tests_remote:
         # A setting's host name and an open connection may be the same address.
         calls = [it for it in service.calls if not is_local(it)][: 2 * MAX_ADDRESSES]

@@ -15,7 +15,7 @@ from engine.observe.checks.work import JOB_CHECK_IDS, WORK_CHECK_IDS
 from engine.observe.fleet.findings import FINDING_EXPLANATIONS, OrchestratorFindingKind
 from engine.observe.fleet.manifest import EXTERNAL_CALLER
 from engine.observe.telemetry.check_results import TRAFFIC_PREFIX
-from engine.observe.telemetry.known_causes import CAUSES
+from engine.observe.telemetry.known_causes import CAUSES, is_servers_connection_limit
 from engine.outputs.summary.actions import actor_name
 from engine.outputs.summary.builder import is_about_database
 from engine.outputs.summary.change_text import (
@@ -44,6 +44,7 @@ from engine.outputs.summary.model import (
 from engine.outputs.summary.phrases import (
     CAUSE_PHRASES,
     CLIENT_LOGIN_PHRASE,
+    DATABASE_FULL_PHRASE,
     DATABASE_LOGIN_PHRASE,
     FAULT_PHRASES,
     LEAK_PHRASES,
@@ -139,6 +140,14 @@ def broke(cause: SuspectedCause, *, over: bool, release: str = "") -> str:
     return f"{text}: {cause.orchestrator_finding}"
 
 
+def _database_phrase(cause: SuspectedCause) -> str:
+    """Return the phrase for a login or a connection that a database has refused, or ""."""
+    if is_about_database(cause):
+        return CLIENT_LOGIN_PHRASE if cause.is_stateful else DATABASE_LOGIN_PHRASE
+    is_full = logged_cause_id(cause) and is_servers_connection_limit(cause.line)
+    return DATABASE_FULL_PHRASE if is_full and not cause.is_stateful else ""
+
+
 def _describe_fault(cause: SuspectedCause, *, over: bool, release: str = "") -> str:
     """Describe a cause without the problem that its orchestrator reports."""
     if cause.finding is not None:
@@ -151,8 +160,7 @@ def _describe_fault(cause: SuspectedCause, *, over: bool, release: str = "") -> 
         return f"{cause.name} was stopped and not started again"
     leak = LEAK_PHRASES.get(cause.resource) if cause.kind is FaultKind.LEAK else None
     phrase = CAUSE_PHRASES.get(logged_cause_id(cause), leak or FAULT_PHRASES[cause.kind])
-    if is_about_database(cause):
-        phrase = CLIENT_LOGIN_PHRASE if cause.is_stateful else DATABASE_LOGIN_PHRASE
+    phrase = _database_phrase(cause) or phrase
     if phrase == FAULT_PHRASES[FaultKind.CRASH] and cause.finding_kind in _NOT_CRASHES:
         phrase = "{} [is|was] unavailable"  # No container has exited.
     if phrase == FAULT_PHRASES[FaultKind.CRASH]:

@@ -5,7 +5,7 @@ from typing import assert_never
 from engine.consensus.cluster.action_catalogue import undo_of
 from engine.consensus.cluster.action_guards import is_worker_restart
 from engine.consensus.cluster.catalogues import BLOCK_CLIENT, DRAIN_INSTANCE, RESTART_EXHAUSTED
-from engine.consensus.cluster.generic_actions import block_seconds
+from engine.consensus.cluster.generic_actions import STALE_POOL, block_seconds
 from engine.core.quantities import format_size
 from engine.core.types import (
     CloseIdleConnections,
@@ -96,6 +96,8 @@ def _generic_phrase(action: GenericAction) -> tuple[str, ...]:
         return "put {} back into the rotation of {}", service, target.name
     if kind == DRAIN_INSTANCE:
         return "[take|took] {} out of the rotation of {}", service, target.name
+    if kind == RESTART_EXHAUSTED and target.name == STALE_POOL:
+        return "[restart|restarted] {} to open new database connections", service
     if kind == RESTART_EXHAUSTED:
         resource = target.name.replace("-", " ")
         return "[restart|restarted] {} to free its exhausted {}", service, resource

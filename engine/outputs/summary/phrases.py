@@ -83,10 +83,18 @@ CAUSE_PHRASES = {
     "threads-used-up": "{} [cannot|could not] start more threads",
     "files-used-up": "{} [has|had] too many files or connections open",
     "connections-used-up": "{} [has|had] reached its connection limit",
+    "database-read-only": "the database of {} [is|was] read-only",
+    "schema-mismatch": "the database of {} [lacks|lacked] a column or table",
+    "certificate-untrusted": "{} [cannot|could not] verify a server's certificate",
+    "resolver-fails": "the DNS resolver of {} [is failing|failed]",
+    "call-unauthorized": "a dependency of {} [rejects|rejected] its key (HTTP 401)",
+    "call-forbidden": "a dependency of {} [denies|denied] it access (HTTP 403)",
+    "rate-limited": "a dependency of {} [limits|limited] its request rate (HTTP 429)",
     "dependency-fails": "a dependency of {} [returns|returned] errors",
 }
 """Phrases by the cause id of a log line. They are more specific than those for the fault kind."""
 DATABASE_LOGIN_PHRASE = "{} [cannot|could not] log in to its database"
+DATABASE_FULL_PHRASE = "the database of {} [has|had] reached its connection limit"
 CLIENT_LOGIN_PHRASE = "{} [refuses|refused] the login of a client"
 
 UNNAMED_ALERT = "an alert about "

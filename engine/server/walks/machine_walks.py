@@ -100,7 +100,8 @@ def run_walks(
     for run in others:
         if clock.monotonic_s() <= deadline_s and (other := run()) is not None:
             found = other.cause and other.cause.object
-            if target or (other.state is Availability.DOWN and not (found and found in explained)):
+            has_problem = (found and other.target in names) or other.state is Availability.DOWN
+            if target or (has_problem and not (found and found in explained)):
                 explained.add(found)
                 yield other
 

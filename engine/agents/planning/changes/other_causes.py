@@ -46,13 +46,15 @@ SIMULTANEOUS_MS = 20_000
 _MEMORY_CAUSE = "memory-used-up"
 _USED_UP = {"files-used-up": Resource.FILES, "threads-used-up": Resource.TASKS}
 _ANY_CHANGE_CAUSES = frozenset(
-    {"settings-refused", "permission-denied", _MEMORY_CAUSE, "workers-used-up"}
+    {"settings-refused", "permission-denied", _MEMORY_CAUSE, "workers-used-up", "schema-mismatch"}
 )
 """Logged causes that any change to a service can bring about."""
 _SETTINGS_CAUSES = frozenset(
     {
         *("name-not-resolved", "credential-refused", "rights-refused", "tls-rejected", "read-only"),
         *("dependency-fails", "certificate-expired", "certificate-out-of-time"),
+        *("call-unauthorized", "call-forbidden", "rate-limited", "certificate-untrusted"),
+        *("resolver-fails", "database-read-only"),
     }
 )
 """Logged causes that a wrong setting brings about. After a change of code only, they lie elsewhere."""
@@ -134,7 +136,8 @@ def survey(
     return Surroundings(
         has_other_cause=any(it.is_critical for it in causes)
         or bool(
-            (logged - _ANY_CHANGE_CAUSES) - explained or below - explained - {"workers-used-up"}
+            (logged - _ANY_CHANGE_CAUSES) - explained
+            or below - explained - {"workers-used-up", "schema-mismatch"}
         )
         or any(_is_down(window, it, readings, now_ms) for it in neighbours)
         or any(_is_cut_off(window, it, readings, now_ms) for it in needed)

@@ -14,7 +14,7 @@ from engine.agents.symptoms.call_graph import with_dependencies
 from engine.agents.symptoms.logged_causes import find_cause_line, was_fatal
 from engine.agents.symptoms.suppression import RECOVERY_WAIT_MS, is_stopped, restart_block_reason
 from engine.consensus.cluster.catalogues import RESTART_EXHAUSTED
-from engine.consensus.cluster.generic_actions import exhausted_restart, instance_digest
+from engine.consensus.cluster.generic_actions import STALE_POOL, exhausted_restart, instance_digest
 from engine.core.types import (
     AssessmentVerdict,
     FaultKind,
@@ -32,6 +32,7 @@ from engine.observe.telemetry.sliding_window import SlidingWindow
 HEAP = "heap"
 _RESOURCES = {
     "connections-used-up": "connection-pool",
+    "database-read-only": STALE_POOL,  # It may have kept a demoted server.
     "workers-used-up": "worker-pool",
     "threads-used-up": "thread-pool",
     "memory-used-up": HEAP,

@@ -17,6 +17,7 @@ from engine.consensus.state_machine.probation import relapsed_incidents
 from engine.core.types import Anomaly, IncidentKey, ServiceName, SignalId, SignalKind
 from engine.observe.checks.traffic.cusum import AWAIT_SUCCESS_MS, WINDOW_MS
 from engine.observe.checks.traffic_readings import FailedRequests
+from engine.observe.telemetry.known_causes import CAUSES
 from engine.observe.telemetry.sliding_window import SlidingWindow
 from engine.observe.topology.health import Availability
 
@@ -303,7 +304,7 @@ class RecoveryEvidence:
         times = (
             window.last_logged_ms(service, it.template) or known_ms
             for it in window.logs(service, known_ms, now_ms)
-            if it.cause
+            if (it.cause and not CAUSES[it.cause].may_be_routine)
             or (spike is not None and it.template == spike.template)
             or (is_sustained and it.level in ERROR_LEVELS)
         )
