@@ -1,12 +1,24 @@
-"""Finds the failures of a site whose probed page works, in the errors that its application logs. No I/O."""
+"""Finds the failures that no probe shows, in the errors that applications and data stores log. No I/O."""
 
 import math
 import re
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
+from engine.observe.checks.model import CheckedObject
+from engine.observe.checks.sites.walk_causes import LOGGED_ERROR
+from engine.observe.telemetry.known_causes import cause_in
+from engine.observe.telemetry.log_patterns import LOG_PATTERNS
 from engine.observe.topology.model import Site
-from engine.observe.walk.errors import RELAYED, LoggedError, quoted, severe_errors
+from engine.observe.walk.errors import (
+    MAX_EXAMINED,
+    MAX_LINE_CHARS,
+    RELAYED,
+    LoggedError,
+    quoted,
+    severe_errors,
+)
 from engine.observe.walk.inquiry import Inquiry
 from engine.observe.walk.model import (
     NEW_S,
@@ -23,6 +35,8 @@ from engine.observe.walk.relevance import stopped_store
 from engine.observe.walk.suspects import nearby_changes, suspected, unproven_cause
 
 RECENT_S, MIN_REPEATS, MAX_ERRORS, TIMESTAMP_SLACK_S = 60, 3, 3, 1
+REFUSALS_S, STARTUP_S = 300, 15
+"""A store's refusals count for this long, except for those while it starts."""
 _UNPARSABLE_CODE = re.compile(r"Parse error|\b(?:Syntax|Indentation)Error\b(?!.*JSON)")
 _ABSENT_CODE = re.compile(
     r"\b(?:Import|ModuleNotFound|Load)Error\b|(?:Class|Interface|Trait) \S+ not found"
@@ -75,6 +89,52 @@ def logged_failure(
                 cause = unproven_cause(service, error, system)
                 return LoggedFailure(cause, is_broken) if cause is not None else None
     return None
+
+
+def store_refusal(store: WalkedService, system: System, inquiry: Inquiry) -> Cause | None:
+    """Return the errors with which a running data store keeps refusing clients, whatever their text.
+
+    The client may be a stranger or a health check, so the cause is only suspected.
+    """
+    # What a check has found in the store says more than its log.
+    if not (store.is_store and store.is_running) or store.known_causes:
+        return None
+    lines = system.recent_lines(store.name)
+    if not _repeated_refusals(lines, REFUSALS_S):
+        return None
+    span_s = min(REFUSALS_S, system.uptime_s(store.name) - STARTUP_S)
+    sentences: list[str] = []
+    for error, count in _repeated_refusals(lines, span_s)[:MAX_ERRORS]:
+        inquiry.steps.append(Step(f"{store.name} keeps logging", StepResult.FAILED, quoted(error)))
+        sentences.append(
+            f"{store.name} has logged {count} times in the last minutes: {quoted(error)}."
+        )
+    if not sentences:
+        return None
+    subject, kind = CheckedObject("service", store.name), LOGGED_ERROR.id
+    cause = Cause(False, subject, sentences[0], store.log_command, (store.name,), check=kind)
+    return cause.with_evidence(*sentences[1:])
+
+
+def _repeated_refusals(lines: Sequence[LogLine], span_s: float) -> list[tuple[LoggedError, int]]:
+    """Return a store's refusals that have repeated and are not over, the most frequent first."""
+    current = {error.key for error, _ in _refusals(lines, min(span_s, RECENT_S))}
+    found: dict[str, tuple[LoggedError, int]] = {}
+    for error, count in _refusals(lines, span_s) if current else ():
+        if count >= MIN_REPEATS and error.key in current:
+            found.setdefault(error.key, (error, count))
+    return sorted(found.values(), key=lambda it: -it[1])
+
+
+def _refusals(lines: Iterable[LogLine], span_s: float) -> list[tuple[LoggedError, int]]:
+    """Count the severe errors and the known causes in a store's log."""
+    routine = [it.routine for it in LOG_PATTERNS.all.values() if it.routine]
+    recent = [it.text for it in lines if it.age_s <= span_s]
+    texts = [text for text in recent if not any(re.search(it, text) for it in routine)]
+    # Some stores log a refusal only as a warning.
+    known = [LoggedError(it[:MAX_LINE_CHARS]) for it in texts[-MAX_EXAMINED:] if cause_in(it)]
+    counts = Counter(it.key for it in known)
+    return [*severe_errors(texts), *((it, counts[it.key]) for it in reversed(known))]
 
 
 def _errors(lines: Iterable[LogLine], span_s: float = RECENT_S) -> list[tuple[LoggedError, int]]:
