@@ -1,14 +1,13 @@
 """Follows the runs of cron jobs in the daemon's log. No I/O."""
 
 import re
-from collections import deque
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from datetime import datetime, timedelta
-from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from engine.integrations.cron.refusals import CronMessage, Refusals
 from engine.observe.work.model import MAX_JOBS, MAX_RUN_LINES, MAX_RUNS, JobRun
 
 _START = re.compile(r"\((\S+)\) CMD \((?:\[(\d{1,7})\] )?(.*)\)")
@@ -16,19 +15,8 @@ _OUTPUT = re.compile(r"\((\S+)\) CMDOUT \((.*)\)")
 _FAILURE = re.compile(
     r"grandchild #(\d{1,7}) (?:failed with exit status (\d+)|terminated by signal (\d+))"
 )
-_REFUSAL = re.compile(
-    r"(?i)error|wrong|insecure|bad |missing|orphan|expired|no longer valid|denied|failure|failed"
-)
 _SYSLOG = re.compile(r"(?i)(\d{4}-\S+|\w{3} [ \d]\d [\d:]{8}) \S+ \S*\bcrond?\[(\d{1,7})\]: (.*)")
 _KEY_CHARS = 400
-
-
-class CronMessage(NamedTuple):
-    """One line of cron's log."""
-
-    at_ms: int
-    pid: int
-    text: str
 
 
 def run_key(user: str, command: str) -> str:
@@ -56,7 +44,7 @@ class CronLog:
     def __init__(self) -> None:
         self.runs: dict[str, list[JobRun]] = {}
         """By ``run_key``. A run keeps its process until the caller has seen it end."""
-        self.refusals = deque[CronMessage](maxlen=MAX_RUNS)
+        self.refusals = Refusals()
         self.first_ms = 0
         """Since when the log is known to be complete."""
 
@@ -74,8 +62,8 @@ class CronLog:
                     runs[:] = (
                         replace(at, failure=how) if at.pid == int(failure[1]) else at for at in runs
                     )
-            elif _REFUSAL.search(it.text) and not re.search(r"\) (?:CMD|END|MAIL)", it.text):
-                self.refusals.append(it)
+            else:
+                self.refusals.add(it)
 
     def _add_output(self, user: str, line: str) -> None:
         """Keep a line that cronie has logged. It names no job, so the user must run only one."""

@@ -5,6 +5,7 @@ import re
 import shlex
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime, tzinfo
 from itertools import pairwise
 
@@ -14,6 +15,7 @@ from engine.integrations.cron.log import CronLog, run_key
 from engine.integrations.cron.read.daemon import Daemon, find_daemon, running_jobs
 from engine.integrations.cron.read.messages import mailed_lines, read_messages, tagged_lines
 from engine.integrations.cron.read.tables import LOCAL_TIME, read_entries, read_zone, table_files
+from engine.integrations.cron.refusals import Refusals
 from engine.integrations.cron.tables import CronEntry, due_times
 from engine.observe.host import clock, files, identity
 from engine.observe.host.users import NOBODY, user_with_name
@@ -33,17 +35,22 @@ from engine.observe.work.scripts import program_of
 SETTLE_MS = 4_000
 """A run counts as ended only this long after its start, so that its messages have arrived."""
 MAX_CLOCK_STEP_MS, MAX_POLL_GAP_MS = 30_000, 60_000
+RELOAD_MS = 75_000
+"""cron looks for changed tables at each full minute."""
 _PROGRAMS = ("/usr/sbin/cron", "/usr/sbin/crond", "/usr/bin/crond")
 
 
 class CronSource:
-    """Reads the tables when they change, and the log only when a job is due or has ended."""
+    """Reads the tables when they change, and the log only then and when a job is due or has ended."""
 
     units: tuple[str, ...] = ("cron.service", "crond.service", "cronie.service")
 
     def __init__(self) -> None:
         self._versions: dict[str, int] = {}
+        self._edited_ms: dict[str, int] = {}
         self._entries: dict[str, CronEntry] = {}
+        self._others: dict[str, CronEntry] = {}
+        """For each table, a line that is no periodic job."""
         self._known_ms: dict[tuple[str, str], int] = {}
         """Since when each entry is known to exist."""
         self._daemon: Daemon | None = None
@@ -60,15 +67,20 @@ class CronSource:
         jobs = {
             name: it for name, it in self._entries.items() if is_installed or not it.is_packaged
         }
-        if not jobs:
+        if not (jobs or (is_installed and self._others)):
             return ()
         if (daemon := find_daemon(self._daemon)) != self._daemon or not self._polled_ms:
             self._daemon, self._times = daemon, {}
             self._zone = read_zone(daemon.zone if daemon else "")
+            self._read_first_refusals(now_ms)
         self._daemon_ms = now_ms if daemon else self._daemon_ms
         self._note_clock(now_ms)
         self._read_runs(now_ms)
         self._polled_ms = now_ms
+        for path, line in self._others.items():
+            if self._stands_for_table(line, now_ms):
+                name = _plain_name(path)
+                jobs[f"{name}-table" if name in jobs else name] = line
         return [self._definition(name, it, now_ms) for name, it in jobs.items()]
 
     def _read_tables(self) -> None:
@@ -76,12 +88,24 @@ class CronSource:
         versions = {path: it.st_ctime_ns // 1_000_000 for path, it in found.items()}
         if versions != self._versions:
             self._is_debian = files.exists("/etc/debian_version")
-            self._entries = dict(_named(list(read_entries(found, is_debian=self._is_debian))))
+            entries = list(read_entries(found, is_debian=self._is_debian))
+            self._entries = dict(_named([it for it in entries if it.schedule]))
+            self._others = {it.path: it for it in reversed(entries) if not it.schedule}
+            self._edited_ms = {path: it.st_mtime_ns // 1_000_000 for path, it in found.items()}
             self._versions, self._times = versions, {}
             self._known_ms = {
                 _identity(it): self._known_ms.get(_identity(it), versions[it.path])
-                for it in self._entries.values()
+                for it in entries
             }
+
+    def _read_first_refusals(self, now_ms: int) -> None:
+        """Read a daemon's own messages, which may be much older than the last runs in the log."""
+        daemon, now = self._daemon, datetime.fromtimestamp(now_ms / 1_000, self._zone)
+        self._log.refusals = Refusals(daemon.pid if daemon else 0)
+        if daemon is not None:
+            with suppress(OSError):  # The reading of the runs reports an unreadable log.
+                for message in read_messages(daemon.started_ms - SETTLE_MS, now, daemon.pid):
+                    self._log.refusals.add(message)
 
     def _note_clock(self, now_ms: int) -> None:
         """Note the boot, a resume or a step of the clock. No start is expected before it."""
@@ -116,6 +140,7 @@ class CronSource:
     def _read_runs(self, now_ms: int) -> None:
         runs = (it for own in self._log.runs.values() for it in own)
         has_news = any(it.pid and not _is_alive(it) for it in runs)
+        has_news |= any(self._log_ms - RELOAD_MS < it <= now_ms for it in self._versions.values())
         if has_news or any(self._is_awaited(it, now_ms) for it in self._entries.values()):
             now = datetime.fromtimestamp(now_ms / 1_000, self._zone)
             try:
@@ -179,7 +204,7 @@ class CronSource:
         job = ScheduledJob(
             name=name,
             origin=f"{entry.path}:{entry.line}" if entry.line else entry.path,
-            schedule=entry.schedule,
+            schedule=entry.schedule or "no valid schedule",
             user=entry.user,
             is_packaged=entry.is_packaged,
             period_ms=min((b - a for a, b in pairwise(times)), default=0),
@@ -187,7 +212,9 @@ class CronSource:
             runs=tuple(runs),
             earlier_ms=tuple(it for it in times[:-1] if it < first_ms),
             missed=len(missed),
-            obstacle=entry.obstacle or self._obstacle(entry, missed, now_ms),
+            obstacle=self._refusal(entry, missed, now_ms)
+            or entry.obstacle
+            or self._obstacle(entry, missed, now_ms),
             remark=remark,
             next_command=shlex.join(("cat", "-n", entry.path)) if self._daemon else "pgrep -a cron",
         )
@@ -232,12 +259,27 @@ class CronSource:
         if self._daemon is None:
             is_restart = now_ms - max(self._daemon_ms, self._awake_ms) < START_GRACE_MS
             return "" if is_restart else "the cron daemon is not running"
-        names = re.compile(rf"{re.escape(entry.path)}\b|crontabs/{re.escape(entry.user)}\b")
-        for it in reversed(self._log.refusals) if missed else ():
-            is_then = 0 <= it.at_ms - missed[-1] < START_GRACE_MS and it.pid != self._daemon.pid
-            if is_then or (names.search(it.text) and it.at_ms >= self._versions[entry.path]):
-                return f"cron reports {quoted(LoggedError(it.text))}"
+        message = self._log.refusals.of_start(entry.user, missed[-1]) if missed else None
+        return f"cron reports {quoted(LoggedError(message.text))}" if message else ""
+
+    def _refusal(self, entry: CronEntry, missed: Sequence[int], now_ms: int) -> str:
+        """Quote the daemon's refusal of an entry's table, unless the entry has started since."""
+        found = self._log.refusals.of_table(entry.path, self._edited_ms[entry.path])
+        if found is None or any(run.started_ms >= found.message.at_ms for run in self._runs(entry)):
+            return ""
+        if found.is_whole:
+            return f"cron ignores {entry.path}: {quoted(LoggedError(found.message.text))}"
+        if missed or not self._due(entry, now_ms):
+            return f"cron ignores a line of {entry.path}: {quoted(LoggedError(found.message.text))}"
         return ""
+
+    def _stands_for_table(self, line: CronEntry, now_ms: int) -> bool:
+        """Check whether cron has refused something in a line's table that no job reports."""
+        if not self._refusal(line, (), now_ms):
+            return False
+        jobs = (it for it in self._entries.values() if it.path == line.path)
+        found = self._log.refusals.of_table(line.path, self._edited_ms[line.path])
+        return not any((found and found.is_whole) or self._refusal(it, (), now_ms) for it in jobs)
 
 
 def _identity(entry: CronEntry) -> tuple[str, str]:
@@ -256,6 +298,10 @@ def _is_alive(run: JobRun) -> bool:
     return abs(started_ms(run.pid) - run.started_ms) < START_GRACE_MS
 
 
+def _plain_name(path: str) -> str:
+    return re.sub(r"[^\w.-]", "", posixpath.basename(path))[:60] or "job"
+
+
 def _named(entries: Sequence[CronEntry]) -> Iterator[tuple[str, CronEntry]]:
     """Name each job after its file if it has one of its own, and otherwise after its program."""
     counts, taken = Counter(it.path for it in entries), Counter[str]()
@@ -265,7 +311,7 @@ def _named(entries: Sequence[CronEntry]) -> Iterator[tuple[str, CronEntry]]:
             name = directory[1]
         elif it.path.startswith("/etc/cron.") and (counts[it.path] == 1 or it.is_packaged):
             name = it.path
-        name = re.sub(r"[^\w.-]", "", posixpath.basename(name))[:60] or "job"
+        name = _plain_name(name)
         taken[name] += 1
         yield name if taken[name] == 1 else f"{name}-{taken[name]}", it
 

@@ -31,17 +31,19 @@ class CronEntry(NamedTuple):
     path: str
     line: int
     schedule: str
+    """Empty for a line that is no periodic job, and no comment or variable either."""
     user: str
     command: str
     """What the shell gets, and what cron logs."""
     variables: dict[str, str]
     obstacle: str = ""
+    """Why it cannot run, if cron does not log that."""
     is_packaged: bool = False
     is_logged: bool = True
 
 
 def entries_in(path: str, text: str, owner: str = "") -> Iterator[CronEntry]:
-    """Yield the periodic jobs of a table. Without an ``owner``, each line names its user."""
+    """Yield the entries of a table. Without an ``owner``, each line names its user."""
     variables: dict[str, str] = {}
     for number, raw in enumerate(text.split("\n"), start=1):
         line = raw[:MAX_LINE_CHARS].lstrip()
@@ -52,12 +54,14 @@ def entries_in(path: str, text: str, owner: str = "") -> Iterator[CronEntry]:
         count = 1 if line.lstrip("-").startswith("@") else 5
         fields = line.removeprefix("-").split(None, count + (not owner))
         if len(fields) <= count or not re.match(r"[\d*~]|@(?!reboot)", fields[0]):
+            if line and not line.startswith("#"):
+                yield CronEntry(path, number, "", owner or "root", "", {})
             continue
         command, *rest = _PERCENT.split(fields[-1], maxsplit=1)
         obstacle, user = "", owner or fields[count]
         if not owner and (len(fields) == count + 1 or not re.fullmatch(r"[\w.@-]+", fields[count])):
-            obstacle, user = f"line {number} of {path} names no user", "root"
-        elif rest and _is_cut(command):
+            user = "root"
+        if rest and _is_cut(command):
             obstacle = f"cron cuts line {number} of {path} at an unescaped %"
         elif line.endswith("\r"):
             obstacle = f"{path} has Windows line endings"

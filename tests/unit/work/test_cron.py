@@ -35,14 +35,13 @@ def test_an_invalid_schedule_has_no_times(schedule):
     ("line", "obstacle"),
     [
         ("0 3 * * * root dump >/b/$(date +%F)", "unescaped %"),
-        ("0 3 * * * /opt/backup", "names no user"),
         ("@daily root /opt/backup\r", "Windows"),
         (r"0 3 * * * root dump >/b/$(date +\%F)", ""),
         ("0 3 * * * root mail ops%the input", ""),
     ],
 )
 def test_a_line_that_cron_cannot_run_is_explained(line, obstacle):
-    (entry,) = entries_in("/etc/cron.d/x", f"# a comment\nA = 'b c'\n@reboot root x\n{line}\n")
+    _, entry = entries_in("/etc/cron.d/x", f"# a comment\nA = 'b c'\n@reboot root x\n{line}\n")
     assert (entry.line, entry.variables) == (4, {"A": "b c"})
     assert obstacle in entry.obstacle
     assert bool(obstacle) == bool(entry.obstacle)

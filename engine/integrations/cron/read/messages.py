@@ -6,7 +6,8 @@ from contextlib import suppress
 from datetime import datetime
 from email.utils import parsedate_to_datetime
 
-from engine.integrations.cron.log import CronMessage, run_key, syslog_messages
+from engine.integrations.cron.log import run_key, syslog_messages
+from engine.integrations.cron.refusals import CronMessage
 from engine.integrations.systemd.walk_journal import journal_entries
 from engine.observe.host import files
 from engine.observe.host.logs import read_log
@@ -16,28 +17,33 @@ from engine.observe.work.model import MAX_RUN_LINES
 MAX_MESSAGES, MAX_FILE_BYTES = 1_500, 1 << 20
 MAX_MAILBOXES, MAX_MAIL_BYTES = 16, 128 << 10
 _FILES = ("/var/log/cron", "/var/log/cron.log", "/var/log/syslog")
+_PROGRAM = re.compile(r"(?i)\bcrond?$")
 _TAG = re.compile(
     r"\b(?:logger|systemd-cat)\b[^|;&]*? (?:-t ?|--(?:tag|identifier)[ =])['\"]?([\w.-]+)"
 )
 _SUBJECT = re.compile(r"(?m)^Subject: Cron <([^@\s]+)@\S+> (.*(?:\n[ \t].*)*)")
 
 
-def read_messages(since_ms: int, now: datetime) -> list[CronMessage]:
-    """Return the daemon's last messages since a time.
+def read_messages(since_ms: int, now: datetime, pid: int = 0) -> list[CronMessage]:
+    """Return cron's last messages since a time, or only those of the process ``pid``.
 
     Raises:
         OSError: Neither the journal nor a file of syslog can be read.
     """
+    matches = [f"--since=@{since_ms // 1_000}"] if since_ms else []
+    matches += ["SYSLOG_FACILITY=9", f"SYSLOG_PID={pid}"] if pid else ["SYSLOG_FACILITY=9"]
     try:
-        matches = (f"--since=@{since_ms // 1_000}",) * bool(since_ms)
         entries = journal_entries(
-            (*matches, "SYSLOG_FACILITY=9"), ("SYSLOG_PID", "_UID"), MAX_MESSAGES
+            matches, ("SYSLOG_IDENTIFIER", "SYSLOG_PID", "_UID"), MAX_MESSAGES
         )
     except OSError:
         if not (path := next(filter(files.is_file, _FILES), "")):
             raise
         text = read_log(path, MAX_FILE_BYTES).decode(errors="replace")
-        return [it for it in syslog_messages(text, now) if it.at_ms >= since_ms]
+        messages = syslog_messages(text, now)
+        return [it for it in messages if it.at_ms >= since_ms and pid in (0, it.pid)]
+    # anacron, run-parts and crontab log with the same facility.
+    entries = [it for it in entries if _PROGRAM.search(it.fields.get("SYSLOG_IDENTIFIER", "cron"))]
     entries = [it for it in entries if _may_log(it.fields.get("_UID", "0"), it.text)]
     pids = (it.fields.get("SYSLOG_PID", "") for it in entries)
     return [

@@ -11,15 +11,15 @@ from itertools import islice
 from stat import S_ISREG
 from zoneinfo import ZoneInfo
 
+from engine.integrations.cron.refusals import MAIN_TABLE
 from engine.integrations.cron.tables import CronEntry, entries_in
 from engine.observe.changes.machine.subjects import CRON_SCRIPTS, USER_CRONTABS
 from engine.observe.changes.read.host import dpkg
 from engine.observe.host import files
-from engine.observe.host.users import user_with_name
 from engine.observe.walk.read.platforms import query_tool
 from engine.observe.work.model import MAX_JOBS
 
-MAIN_TABLE, LOCAL_TIME = "/etc/crontab", "/etc/localtime"
+LOCAL_TIME = "/etc/localtime"
 MAX_TABLE_BYTES = 256 << 10
 _PUT_ASIDE = re.compile(
     r"(?i)(?:~|[.,](?:dpkg-\w+|ucf-\w+|rpm\w+|bak|old|orig|off|save|swp|disabled?)\S*|/tmp\.\w+)$"
@@ -63,14 +63,9 @@ def read_entries(found: Mapping[str, os.stat_result], *, is_debian: bool) -> Ite
                 yield CronEntry(path, 0, f"@{period}", "root", path, {}, obstacle, is_logged=False)
             continue
         text = files.regular_text(path, MAX_TABLE_BYTES, follow=not owner) or ""
-        if not owner and (status.st_uid != files.status("/").st_uid or status.st_mode & 0o022):
-            obstacle = f"cron ignores {path}, which is writable by a user other than root"
-        elif is_debian and re.search(r"(?m)^[ \t]*[\d*@].*\Z", text):
-            obstacle = f"cron ignores {path}, whose last line has no newline"
         for it in islice(entries_in(path, text, owner), MAX_JOBS + 1):
-            unknown = "" if user_with_name(it.user) else f"its user {it.user} has no account"
             yield it._replace(
-                obstacle=obstacle or it.obstacle or unknown,
+                obstacle=obstacle or it.obstacle,
                 is_packaged="run-parts" in it.command if path == MAIN_TABLE else is_packaged,
             )
 
