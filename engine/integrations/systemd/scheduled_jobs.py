@@ -8,9 +8,11 @@ from msgspec.structs import replace
 
 from engine.integrations.systemd.packages import package_of
 from engine.integrations.systemd.selection import Package
+from engine.integrations.systemd.timer_warnings import read_warnings
 from engine.integrations.systemd.timers import (
     RUN_FIELDS,
     Unit,
+    UnitWarning,
     runs_in,
     timer_job,
     with_ignored_status,
@@ -27,12 +29,12 @@ REFRESH_MS = 300_000
 _TIMER = (
     "Id,Unit,ActiveState,SubState,UnitFileState,FragmentPath,TimersCalendar,TimersMonotonic,"
     "NextElapseUSecRealtime,NextElapseUSecMonotonic,LastTriggerUSec,StateChangeTimestamp,"
-    "ConditionResult,ConditionTimestamp"
+    "ConditionResult,ConditionTimestamp,LoadState,DropInPaths"
 )
 _SERVICE = (
     "Id,LoadState,ActiveState,SubState,Result,InvocationID,MainPID,ControlPID,InactiveExitTimestamp,"
     "InactiveEnterTimestamp,ConditionResult,ConditionTimestamp,ExecStart,User,WorkingDirectory,"
-    "Environment,EnvironmentFiles,StateDirectory,ExecMainStatus"
+    "Environment,EnvironmentFiles,StateDirectory,ExecMainStatus,FragmentPath,DropInPaths"
 )
 _REWRITTEN = ("/run/systemd/generator", "/etc/systemd/system/timers.target.wants")
 
@@ -47,6 +49,9 @@ class TimerSource:
         self._runs: dict[str, tuple[Unit, dict[str, JobRun]]] = {}
         self._read_ms = 0
         self._versions: object = None
+        self._warnings: list[UnitWarning] = []
+        self._warned: object = None
+        """The state of the units when their warnings were read."""
 
     def read(self, now_ms: int) -> Sequence[JobDefinition]:
         """Return the timers that are active or enabled."""
@@ -58,16 +63,23 @@ class TimerSource:
         if is_due or versions != self._versions or not 0 <= now_ms - self._read_ms < REFRESH_MS:
             timers = list(filter(_is_wanted, _show(_TIMER, ["*.timer"])))[: MAX_JOBS + 1]
             services = _show(_SERVICE, [it["Unit"] for it in timers]) if timers else []
+            self._read_warnings(timers, services, (versions, now_ms // REFRESH_MS))
             self._jobs = [self._job(*it, now_ms) for it in zip(timers, services, strict=False)]
             self._runs = {it.job.origin: self._runs[it.job.origin] for it in self._jobs}
             self._read_ms, self._versions = now_ms, versions
         return self._jobs
 
+    def _read_warnings(
+        self, timers: Sequence[Unit], services: Sequence[Unit], version: object
+    ) -> None:
+        units = [*timers, *(it for it in services if it.get("LoadState") != "loaded")]
+        state = (version, [(it.get("Id"), it.get("ActiveState") == "active") for it in units])
+        if state != self._warned:
+            self._warnings = read_warnings([it for it in units if not _is_packaged(it)])
+            self._warned = state
+
     def _job(self, timer: Unit, service: Unit, now_ms: int) -> JobDefinition:
-        path = timer.get("FragmentPath", "")
-        is_packaged = timer["Id"].startswith("snap.") or (
-            path.startswith(("/lib/", "/usr/lib/")) and package_of(path) != Package()
-        )
+        is_packaged = _is_packaged(timer)
         known, runs = self._runs.get(timer["Id"], ({}, {}))
         if service != known and not is_packaged:
             since = [f"--since=@{it.started_ms // 1_000 - 1}" for it in runs.values()][-1:]
@@ -80,13 +92,20 @@ class TimerSource:
         started, judged = commands(service, "ExecStart"), list(runs.values())
         if started and not started[-1][1]:
             judged = with_ignored_status(judged, service)
-        job = timer_job(timer, service, judged, booted_ms, now_ms)
+        job = timer_job(timer, service, judged, self._warnings, booted_ms, now_ms)
         command = "; ".join(" ".join(words) for words, _ in started)
         with suppress(OSError):
             if not is_packaged:
                 context = execution_context(service)
                 return JobDefinition(job, command, dict(context.variables), context.directory)
         return JobDefinition(replace(job, is_packaged=is_packaged), command, {})
+
+
+def _is_packaged(unit: Unit) -> bool:
+    path = unit.get("FragmentPath", "")
+    return unit.get("Id", "").startswith("snap.") or (
+        path.startswith(("/lib/", "/usr/lib/")) and package_of(path) != Package()
+    )
 
 
 def _is_wanted(timer: Unit) -> bool:

@@ -9,10 +9,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from itertools import pairwise
 from statistics import median
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from engine.integrations.systemd.state import GOOD_RESULTS
+from engine.observe.walk.errors import LoggedError, quoted
 from engine.observe.work.log_lines import error_in
 from engine.observe.work.model import MAX_RUN_LINES, MAX_RUNS, START_GRACE_MS, JobRun, ScheduledJob
 
@@ -35,6 +37,17 @@ _SECONDS = {
     "s": 1,
     "ms": 1e-3,
 }
+_TRIGGER = re.compile(r"(?i)\s*(?:on(?!failure|success)|\w*calend)")
+"""A setting that is meant to start a timer, even if it is misspelt."""
+
+
+class UnitWarning(NamedTuple):
+    """A warning or an error that systemd has logged about a unit in its present version."""
+
+    unit: str
+    text: str
+    line: str = ""
+    """The line of the unit's file that the message names."""
 
 
 def _span_ms(text: str) -> int:
@@ -109,7 +122,12 @@ def with_ignored_status(runs: Sequence[JobRun], service: Unit) -> list[JobRun]:
 
 
 def timer_job(
-    timer: Unit, service: Unit, runs: Sequence[JobRun], booted_ms: int, now_ms: int
+    timer: Unit,
+    service: Unit,
+    runs: Sequence[JobRun],
+    warnings: Sequence[UnitWarning],
+    booted_ms: int,
+    now_ms: int,
 ) -> ScheduledJob:
     """Describe a timer. ``booted_ms`` is the Unix time at which the monotonic clock was 0."""
     triggers = f"{timer.get('TimersCalendar', '')} {timer.get('TimersMonotonic', '')}"
@@ -120,7 +138,8 @@ def timer_job(
     next_ms = min(filter(None, starts), default=0) if timer.get("SubState") == "waiting" else 0
     times = [*(it.started_ms for it in runs), *filter(None, [next_ms])]
     period_ms = _span_ms(every) or int(median([b - a for a, b in pairwise(times)] or [0]))
-    obstacle = _obstacle(timer, service, now_ms, repeats=bool(every))
+    ignored = _ignored_schedule(timer, warnings)
+    obstacle = _obstacle(timer, service, warnings, now_ms, repeats=bool(every))
     since_ms = max((booted_ms, *(it.started_ms for it in runs[-1:])))
     is_unmet = service.get("ConditionResult") == "no" and _time_ms(
         service.get("ConditionTimestamp", "")
@@ -139,6 +158,7 @@ def timer_job(
         if obstacle and period_ms
         else 0,
         obstacle=obstacle,
+        ignored_schedule=ignored,
         remark="its last run was left out, because a condition of its unit is not met"
         if is_skipped
         else "",
@@ -146,17 +166,37 @@ def timer_job(
     )
 
 
-def _obstacle(timer: Unit, service: Unit, now_ms: int, *, repeats: bool) -> str:
+def _ignored_schedule(timer: Unit, warnings: Sequence[UnitWarning]) -> str:
+    for warning in warnings:
+        if warning.unit == timer["Id"] and _TRIGGER.match(warning.line):
+            return f"systemd ignores a line of {warning.unit}: {quoted(LoggedError(warning.text))}"
+    return ""
+
+
+def _quotation(unit: str, warnings: Sequence[UnitWarning]) -> str:
+    """Quote the warnings about a unit, of which the last usually only sums up the one before."""
+    quotes = [quoted(LoggedError(it.text)) for it in warnings if it.unit == unit]
+    return f": {' and '.join(quotes[-2:])}" if quotes else ""
+
+
+def _obstacle(
+    timer: Unit, service: Unit, warnings: Sequence[UnitWarning], now_ms: int, *, repeats: bool
+) -> str:
     name, unit = timer["Id"], timer["Unit"]
     if (
         now_ms - _time_ms(timer.get("StateChangeTimestamp", "")) < START_GRACE_MS
         and timer.get("SubState") != "waiting"
     ):
         return ""  # A deployment stops a timer for a moment.
-    if (state := service.get("LoadState", "loaded")) != "loaded":
-        return f"the load state of {unit} is {state}"
+    for shown, unit_name in ((timer, name), (service, unit)):
+        if (state := shown.get("LoadState", "loaded")) != "loaded":
+            return f"systemd cannot load {unit_name} ({state}){_quotation(unit_name, warnings)}"
+    if timer.get("ActiveState") == "failed":
+        return f"{name} is enabled, but has failed{_quotation(name, warnings)}"
     if timer.get("ActiveState") != "active":
-        return f"{name} is enabled, but {'has failed' if timer.get('ActiveState') == 'failed' else 'is stopped'}"
+        return f"{name} is enabled, but is stopped"
+    if timer.get("SubState") == "elapsed" and (ignored := _ignored_schedule(timer, warnings)):
+        return ignored
     if service.get("SubState") == "exited" and (repeats or timer.get("TimersCalendar")):
         return f"{unit} stays active after its run (RemainAfterExit=)"
     if timer.get("SubState") == "elapsed" and repeats:

@@ -98,6 +98,7 @@ def judge_job(reading: JobReading, memory: JobMemory, now_ms: int, service: str 
         or _held_back(reading, memory, now_ms)
         or _erring(reading)
         or _small_report(reading, memory)
+        or _partly_scheduled(reading)
     )
     memory = _learned(reading, memory, problem)
     state, detail = _state(reading, memory, problem, now_ms)
@@ -148,6 +149,11 @@ def _missed(reading: JobReading) -> _Problem | None:
     if job.missed:
         return _Problem(JOB_MISSED, f"has missed {pluralize(job.missed, 'start')}", job.missed)
     return None
+
+
+def _partly_scheduled(reading: JobReading) -> _Problem | None:
+    reason = reading.job.ignored_schedule
+    return _Problem(JOB_MISSED, f"misses some starts, because {reason}", 0) if reason else None
 
 
 def _unfinished(reading: JobReading, memory: JobMemory, now_ms: int) -> _Problem | None:

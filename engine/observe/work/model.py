@@ -74,6 +74,8 @@ class ScheduledJob(msgspec.Struct, frozen=True, kw_only=True):
     """How many starts are overdue since the last run. Those during a downtime do not count."""
     obstacle: str = ""
     """Why the scheduler cannot start it, as a clause."""
+    ignored_schedule: str = ""
+    """Why the scheduler leaves out a part of its schedule, as a clause. The rest still starts it."""
     remark: str = ""
     """Why its starts are not known, or why the last one was rightly left out."""
     next_command: str = ""
