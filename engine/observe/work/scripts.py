@@ -11,6 +11,9 @@ from typing import NamedTuple
 
 MAX_PATHS, MAX_VARIABLES, MAX_VALUE_CHARS = 32, 200, 300
 MAX_EXPANSIONS, MAX_LINE_CHARS = 500, 1_000
+MAX_WILDCARDS = 4
+_ADDED_SUFFIXES = ("gz", "xz", "bz", "zst", "gpg")
+"""A compressor adds its own suffix to the name that a script gives."""
 _COMMENT = re.compile(r"(?m)^[ \t]*#.*")
 _SUBSTITUTION = re.compile(r"\$\([^()\n]{0,200}\)|`[^`\n]{0,200}`")
 _ASSIGNMENT = re.compile(r"""(?<![^\s;])([A-Za-z_]\w{0,60}) ?= ?["']?([^\s;"']{1,300})""")
@@ -52,21 +55,43 @@ class Mentions(NamedTuple):
     words: frozenset[str] = frozenset()
     removes_lock: bool = False
     """Whether the existence of a file is the lock, so that a killed run leaves the lock behind."""
+    file_names: frozenset[tuple[str, ...]] = frozenset()
+    """The words of each name with an extension, wherever its directory is."""
+
+    def spells_out(self, path: str) -> bool:
+        """Check whether the text has a file's directory and name, with only its numbers computed."""
+        own = _name_words(path)
+        return any(_matches(path, it) and _name_words(it) == own for it in self.paths)
 
     def names_file(self, path: str) -> bool:
-        """Check whether the text has the words of a file's name, so that the job may write it."""
-        parts = re.findall(r"[a-z]{2,}", posixpath.basename(path).lower())
-        # A compressor adds its own suffix.
-        own = [it for it in parts if it not in ("gz", "xz", "bz", "zst", "gpg")]
+        """Check whether the text has a file's name or can compose it, so that the job may write it."""
+        own, directory = _name_words(path), posixpath.dirname(path)
         is_data = not (
             _LOG.search(path)
             or _LOCK.search(path)
             or path in self.logs
             or _DATABASE.fullmatch(path)
         )
-        patterns = (it for it in self.paths if 0 < it.count("*") <= 4 and not it.endswith("*"))
-        is_named = self.words.issuperset(own) or any(fnmatchcase(path, it) for it in patterns)
-        return is_data and bool(own) and is_named and own[-1] not in ("tmp", "part")
+        if not (is_data and own) or own[-1] in ("tmp", "part"):
+            return False
+        if own in self.file_names or any(_matches(path, it) for it in self.paths):
+            return True
+        # A text that spells out its files in this directory has the words of another by chance.
+        spelled = (_name_words(it) for it in self.paths if posixpath.dirname(it) == directory)
+        return self.words.issuperset(own) and not any(len(words) > 1 for words in spelled)
+
+
+def _name_words(path: str) -> tuple[str, ...]:
+    words = re.findall(r"[a-z]{2,}", posixpath.basename(path).lower())
+    return tuple(word for word in words if word not in _ADDED_SUFFIXES)
+
+
+def _matches(path: str, pattern: str) -> bool:
+    if pattern.count("*") > MAX_WILDCARDS or pattern.endswith("*"):
+        return False
+    stem, _, suffix = path.rpartition(".")
+    is_compressed = suffix.rstrip("2") in _ADDED_SUFFIXES
+    return fnmatchcase(path, pattern) or (is_compressed and fnmatchcase(stem, pattern))
 
 
 def expanded(text: str, variables: Mapping[str, str], *, keeps_assignments: bool = True) -> str:
@@ -126,4 +151,5 @@ def mentions_in(command: str, script: str, directory: str) -> Mentions:
         tuple(it for it in paths if _LOCK.search(it) and "*" not in it),
         frozenset(re.findall(r"[a-z]{2,}", text.lower())),
         bool(_REMOVAL.search(text)) and not _KERNEL_LOCK.search(text),
+        frozenset(_name_words(it) for it in re.findall(r"[\w.*+@-]+", text) if "." in it),
     )

@@ -6,8 +6,8 @@ import os
 import pytest
 
 from engine.integrations.cron import scheduled_jobs as cron
-from engine.integrations.cron.log import CronMessage
 from engine.integrations.cron.read.daemon import Daemon
+from engine.integrations.cron.refusals import CronMessage
 from engine.integrations.cron.tables import entries_in
 from engine.observe.checks.model import FindingSeverity
 from engine.observe.work.jobs import JobMemory, judge_job
@@ -24,7 +24,9 @@ class Machine:
         self.now_ms, self.pid = 1_800_000_000_000, 100
         self.messages, self.alive, self.memory, self.findings = [], {}, {}, []
         table = "".join(f"* * * * * {USER} {command}\n" for command in commands)
-        status = type("Status", (), {"st_ctime_ns": 1_000_000 * self.now_ms})
+        status = type(
+            "Status", (), dict.fromkeys(("st_ctime_ns", "st_mtime_ns"), 1_000_000 * self.now_ms)
+        )
         daemon = Daemon(**dict.fromkeys(Daemon._fields, 1) | {"log_level": 5, "zone": "UTC"})
         patch.setattr(cron, "table_files", lambda: {"/etc/cron.d/t": status})
         patch.setattr(cron, "read_entries", lambda *_, **__: entries_in("/etc/cron.d/t", table))
@@ -33,7 +35,7 @@ class Machine:
         patch.setattr(cron, "mailed_lines", lambda _: ())
         patch.setattr(cron, "started_ms", lambda pid: self.alive.get(pid, 0))
         patch.setattr(
-            cron, "read_messages", lambda since, _: [m for m in self.messages if m.at_ms >= since]
+            cron, "read_messages", lambda since, *_: [m for m in self.messages if m.at_ms >= since]
         )
         patch.setattr(jobs, "JOB_SOURCES", type("Sources", (), {"all": {"cron": cron.CronSource}}))
         patch.setattr(jobs, "activity_of", lambda _: self.now_ms)
@@ -131,3 +133,28 @@ def test_a_line_whose_test_is_false_is_not_blamed_for_a_shared_script(
         machine.write(backups / f"db-{machine.now_ms}.sql", "x" * size)
         machine.wait(60)
     assert {finding.object.name for finding in machine.findings} == {"save"}
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        "dump --database stock >{}/stock-$(date +%s).sql",
+        "for name in $(list); do dump $name >{}/$name-$(date +%s).sql; done",
+        "cd {}; dump --database stock >stock-$(date +%s).sql",
+    ],
+)
+def test_a_job_is_not_blamed_for_the_file_that_its_neighbour_names(monkeypatch, tmp_path, script):
+    (backups := tmp_path / "backups").mkdir()
+    scripts = {"good": script, "bad": "dump -f {}/database-$(date +%s).sql"}
+    for name, text in scripts.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{text.format(backups)}\n")
+        (tmp_path / name).chmod(0o755)
+    machine = Machine(monkeypatch, *(str(tmp_path / name) for name in scripts))
+    for _ in range(4):
+        for name in scripts:
+            machine.end(machine.start(tmp_path / name), 0)
+        machine.write(backups / f"stock-{machine.now_ms}.sql", "x" * 9_000)
+        machine.write(backups / f"database-{machine.now_ms}.sql", "")
+        machine.wait(60)
+    assert {finding.object.name for finding in machine.findings} == {"bad"}
+    assert [it.last.size for it in machine.memory["good"].outputs.values()] == [9_000]

@@ -109,9 +109,24 @@ class JobReader:
         for it, known, own in due:
             known.own_logs = tuple(log for log in known.logs if writers[log] == 1)
             with suppress(OSError, ValueError):
-                known.reading = _with_files(it, known, own, now_ms)
+                known.reading = self._without_foreign_files(
+                    own, _with_files(it, known, own, now_ms)
+                )
                 if own.is_conditional and self._has_twin(own, known.reading.files or ()):
                     known.reading = replace(known.reading, files=None, lock=None)
+
+    def _without_foreign_files(self, own: JobFiles, job: JobReading) -> JobReading:
+        """Leave out the files that this job could only compose, while another spells them out."""
+        if not job.files:
+            return job
+        others = [known.files.mentions for known in self._known.values() if known.files]
+        kept = (
+            file
+            for file in job.files
+            if own.mentions.spells_out(file.path)
+            or not any(other.spells_out(file.path) for other in others)
+        )
+        return replace(job, files=tuple(kept))
 
     def _has_twin(self, own: JobFiles, written: Sequence[WrittenFile]) -> bool:
         """Check whether a job that always runs the same program accounts for all these files."""
