@@ -35,7 +35,7 @@ _TAKING = {
     SIDEKIQ: ("brpop", "brpoplpush"),
     RQ: ("blpop", "blmove", "blmpop"),
     BULL: (),
-    HUEY: ("brpop",),
+    HUEY: ("brpop", "bzpopmin"),
     DRAMATIQ: (),
 }
 _SENDING = {
@@ -134,6 +134,7 @@ class Attribution:
             queue,
             consumers=tuple(sorted(found)),
             is_guess=bool(guessed) and not named,
+            other_workers=tuple(sorted((own.keys() & connected) - named - guessed)),
             is_listening=any(it.service in found and it.idle_s < LISTENING_S for it in takers),
         )
 
@@ -145,7 +146,12 @@ class Attribution:
         own = {it: service for it, service in live.items() if name in it.queues}
         if not own:
             others = tuple(it for it in queue.consumers if it not in live.values())
-            return replace(queue, consumers=others)
+            return replace(
+                queue,
+                consumers=others,
+                is_listening=queue.is_listening and bool(others),
+                other_workers=tuple(sorted(filter(None, {*live.values(), *queue.other_workers}))),
+            )
         pause_prefix = (
             "`rq suspend` has paused" if queue.system == RQ else "A quiet signal has paused"
         )

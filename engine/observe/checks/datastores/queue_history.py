@@ -190,10 +190,14 @@ def _job_cause(progress: QueueProgress, jobs: str, now_ms: int, *, once: bool) -
     return StallCause(BUSY_CONSUMER, f"The worker is busy with {jobs}.", limit)
 
 
+def _asking_others(workers: Sequence[str]) -> str:
+    names = list(filter(None, workers))
+    return f"{listed(names)} {'ask' if names[1:] else 'asks'} only for other queues"
+
+
 def _idle_cause(queue: QueueReading) -> StallCause:
-    if queue.is_guess and queue.is_listening:
-        sentence = f"It has no consumer: {listed(queue.consumers)} asks only for other queues."
-        return StallCause(UNCONSUMED, sentence)
+    if queue.is_guess and queue.is_listening and any(queue.consumers):
+        return StallCause(UNCONSUMED, f"It has no consumer: {_asking_others(queue.consumers)}.")
     if queue.scheduled and not queue.consumers:
         verb = "has not taken them" if queue.scheduled.is_punctual else "does not start"
         return StallCause(UNCONSUMED, f"The scheduled job {queue.scheduled.name} {verb}.")
@@ -201,7 +205,8 @@ def _idle_cause(queue: QueueReading) -> StallCause:
         verb = "connected" if queue.consumer_count == 0 else "known"
         # A busy Huey worker on another machine leaves no trace in the broker.
         limit = FindingSeverity.WARNING if queue.system == HUEY else FindingSeverity.CRITICAL
-        return StallCause(UNCONSUMED, f"No consumer is {verb}.", limit)
+        others = f": {_asking_others(queue.other_workers)}" if queue.other_workers else ""
+        return StallCause(UNCONSUMED, f"No consumer is {verb}{others}.", limit)
     if wait := next((it.wait for it in queue.workers if it.wait), ""):
         return StallCause(STUCK_CONSUMER, f"The worker {wait}.")
     if queue.consumer_count == 0:

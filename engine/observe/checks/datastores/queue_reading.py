@@ -52,6 +52,8 @@ class QueueReading(msgspec.Struct, frozen=True, kw_only=True):
     """Whether ``consumers`` are only the likely ones."""
     is_listening: bool = False
     """Whether a consumer asks the broker for jobs, perhaps for those of another queue."""
+    other_workers: tuple[str, ...] = ()
+    """The running workers of the same system that are known to ask only for other queues."""
     workers: tuple[Consumer, ...] = ()
     """The state of those ``consumers`` that are on this machine."""
     scheduled: ScheduledConsumer | None = None

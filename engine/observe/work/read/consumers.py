@@ -142,10 +142,11 @@ class ConsumerReader:
         own = {
             key: it
             for key, it in self._commands.items()
-            if it.system == system and not it.is_scheduler
+            if it.system == system and not it.is_scheduler and key not in queue.other_workers
         }
         if earlier := self._earlier.get((queue.system, queue.name)):
-            known = tuple(it for it in earlier.consumers if it in self._recognised)
+            possible = self._recognised.keys() - set(queue.other_workers)
+            known = tuple(it for it in earlier.consumers if it in possible)
             if known and not earlier.is_guess:
                 return replace(queue, consumers=known)
         if named := sorted(key for key, it in own.items() if it.takes(name)):
@@ -286,11 +287,16 @@ class ConsumerReader:
         )
 
 
-class BrokerCollector(Collector):
+class DescribingCollector(Collector):
+    """A collector that needs the units and the logs of services. It gets them from ``with_services``."""
+
+    services: Callable[[], Sequence[WalkedService]] | None = None
+
+
+class BrokerCollector(DescribingCollector):
     """A collector that follows a broker's queues to their workers."""
 
     workers: ConsumerReader
-    services: Callable[[], Sequence[WalkedService]] | None = None
 
     def prepare(self) -> None:
         """Take the states and the logs of the services."""
@@ -300,9 +306,9 @@ class BrokerCollector(Collector):
 def with_services(
     collectors: Iterable[Collector], services: Callable[[], Sequence[WalkedService]] | None
 ) -> Iterator[Collector]:
-    """Yield ``collectors``, and give those of brokers access to the workers' units and logs."""
+    """Yield ``collectors``, and give those that need it access to the services' units and logs."""
     for it in collectors:
-        if isinstance(it, BrokerCollector):
+        if isinstance(it, DescribingCollector):
             it.services = services
         yield it
 
