@@ -1,4 +1,4 @@
-"""The check of Postfix's mail queue. No I/O."""
+"""The checks of Postfix's mail queue and deliveries. No I/O."""
 
 from engine.observe.checks.model import Check, CheckRole
 
@@ -15,4 +15,16 @@ QUEUE = Check(
     permission="root, to read the queue directory",
     role=CheckRole.SYMPTOM,
 )
-CHECKS = (QUEUE,)
+BOUNCES = Check(
+    id="postfix.bounces",
+    title="Postfix bounces its mail",
+    why="Password resets, receipts and other mail are lost, although the queue is empty.",
+    condition="The finding is informational if the last message for a relay, a provider or a local "
+    "transport has bounced in the last 24 hours, for a reason other than its recipient. It is a warning "
+    "after 5 such messages in a row, if they keep making up a third of the last 30, or if the mail for "
+    "20 recipients in a row has bounced for any reason.",
+    unit="messages",
+    permission="root, to read the mail log",
+    role=CheckRole.SYMPTOM,
+)
+CHECKS = (QUEUE, BOUNCES)

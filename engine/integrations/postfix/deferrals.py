@@ -16,7 +16,9 @@ _SERVER = re.compile(
     r" ([\w.:-]{1,100})\[([\w.:/-]{1,100})\](?::(\d{1,5}))?"
 )
 MAX_QUOTE_CHARS = 120
-_QUOTABLE = re.compile(r"(?:connect to \S+|.*?(?:said|talk to me)): (.*?)(?: \(in reply to .*)?$")
+_QUOTABLE = re.compile(
+    r"(?:(?:connect to \S+|.*?(?:said|talk to me)): )?(.*?)(?: \(in reply to .*)?$"
+)
 _PLAIN_WORD = re.compile(r"(?:[A-Za-z'-]{1,20}|\d{3}|(?:\d{3}-)?\d\.\d{1,3}\.\d{1,3})[,.:;]?")
 _LOCAL_PART = re.compile(r"([\w.+-]{1,64})@")
 _SUSPENDED = "delivery temporarily suspended: "
@@ -62,7 +64,7 @@ class Reason(Enum):
             r"|mail system configuration error|alias database unavailable|[\w ]*lookup (?:error|failure)"
         ),
         "a transport or a lookup table of Postfix fails",
-        "Run `postfix check`, and look for “fatal” and “warning” in the mail log",
+        "Run `postfix check`",
     )
     PAUSED = (
         r"deferred transport",
@@ -89,7 +91,7 @@ class Reason(Enum):
         "{server} rejects them for now",
         "Read its reply in the queue's listing",
     )
-    OTHER = (r"", "of an error that this check does not know", "Read it in the queue's listing")
+    OTHER = (r"", "Postfix reports an error", "Read all of it in the queue's listing")
 
     def __init__(self, pattern: str, statement: str, step: str) -> None:
         self.pattern = re.compile(pattern)
@@ -108,7 +110,7 @@ class Deferral(NamedTuple):
     """The server's IP address, or the path of its Unix socket."""
     port: int = 0
     error: str = ""
-    """The error of the connection, or the server's reply."""
+    """The error of the connection, the server's reply, or else Postfix's own words."""
 
     @property
     def is_socket(self) -> bool:
@@ -143,17 +145,19 @@ class Deferral(NamedTuple):
 def parse_deferrals(log: str) -> list[Deferral]:
     """Return the distinct deferrals in a file below ``defer/``, which has a record for each recipient."""
     found: list[Deferral] = []
-    names = set(re.findall("[a-z]+", " ".join(_LOCAL_PART.findall(log)).lower()))
     for status, line in _RECORD.findall(log):
         text = line.removeprefix(_SUSPENDED)
         reason = next(it for it in Reason if it.pattern.match(text))
         host, address, port = server.groups("") if (server := _SERVER.match(text)) else ("", "", "")
-        error = _plain_words(quote[1], names) if (quote := _QUOTABLE.match(text)) else ""
+        error = plain_words(text, log)
         found.append(Deferral(reason, status, host, address, int(port or 0), error))
     return list(dict.fromkeys(found))
 
 
-def _plain_words(reply: str, names: set[str]) -> str:
+def plain_words(reason: str, context: str) -> str:
+    """Return a reason, or the reply in it, without the words of the addresses in ``context``."""
+    names = set(re.findall("[a-z]+", " ".join(_LOCAL_PART.findall(context)).lower()))
+    reply = quote[1] if (quote := _QUOTABLE.match(reason)) else reason
     kept = (
         it
         if _PLAIN_WORD.fullmatch(it) and names.isdisjoint(re.findall("[a-z]+", it.lower()))

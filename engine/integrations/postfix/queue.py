@@ -3,6 +3,7 @@
 import re
 import shlex
 from collections import Counter
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from engine.core.quantities import format_duration, pluralize
@@ -48,6 +49,10 @@ class Spool(NamedTuple):
     """Empty for the default instance."""
     relay: str = ""
     """The host in ``relayhost``, through which all outgoing mail passes."""
+    log_file: str = ""
+    """The value of ``maillog_file``."""
+    passed_ms: int = 0
+    """When a message last entered or left the active queue."""
 
 
 def arrival_ms(start: bytes) -> int | None:
@@ -60,8 +65,10 @@ def arrival_ms(start: bytes) -> int | None:
     return None
 
 
-def queue_finding(spool: Spool, service: str, container: str, now_ms: int) -> CheckFinding | None:
-    """Return the finding about a queue, or None if its mail moves."""
+def queue_finding(
+    spool: Spool, service: str, container: str, logged_error: str, now_ms: int
+) -> CheckFinding | None:
+    """Return the finding about a queue, or None if its mail moves. ``logged_error`` is a quotation."""
     length, messages = sum(spool.lengths.values()), spool.messages
     is_stuck = any(
         it.queue in ("maildrop", "incoming") and now_ms - it.moved_ms >= UNTOUCHED_MS
@@ -85,9 +92,11 @@ def queue_finding(spool: Spool, service: str, container: str, now_ms: int) -> Ch
     shown = next((it for it in lines if it in lasting), next(iter(lines), None))
     explanation = ""
     if is_stuck:
-        explanation = " Postfix does not pick up new mail. Look for “fatal” in the mail log."
+        explanation = " Postfix does not pick up new mail."
     elif shown is not None:
         explanation = f" {lines[shown]} {shown.step}."
+    if logged_error and (is_stuck or shown in (Reason.CONFIGURATION, Reason.OTHER)):
+        explanation += f" Its log has {logged_error}."
     servers = _deferrals_for(shown, messages)
     return CheckFinding(
         check=QUEUE.id,
@@ -120,14 +129,24 @@ def _repeated_reasons(spool: Spool) -> set[Reason]:
     }
 
 
-def queue_health(spool: Spool, service: str, finding: CheckFinding | None) -> WorkHealth:
-    """Return the state of a queue. It lists no consumer, because a restart of Postfix loses no mail."""
-    is_down = finding is not None and finding.severity > FindingSeverity.INFO
+def queue_health(
+    spool: Spool, service: str, findings: Sequence[CheckFinding], doubt: str
+) -> WorkHealth:
+    """Return the state of a queue. It lists no consumer, because a restart of Postfix loses no mail.
+
+    ``doubt`` is why the mail that has left the queue is not known to be delivered.
+    """
+    worst = max(findings, key=lambda it: it.severity, default=None)
+    state, detail = Availability.UP, worst.summary if worst else ""
+    if worst is not None and worst.severity > FindingSeverity.INFO:
+        state = Availability.DOWN
+    elif doubt:
+        state, detail = Availability.UNKNOWN, doubt
     return WorkHealth(
         f"mail in {service} {spool.config_directory}".rstrip(),
         WorkKind.QUEUE,
-        Availability.DOWN if is_down else Availability.UP,
-        finding.summary if finding else "",
+        state,
+        detail,
         service=service,
         backlog=sum(spool.lengths.values()),
     )

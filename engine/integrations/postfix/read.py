@@ -1,4 +1,4 @@
-"""Finds the master processes of Postfix, and reads their queue directories.
+"""Finds the master processes of Postfix, and reads their queue directories and their log.
 
 The files are read instead of the ``showq`` socket, because that makes Postfix open every message,
 and does not respond while Postfix hangs.
@@ -13,6 +13,7 @@ from contextlib import suppress
 from itertools import islice
 
 from engine.integrations.postfix.deferrals import Deferral, parse_deferrals
+from engine.integrations.postfix.deliveries import LOG_PREFIX, MailLog, parse_log
 from engine.integrations.postfix.queue import Message, Spool, arrival_ms
 from engine.observe.checks.collector import ServiceTarget
 from engine.observe.host import files
@@ -21,12 +22,16 @@ from engine.observe.host.processes import (
     environment_of,
     name_of,
     parent_of,
+    path_in_root,
     proc_path,
     process_tree,
     read_blocks,
     status_numbers,
 )
 from engine.observe.host.readings import reading
+from engine.observe.walk.log_times import dated
+from engine.observe.walk.model import WalkedService
+from engine.observe.walk.read.logs import ServiceLogs
 
 QUEUES = ("maildrop", "incoming", "active", "deferred")
 MAX_ENTRIES = 50_000
@@ -43,6 +48,9 @@ _MAX_LOG_BYTES = 8 << 10
 """Enough for the reasons of about 20 recipients."""
 MAX_CONFIG_BYTES = 256 << 10
 _RELAY = re.compile(rb"^relayhost *= *\[?([\w.-]{0,100})", re.MULTILINE)
+_LOG_FILE = re.compile(rb"^maillog_file *= *(/(?!dev/)[\w./-]{1,200})", re.MULTILINE)
+_SYSLOG_FILES = ("/var/log/mail.log", "/var/log/maillog", "/var/log/mail/mail.log")
+MAX_MAIL_LOG_BYTES = 256 << 10
 _DEFAULT_CONFIG = "/etc/postfix"
 
 
@@ -93,8 +101,39 @@ def read_spool(pid: int) -> Spool:
     settings = b"".join(read_blocks(pid, f"{config}/main.cf", MAX_CONFIG_BYTES, 1))
     relay = b"".join(_RELAY.findall(settings)[-1:]).decode()
     return Spool(
-        directory, lengths, messages, is_complete, config * (config != _DEFAULT_CONFIG), relay
+        directory,
+        lengths,
+        messages,
+        is_complete,
+        config * (config != _DEFAULT_CONFIG),
+        relay,
+        log_file=b"".join(_LOG_FILE.findall(settings)[-1:]).decode(),
+        passed_ms=files.status(f"{root}/active").st_mtime_ns // 1_000_000,
     )
+
+
+@reading("postfix.log", key=lambda service, *_: service.name, is_optional=True)
+def read_mail_log(service: WalkedService, pid: int, log_file: str, since_ms: int, /) -> MailLog:
+    """Return the deliveries since a time. This is one reading, because the lines have addresses."""
+    since_s = since_ms / 1_000
+    for path in (log_file,) if log_file else _SYSLOG_FILES:
+        with suppress(OSError, ValueError):
+            if (log := parse_log(_file_lines(path_in_root(pid, path), since_s))).is_found:
+                return log
+    output = ServiceLogs({service.name: service}).latest(service.name, since_s)
+    return parse_log((round(1_000 * it.at_s), it.text) for it in output)
+
+
+def _file_lines(path: str, since_s: float) -> list[tuple[int, str]]:
+    """Return the complete lines of Postfix at the end of a file, with their times."""
+    status = files.status(path, follow=False)
+    if status.st_mtime <= since_s:
+        return []
+    offset = max(0, status.st_size - MAX_MAIL_LOG_BYTES)
+    data = files.read_regular(path, MAX_MAIL_LOG_BYTES, offset=offset, follow=False).data
+    lines = dated(data.decode(errors="replace").split("\n")[:-1], 0, status.st_mtime - since_s)
+    own = (it for it in lines if LOG_PREFIX.match(it.text))
+    return [(round(1_000 * (status.st_mtime - it.age_s)), it.text) for it in own]
 
 
 def _list_queue(top: str) -> tuple[dict[str, str], bool]:

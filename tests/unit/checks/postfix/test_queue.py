@@ -201,3 +201,8 @@ def test_many_deferrals_by_an_own_server_warn_after_a_minute(queue):
 
 def test_a_reply_is_quoted_without_its_recipient():
     assert parse_deferrals(log_of(REMOTE))[0].error == "450 4.2.0 … try again, …"
+
+
+def test_an_unknown_reason_is_quoted():
+    (found,) = parse_deferrals(log_of("the filter of bob has gone away"))
+    assert (found.reason, found.error) == (Reason.OTHER, "the filter of … has gone away")

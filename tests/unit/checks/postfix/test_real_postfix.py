@@ -15,6 +15,7 @@ from engine.integrations.postfix.collectors import queue_collectors
 from engine.observe.checks.collector import CheckContext, ServiceTarget
 from engine.observe.checks.model import FindingSeverity
 from engine.observe.host.processes import name_of, process_tree
+from engine.observe.topology.health import Availability
 from tests.fleet.namespaces import first_process, needs_namespaces
 from tests.replayed import record, replay
 from tests.until import wait_until
@@ -71,6 +72,7 @@ flush unix n - n - 0 flush
 smtp unix - - n - - smtp
 lmtp unix - - n - - lmtp
 retry unix - - n - - error
+error unix - - n - - error
 scache unix - - n - 1 scache
 postlog unix-dgram n - n - 1 postlogd
 END
@@ -117,3 +119,30 @@ def test_deferred_mail_is_counted_and_explained(tmp_path, setting, statement):
     assert statement in finding.summary
     assert finding.next_command.startswith("docker exec c0ffee postqueue -c /mnt/etc -p")
     assert "@example" not in f"{finding}{recording}"
+
+
+@pytest.mark.parametrize("log_file", ["/mnt/data/mail.log", "/dev/stdout"])
+def test_bounced_mail_is_found_in_the_log_or_is_not_checked(tmp_path, log_file):
+    settings = (
+        "default_transport = error:5.7.1 sending is switched off\n"
+        f"maillog_file = {log_file}\nmaillog_file_prefixes = /mnt, /dev/stdout"
+    )
+    log, kinds = tmp_path / "log", ("mount", "net", "pid")
+    with first_process(BOOT, str(PACKAGE), settings, log=log, kinds=kinds) as init:
+        wait_until(lambda: "qmgr" in map(name_of, process_tree(init)))
+        services = (ServiceTarget(name="mail", pids=(init,)),)
+
+        def observe():
+            (collector,) = queue_collectors(services)
+            (health,) = collector.collect(CheckContext(now_ms=now_ms, services=services)).work
+            return health.state, health.detail
+
+        now_ms = int(time.time()) * 1_000
+        for number in range(6):
+            send(init, f"bob{number}@example.org")
+        words = "log was not found" if log_file == "/dev/stdout" else "the last 6 messages"
+        wait_until(lambda: words in observe()[1], 60)
+        result, recording = record(observe)
+    assert replay(recording, observe) == (result, [])
+    assert result[0] is (Availability.UNKNOWN if log_file == "/dev/stdout" else Availability.DOWN)
+    assert "@example" not in f"{result}{recording}"
