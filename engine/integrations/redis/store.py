@@ -18,7 +18,7 @@ from engine.observe.host.processes import proc_text
 
 _COMMANDS = (
     "+ping +info +select +scan +scard +smembers +llen +lindex +slowlog|get +client|list "
-    "+client|setname +exists +lrange +zrange +hmget +hstrlen +hvals"
+    "+client|setname +exists +lrange +zrange +zcard +hmget +hstrlen +hvals"
 )
 
 

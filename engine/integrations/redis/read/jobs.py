@@ -54,6 +54,18 @@ class _CeleryMessage(msgspec.Struct):
     headers: _Headers
 
 
+class _DeliveryInfo(msgspec.Struct):
+    routing_key: str | None = None
+
+
+class _Properties(msgspec.Struct):
+    delivery_info: _DeliveryInfo
+
+
+class _WaitingMessage(_CeleryMessage):
+    properties: _Properties
+
+
 class _SidekiqProcess(msgspec.Struct):
     pid: int = 0
     queues: tuple[str, ...] = ()
@@ -198,6 +210,14 @@ class JobRecords:
             if isinstance(it, StoreError):
                 raise it
         return replies
+
+
+def celery_route(entry: bytes) -> str | None:
+    """Return the routing key of a Celery task, or None if the entry of a list is something else."""
+    message = _decoded(entry, _WaitingMessage)
+    if message is None or not message.headers.task:
+        return None
+    return message.properties.delivery_info.routing_key or ""
 
 
 def _text(value: bytes | None) -> str:

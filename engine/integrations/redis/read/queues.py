@@ -1,7 +1,7 @@
 """The collector for the job queues in Redis.
 
 Redis deletes an empty list, so the queues are found through the sets in which each system registers
-them. A checksum of the oldest job shows whether a queue moves.
+them, and by what the other keys hold. A checksum of the oldest job shows whether a queue moves.
 """
 
 import re
@@ -14,18 +14,16 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from engine.integrations.redis.queue_keys import (
-    MARKER_PATTERNS,
     REGISTRY_PATTERNS,
     USUAL_REGISTRIES,
     StoredQueue,
-    marked_queue,
     registered_queues,
 )
 from engine.integrations.redis.read.attribution import Attribution, Client
 from engine.integrations.redis.read.collector import MAX_LISTED_CLIENTS
-from engine.integrations.redis.read.connection import Command, RedisConnection, client_address
+from engine.integrations.redis.read.connection import RedisConnection, client_address
+from engine.integrations.redis.read.queue_search import KeyScanner, QueueSearch
 from engine.observe.checks.collector import CheckContext, CollectorResult
-from engine.observe.checks.datastores.consumers import BULL
 from engine.observe.checks.datastores.held_jobs import consumer_finding
 from engine.observe.checks.datastores.queue_reading import MAX_QUEUES, QueueReading
 from engine.observe.checks.datastores.queues import QUEUE_CHECKS
@@ -34,6 +32,7 @@ from engine.observe.checks.datastores.read.access import (
     AccessDeniedError,
     Login,
     StoreAccess,
+    StoreError,
 )
 from engine.observe.checks.datastores.read.base import PacedReading, StoreCollector
 from engine.observe.checks.datastores.read.clients import ClientDirectory
@@ -42,13 +41,11 @@ from engine.observe.host.readings import reading
 from engine.observe.work.read.consumers import BrokerCollector, ConsumerReader, QueueWatch
 
 MAX_DATABASES = 16
-SCAN_COUNT = 1_000
-"""Keys for each ``SCAN``, which then blocks the server for about a millisecond."""
-SCANS_PER_SEARCH = 3
-"""``SCAN`` calls for each pattern and database. The next search continues where this one ended."""
 MAX_REGISTRIES = 50
 MAX_REGISTERED = 1_000
 """A larger set is not a list of queues."""
+MAX_LISTED_JOBS = 1_000
+"""Of a sorted set, only this many jobs are counted if the account may not run ``ZCARD``."""
 SECOND_READING_S = 3.0
 """An idle worker takes a job sooner, so a single run can tell whether a queue moves."""
 
@@ -66,11 +63,10 @@ class RedisQueueCollector(StoreCollector[RedisConnection], BrokerCollector):
         self.name, self.service = f"queues in {service}", ""
         self._watch, self.workers = QueueWatch(SECOND_READING_S), ConsumerReader(service)
         self._queues = PacedReading[list[StoredQueue]]([], 30_000, 15_000)
-        self._cursors: dict[tuple[int, bytes], bytes] = {}
+        self._scanner, self._further = KeyScanner(), QueueSearch()
         self._registries: dict[int, set[bytes]] = {}
         self._databases: Sequence[int] = ()
         self._unregistered = PacedReading[list[StoredQueue]]([], 30_000, 15_000)
-        self._unregistered_queues: list[StoredQueue] = []
         self._clients = PacedReading[list[Client]]([], 30_000, 5_000)
         self._pids: list[tuple[int, ...]] = []
         self._takers: set[str] = set()
@@ -118,9 +114,12 @@ class RedisQueueCollector(StoreCollector[RedisConnection], BrokerCollector):
         measured: Sequence[QueueReading],
         /,
     ) -> list[QueueReading]:
-        """Add the unregistered queues and all workers. As one reading, it records no job and no log."""
-        readings = dict(zip(queues, measured, strict=True))
-        others = self._unregistered.get(context, partial(self._search_unregistered, connection))
+        """Add the unregistered keys and all workers. As one reading, it records no job and no log."""
+        search = partial(self._further.run, connection, self._databases, queues, once=context.once)
+        others = self._unregistered.get(context, search)
+        extended = {it.identity for it in others}
+        pairs = zip(queues, measured, strict=True)
+        readings = {queue: it for queue, it in pairs if queue.identity not in extended}
         for group in _by_database(others):
             readings.update(zip(group, self._measure(connection, group), strict=True))
         if not readings:
@@ -141,24 +140,6 @@ class RedisQueueCollector(StoreCollector[RedisConnection], BrokerCollector):
                 found.append(queue if queue.consumers else self.workers.expected(queue, it.system))
         return self.workers.with_workers(found)
 
-    def _search_unregistered(self, connection: RedisConnection) -> list[StoredQueue]:
-        """Find the queues of the systems without a registry, and keep those that have emptied."""
-        known, queues = self._unregistered_queues, list[StoredQueue]()
-        for database in self._databases:
-            connection.call("SELECT", database)
-            keys = (key for it in MARKER_PATTERNS for key in self._scan(connection, database, it))
-            found = {it for it in known if it.database == database}
-            found.update(filter(None, (marked_queue(database, it) for it in keys)))
-            candidates = sorted(found)[:MAX_REGISTRIES]
-            replies = connection.pipeline([_existence_test(it) for it in candidates])
-            queues += (
-                it
-                for it, reply in zip(candidates, replies, strict=True)
-                if isinstance(reply, int) and (reply or it.system != BULL)
-            )
-        self._unregistered_queues = queues
-        return queues
-
     def _search(self, connection: RedisConnection) -> list[StoredQueue]:
         info = connection.info()
         self._databases = () if info.is_replica else info.databases[:MAX_DATABASES]
@@ -172,7 +153,7 @@ class RedisQueueCollector(StoreCollector[RedisConnection], BrokerCollector):
     def _find_registries(self, connection: RedisConnection, database: int) -> set[bytes]:
         keys = {*USUAL_REGISTRIES, *self._registries.get(database, ())}
         for pattern in REGISTRY_PATTERNS:
-            keys.update(self._scan(connection, database, pattern))
+            keys.update(self._scanner.keys(connection, database, "MATCH", pattern))
         # Celery's remote control and events use exchanges too, but these carry no jobs.
         candidates = [it for it in keys if not it.endswith((b".pidbox", b"celeryev"))]
         candidates = sorted(candidates, key=lambda it: (len(it), it))[:MAX_REGISTRIES]
@@ -184,15 +165,6 @@ class RedisQueueCollector(StoreCollector[RedisConnection], BrokerCollector):
             if isinstance(size, int) and 0 < size <= MAX_REGISTERED
         }
         return self._registries[database]
-
-    def _scan(self, connection: RedisConnection, database: int, pattern: bytes) -> Iterator[bytes]:
-        cursor = self._cursors.get((database, pattern), b"0")
-        for _ in range(SCANS_PER_SEARCH):
-            cursor, found = connection.call("SCAN", cursor, "MATCH", pattern, "COUNT", SCAN_COUNT)
-            yield from found
-            if cursor == b"0":
-                break
-        self._cursors[database, pattern] = cursor
 
     def _measure(
         self, connection: RedisConnection, queues: Sequence[StoredQueue]
@@ -208,14 +180,19 @@ class RedisQueueCollector(StoreCollector[RedisConnection], BrokerCollector):
         replies = connection.pipeline([("LINDEX", it, keys[it]) for it in lengths], _checksum)
         _raise_denial(replies)
         oldest = {key: it for key, it in zip(lengths, replies, strict=True) if isinstance(it, int)}
+        for key in (key for it in queues for key in it.sorted_keys):
+            lengths[key], oldest[key] = _measure_sorted(connection, key)
         selection = ("-n", str(database)) if database else ()
         for it in queues:
+            own = (*it.keys, *it.sorted_keys)
+            longest = max(own, key=lambda key: lengths.get(key, 0))
+            counter = "llen" if longest in it.keys else "zcard"
             yield QueueReading(
                 name=it.label,
                 system=it.system,
-                length=sum(lengths.get(key, 0) for key in it.keys),
-                position=sum(oldest.get(key, 0) for key in it.keys),
-                command=self.store.command(*selection, "llen", it.keys[0].decode(errors="replace")),
+                length=sum(lengths.get(key, 0) for key in own),
+                position=sum(oldest.get(key, 0) for key in own),
+                command=self.store.command(*selection, counter, longest.decode(errors="replace")),
             )
 
 
@@ -251,9 +228,15 @@ def _clients(
     ]
 
 
-def _existence_test(queue: StoredQueue) -> Command:
-    """Bull keeps its counter of job ids. Huey's priority queue is no list, and fails this test."""
-    return ("EXISTS", queue.prefix + b"id") if queue.system == BULL else ("LLEN", queue.keys[0])
+def _measure_sorted(connection: RedisConnection, key: bytes) -> tuple[int, int]:
+    """Return the size of a sorted set, and a checksum of its next job."""
+    (first,) = connection.pipeline([("ZRANGE", key, 0, 0)])
+    if isinstance(first, StoreError) or not first:
+        return 0, 0
+    try:
+        return connection.call("ZCARD", key), _checksum(first[0])
+    except AccessDeniedError:
+        return len(connection.call("ZRANGE", key, 0, MAX_LISTED_JOBS - 1)), _checksum(first[0])
 
 
 def _checksum(job: bytes | None) -> int:
