@@ -3,7 +3,7 @@
 from engine.core.types import FaultKind
 from engine.observe.checks.datastores.held_jobs import JOB_CONSUMER
 from engine.observe.checks.datastores.store import UNSAVED
-from engine.observe.checks.model import Check
+from engine.observe.checks.model import Check, CheckRole
 
 MEMORY = Check(
     id="redis.memory",
@@ -54,4 +54,15 @@ SLOW_COMMANDS = Check(
     permission="permission to run the Redis command SLOWLOG GET",
     fault=FaultKind.SLOW,
 )
-CHECKS = (MEMORY, EVICTIONS, SAVES, UNSAVED, JOB_CONSUMER, SLOW_COMMANDS)
+REFUSALS = Check(
+    id="redis.refusals",
+    title="Redis refuses commands",
+    why="Its clients cannot store or read sessions, jobs and cache entries.",
+    condition="The finding is a warning if Redis has counted 10 errors in the last minute with a code "
+    "that has no check of its own, such as NOREPLICAS. Refused logins and permissions are informational, "
+    "and the errors that clients expect, such as NOSCRIPT, are left out.",
+    unit="commands",
+    permission="permission to run the Redis command INFO",
+    role=CheckRole.SYMPTOM,
+)
+CHECKS = (MEMORY, EVICTIONS, SAVES, UNSAVED, JOB_CONSUMER, SLOW_COMMANDS, REFUSALS)

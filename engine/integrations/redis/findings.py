@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from engine.core.quantities import format_duration, format_size, pluralize
-from engine.integrations.redis.checks import EVICTIONS, MEMORY, SAVES, SLOW_COMMANDS
+from engine.integrations.redis.checks import EVICTIONS, MEMORY, REFUSALS, SAVES, SLOW_COMMANDS
 from engine.observe.checks.datastores import connections, latency, replication
 from engine.observe.checks.datastores.connections import ConnectionHistory, ConnectionUsage
 from engine.observe.checks.datastores.freed_connections import FREED_CONNECTIONS
@@ -27,6 +27,15 @@ MIN_EVICTIONS = 1_000
 NOTABLE_COMMAND_MS = 100
 BLOCKED_MS = 10_000
 BUSY_SETTLE_MS = 4_000
+MIN_REFUSALS = 10
+_CHECKED_CODES = frozenset({"OOM", "READONLY", "MISCONF", "BUSY"})
+_EXPECTED_CODES = frozenset(
+    {"ERR", "WRONGTYPE", "EXECABORT", "NOSCRIPT", "NOPROTO", "UNBLOCKED", "LOADING"}
+    | {"BUSYGROUP", "NOGROUP", "BUSYKEY", "MOVED", "ASK", "REDIRECT", "TRYAGAIN"}
+)
+"""The errors of a single command, and those after which a client goes on in another way."""
+_ACCESS_CODES = frozenset({"NOAUTH", "WRONGPASS", "NOPERM", "DENIED"})
+"""A port scanner causes these too, and so does a monitoring account with too few permissions."""
 
 REDIS_CHECKS = (
     MEMORY,
@@ -34,6 +43,7 @@ REDIS_CHECKS = (
     SAVES,
     UNSAVED,
     SLOW_COMMANDS,
+    REFUSALS,
     connections.CONNECTIONS,
     connections.CONNECTION_LEAK,
     FREED_CONNECTIONS,
@@ -138,6 +148,7 @@ class RedisHistory:
             *_eviction_findings(store, info, self._rise("evicted_keys")),
             *_save_findings(store, reading),
             *_unsaved_findings(store, info),
+            *self._refusal_findings(store, info),
             *_slow_command_findings(store, reading.slow_commands),
             *self._writes.findings(store, writes, (), now_ms),
             *self._replication.apply(_replication_findings(store, info), now_ms, once=once),
@@ -147,6 +158,30 @@ class RedisHistory:
             usage = ConnectionUsage(info.number("connected_clients"), limit)
             findings += self._connections.findings(store, usage, reading.clients, now_ms, once=once)
         return findings
+
+    def _refusal_findings(self, store: Store, info: RedisInfo) -> list[CheckFinding]:
+        """Report the most frequent error in Redis's own statistics, whatever its code is."""
+        fields = (name for name in info.fields if name.startswith("errorstat_"))
+        rises = {name.removeprefix("errorstat_"): self._rise(name, "count") for name in fields}
+        ignored = _CHECKED_CODES | _EXPECTED_CODES
+        codes = [it for it, count in rises.items() if count >= MIN_REFUSALS and it not in ignored]
+        if not codes:
+            return []
+        code = max(codes, key=lambda it: (it not in _ACCESS_CODES, rises[it]))
+        summary, past = (
+            f"{store.service} refused {pluralize(rises[code], 'command')} with “{code[:40]}” {period}."
+            for period in _LAST_MINUTE
+        )
+        return [
+            store.finding(
+                REFUSALS,
+                FindingSeverity.INFO if code in _ACCESS_CODES else FindingSeverity.WARNING,
+                summary,
+                past_summary=past,
+                command=store.command("info", "errorstats"),
+                value=rises[code],
+            )
+        ]
 
     def _rise(self, name: str, part: str = "") -> int:
         """Return how much a Redis ``INFO`` counter has risen in the last minute."""
