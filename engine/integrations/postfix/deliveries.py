@@ -126,7 +126,7 @@ def bounce_finding(
         if delivery.is_sent and delivery.address:
             routes.pop(NO_SERVER, None)  # That route never has a success of its own.
     losses = sorted(
-        filter(None, map(_loss, routes.values())), key=lambda it: (-it.severity, -it.count)
+        filter(None, map(_loss, routes.values())), key=lambda it: (-it.severity, -it.bounced)
     )
     if not losses:
         return None
@@ -138,7 +138,7 @@ def bounce_finding(
         summary=sentences[0],
         next_command=command,
         service=service,
-        value=losses[0].count,
+        value=losses[0].bounced,
         details=tuple(sentences[1:]),
         address="" if "/" in losses[0].last.address else losses[0].last.address,
     )
@@ -146,7 +146,7 @@ def bounce_finding(
 
 class _Loss(NamedTuple):
     severity: FindingSeverity
-    count: int
+    bounced: int
     among: int
     last: Delivery
 
@@ -168,7 +168,7 @@ def _loss(route: Sequence[Delivery]) -> _Loss | None:
 
 def _sentence(loss: _Loss, service: str, now_ms: int) -> str:
     last = loss.last
-    share = "" if loss.count == loss.among else f"{loss.count:,} of "
+    share = "" if loss.bounced == loss.among else f"{loss.bounced:,} of "
     amount = "message" if loss.among == 1 else pluralize(loss.among, "message")
     route = "without a next server" if last.server == NO_SERVER else f"for {last.server}{last.port}"
     return (
