@@ -18,7 +18,7 @@ from engine.integrations.redis.queue_keys import (
 from engine.integrations.redis.read.connection import RedisConnection
 from engine.integrations.redis.read.jobs import celery_route
 from engine.observe.checks.datastores.consumers import BULL, CELERY, HUEY
-from engine.observe.checks.datastores.read.access import StoreError
+from engine.observe.checks.datastores.read.access import AccessDeniedError, StoreError
 
 SCAN_COUNT = 1_000
 """Keys for each ``SCAN``, which then blocks the server for about a millisecond."""
@@ -109,7 +109,9 @@ class QueueSearch:
                         yield queue
                     else:
                         self._rejected.add((database, key))
-            except StoreError:
+            except StoreError as error:
+                if not (isinstance(error, AccessDeniedError) or error.code == "WRONGTYPE"):
+                    raise
                 self._rejected.add((database, key))
 
 
