@@ -71,6 +71,7 @@ channel.connection.close()' ;;
 "rabbitmq-alarm off") start rabbitmq-server && server rabbitmqctl -q set_disk_free_limit 50MB ;;
 
 "redis-cannot-save on") server chown root: /var/lib/redis && server redis-cli bgsave ;;
+"redis-cannot-save check") server redis-cli ping | grep -q MISCONF ;;
 "redis-cannot-save off")
   server chown redis: /var/lib/redis && start redis-server &&
     retry 30 server redis-cli -e save && start "${DAEMONS[@]}" ;;

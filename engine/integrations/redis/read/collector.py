@@ -1,7 +1,7 @@
 """The collector for Redis and Valkey servers."""
 
 import os
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -75,6 +75,16 @@ class RedisCollector(StoreCollector[RedisConnection]):
             unavailable=latency.unavailable
             + self.unavailable([SLOW_COMMANDS.id], self._slow_log.error, self.permission),
         )
+
+    def retry_save(self) -> None:
+        """Start a snapshot. Redis otherwise waits for its next one, which can take an hour."""
+        if (opened := self._open) is None:
+            return
+        # The connection of the checks belongs to their thread.
+        with closing(RedisConnection(opened[0], opened[1].login)) as connection:
+            has_failed = connection.info("persistence").text("rdb_last_bgsave_status") == "err"
+            if has_failed and connection.rejects_writes:
+                connection.call("BGSAVE")
 
 
 @readings.reading("redis.unwritable", is_optional=True)

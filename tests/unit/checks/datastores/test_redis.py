@@ -8,11 +8,13 @@ from contextlib import ExitStack, closing, suppress
 import pytest
 import redis as driver
 
+from engine.core.clock import SystemClock
 from engine.integrations.redis.read import attribution
-from engine.observe.checks.collector import CheckUnavailableError, ServiceTarget
+from engine.observe.checks.collector import CheckContext, CheckUnavailableError, ServiceTarget
 from engine.observe.checks.datastores.read import base
 from engine.observe.checks.datastores.settings import DatastoreConfig
 from engine.observe.checks.model import FindingSeverity
+from engine.remediation.actions.databases import Databases
 from tests.unit.checks.datastores.servers import Monitor, free_port, redis, running, until
 
 pytestmark = pytest.mark.fleet
@@ -246,7 +248,6 @@ def test_a_huey_worker_is_busy_only_if_it_asks_for_no_job(
 ):
     # The monitor's clock is simulated, but the server's idle times are real.
     monkeypatch.setattr(attribution, "LISTENING_S", 0 if key.endswith("shop") else 600)
-    client.zadd("huey.redis.ranked", {"a": 1})
     with running([sys.executable, "-c", HUEY_CONSUMER, str(server[1]), key, "run_huey"]) as huey:
         until(lambda: "brpop" in {it["cmd"] for it in client.client_list()})
         monitor.services = (ServiceTarget(name="tasks", pids=(huey.pid,)), monitor.services[0])
@@ -292,3 +293,100 @@ def test_a_busy_worker_on_another_machine_pages_nobody(client, monitor, key):
     client.delete(key)
     push = client.lpush if key.startswith("huey") else client.rpush
     assert grow(monitor, lambda it: push(key, it)).severity is FindingSeverity.WARNING
+
+
+TASK = '{"body": "Orchid", "headers": {"task": "t", "id": "%s"}, "properties": {"delivery_info": {"routing_key": "%s"}}}'
+
+
+def backlogs(monitor):
+    context = CheckContext(now_ms=monitor.now_ms, services=monitor.services)
+    return {it.name: it.backlog for it in monitor.collectors[1].collect(context).work}
+
+
+@pytest.mark.parametrize(
+    ("binding", "keys"),
+    [
+        ("mail\x06\x16\x06\x16mail", ["mail", "mail\x06\x161", "mail\x06\x168"]),
+        ("mail::mail", ["mail:2", "mail:3", "mail:7"]),
+        ("sent.#||mail", ["mail", "mail|4", "mail|9"]),
+        ("", ["mail", "mail\x06\x165", "mail:4"]),
+    ],
+)
+def test_celerys_jobs_are_counted_in_whichever_list_they_are(client, monitor, binding, keys):
+    if binding:
+        client.sadd("_kombu.binding.tasks", binding)
+    for key in keys:
+        client.lpush(key, TASK % (key[-1], "mail"))
+    assert backlogs(monitor) == {"mail (Celery)": 3}
+    assert [it.value for it in monitor.replayed("Orchid") if it.object.name == "mail"] == [3]
+
+
+@pytest.mark.parametrize("prefix", ["bull", "{shop}", "shop:jobs"])
+@pytest.mark.parametrize("denied", [[], ["-zcard"]])
+def test_bulls_jobs_are_counted_under_any_prefix_and_priority(client, monitor, prefix, denied):
+    client.execute_command("ACL", "SETUSER", "default", *denied)
+
+    def push(job):
+        client.incr(f"{prefix}:mail:id")
+        client.hset(f"{prefix}:mail:{job}", mapping={"timestamp": 1, "data": "{}"})
+        client.zadd(f"{prefix}:mail:prioritized", {job: monitor.now_ms})
+
+    for number in range(14):
+        push(f"job-{number}")
+        monitor.run()
+    found = monitor.find("queue.unconsumed")
+    assert (found.object.name, found.value) == ("mail", 14)
+    assert f"zcard {prefix}:mail:prioritized" in found.next_command.replace("'", "")
+
+
+def test_other_systems_are_found_by_their_structure_and_other_lists_are_not(client, monitor):
+    client.zadd("huey.redis.ranked", {"a": 1, "b": 2})
+    client.hset("shop:sms.msgs", "7", "{}")
+    client.rpush("shop:sms", "7")
+    client.incr("shop:tickets:id")
+    client.rpush("shop:tickets:wait", "1")
+    client.rpush("feed:1", "7")
+    client.rpush("a.reply.celery.pidbox", '{"headers": {}, "properties": {"delivery_info": {}}}')
+    assert backlogs(monitor) == {"ranked (Huey)": 2, "shop:sms (Dramatiq)": 1}
+
+
+def test_a_queue_that_a_worker_has_not_registered_for_names_that_worker(client, monitor):
+    with running([*IDLE, "/usr/bin/sidekiq", "-C", "queues.yml"]) as worker:
+        monitor.services += (ServiceTarget(name="tasks", pids=(worker.pid,), calls=("db",)),)
+        client.sadd("queues", "default")
+        client.sadd("processes", "w")
+        client.hset("w", mapping={"info": f'{{"pid": {worker.pid}, "queues": ["sms"]}}', "busy": 0})
+        for number in range(14):
+            client.lpush("queue:default", number)
+            found = monitor.find("queue.unconsumed")
+    assert found.summary.endswith(": tasks asks only for other queues.")
+
+
+def test_a_fix_makes_a_server_that_rejects_writes_save_again(client, monitor, tmp_path):
+    databases = Databases(lambda: monitor.collectors, SystemClock())
+    monitor.run()
+    databases.retry_save("db")
+    assert "cmdstat_bgsave" not in client.info("commandstats")
+
+    client.config_set("save", "3600 1")
+    (obstacle := tmp_path / "data/dump.rdb").mkdir()
+    client.bgsave()
+    until(lambda: monitor.find("redis.saves"))
+    obstacle.rmdir()
+    databases.retry_save("db")
+
+    until(lambda: not monitor.alerts())
+    assert client.set("key", "value")
+
+
+def test_a_refusal_without_a_check_of_its_own_is_quoted(client, monitor):
+    monitor.run()
+    client.config_set("min-replicas-to-write", 1)
+    for _ in range(12):
+        for command in (("SET", "key", "value"), ("EVALSHA", "0" * 40, 0)):
+            with pytest.raises(driver.ResponseError):
+                client.execute_command(*command)
+    (finding,) = monitor.alerts()
+    assert (finding.check, finding.value) == ("redis.refusals", 12)
+    assert "“NOREPLICAS”" in finding.summary
+    assert monitor.alerts(after_s=61) == []
