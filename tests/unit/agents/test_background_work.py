@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from engine.agents.diagnosis.scope import causes_of
+from engine.agents.planning.verify.recovery_evidence import RETRY_MS
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.cause_status import CauseStatus
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
@@ -111,6 +112,29 @@ def test_only_finished_work_verifies_a_fix(logs_errors, resumes):
     if resumes:
         site.resume()
     assert site.effect() is (FixEffect.HELPED if resumes else FixEffect.UNVERIFIED)
+
+
+@pytest.mark.parametrize("logs_errors", [True, False])
+def test_an_incident_stays_open_until_the_failed_jobs_can_have_been_retried(logs_errors):
+    site, queue = Workers(), replace(QUEUE, backlog=0)
+
+    def add_queue():
+        worker = site.progress
+        site.progress = lambda: (*worker(), queue)
+
+    site.deploy(service=WORKER)
+    site.hold()
+    if logs_errors:
+        site.errors[WORKER] = ("KeyError: <word>", "")
+    else:
+        site.stall()
+    add_queue()
+    site.execute()
+    site.resume()
+    add_queue()
+    site.run(RETRY_MS // 1_000 - 5)
+    assert not site.incidents[0].status.is_closed
+    assert site.effect() is FixEffect.HELPED
 
 
 @pytest.mark.parametrize("is_job", [True, False])

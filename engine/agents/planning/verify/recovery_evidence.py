@@ -32,6 +32,8 @@ DRAIN_MS = 40_000
 """How long an incident waits for a worker to catch up with its queue."""
 AWAIT_WORK_MS = 60_000
 """How long an incident waits for a worker's next job. An idle worker has not failed."""
+RETRY_MS = 45_000
+"""How long an incident waits for the retries of a worker's failed jobs, which no queue shows until then."""
 
 
 def services_with_expiring_anomalies(window: SlidingWindow, now_ms: int) -> set[ServiceName]:
@@ -84,6 +86,8 @@ class RecoveryEvidence:
         """When each suspected worker was last reported as stalled, unless it has made progress since."""
         self._behind_ms: dict[ServiceName, int] = {}
         """When a queue of each suspected worker last stood still, unless it has been empty since."""
+        self._failed_jobs_ms: dict[IncidentKey, int] = {}
+        """When a job of each incident's workers last failed."""
         self._relearned_ms: dict[IncidentKey, int] = {}
         """When a symptom of each incident was last about to become the baseline."""
         self._absorbed: set[IncidentKey] = set()
@@ -123,6 +127,7 @@ class RecoveryEvidence:
         workers = {name for it in incidents for name in causes_of(it)}
         self._stalled_ms = {it: self._last_stall_ms(it, now_ms) for it in workers}
         self._behind_ms = {it: self._last_backlog_ms(it, now_ms) for it in workers}
+        self._failed_jobs_ms = {it.key: self._last_failed_job_ms(it, now_ms) for it in incidents}
         self._relearned_ms = {key: it for key, it in self._relearned_ms.items() if key in called}
         self._absorbed &= called.keys()
         expiring = services_with_expiring_anomalies(self._window, now_ms) if incidents else ()
@@ -143,6 +148,8 @@ class RecoveryEvidence:
         """Check whether ``incident`` must stay open until requests or jobs succeed where they failed."""
         behind = filter(None, map(self._behind_ms.get, causes_of(incident)))
         if any(now_ms - it < DRAIN_MS for it in behind) or self._has_partial_undo(now_ms):
+            return True
+        if now_ms - self._failed_jobs_ms.get(incident.key, 0) < RETRY_MS:
             return True
         if any(
             now_ms - failed_ms < AWAIT_WORK_MS and self._progress_ms(service, now_ms)
@@ -181,6 +188,19 @@ class RecoveryEvidence:
             for key, since_ms in self._probation_ms.items()
             if now_ms - since_ms >= PROBATION_MS and key not in relapsed
         ]
+
+    def _last_failed_job_ms(self, incident: IncidentLifecycleState, now_ms: int) -> int:
+        """Return when one of an incident's workers last failed a job that it took from a queue, or 0."""
+        failed_ms = self._failed_jobs_ms.get(incident.key, 0)
+        logging = self._logging_services(incident)
+        for service in {*causes_of(incident), *logging, incident.subject}:
+            rows = self._window.checks.work_of(service, now_ms)
+            is_taking = any(it.consumers and it.state is not Availability.DOWN for it in rows)
+            if is_taking and any(it.state is Availability.DOWN and not it.consumers for it in rows):
+                return now_ms
+            if is_taking and service in logging:
+                failed_ms = max(failed_ms, self._logged_ms[service])
+        return failed_ms
 
     def _has_expired_alert(self, incident: IncidentLifecycleState, now_ms: int) -> bool:
         signals = (anomaly.signal for anomaly in incident.anomalies)
