@@ -199,7 +199,7 @@ class RecoveryEvidence:
             if is_taking and any(it.state is Availability.DOWN and not it.consumers for it in rows):
                 return now_ms
             if is_taking and service in logging:
-                failed_ms = max(failed_ms, self._logged_ms[service])
+                failed_ms = max(failed_ms, self._logged_ms[ServiceName(service)])
         return failed_ms
 
     def _has_expired_alert(self, incident: IncidentLifecycleState, now_ms: int) -> bool:
