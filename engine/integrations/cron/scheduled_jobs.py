@@ -265,7 +265,12 @@ class CronSource:
     def _refusal(self, entry: CronEntry, missed: Sequence[int], now_ms: int) -> str:
         """Quote the daemon's refusal of an entry's table, unless the entry has started since."""
         found = self._log.refusals.of_table(entry.path, self._edited_ms[entry.path])
-        if found is None or any(run.started_ms >= found.message.at_ms for run in self._runs(entry)):
+        if found is None:
+            return ""
+        # The log does not show which of several entries with one command has started.
+        runs = self._runs(entry)
+        is_unique = sum(self._runs(it) is runs for it in self._entries.values()) == 1
+        if is_unique and any(run.started_ms >= found.message.at_ms for run in runs):
             return ""
         if found.is_whole:
             return f"cron ignores {entry.path}: {quoted(LoggedError(found.message.text))}"
