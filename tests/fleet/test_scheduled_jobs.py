@@ -39,9 +39,11 @@ touch -d '1 hour ago' /run/x.lock
 entry tagged 'root no-such-tool 2>&1 | logger -t tagged'
 entry dotted.sh 'root true'
 entry silent 'root true'
+echo '0 4 32 * * root true' >/etc/cron.d/undated
 echo 'Error: made-up-4471' >private.log; chmod 600 private.log; touch -d tomorrow private.log
 entry curious 'nobody true >>/srv/private.log'
 timer fine /bin/true; timer broken '/bin/cat /srv/missing'; timer once /bin/true RemainAfterExit=yes
+timer partial /bin/true; echo 'OnCalendar=Sun 25:00' >>/etc/systemd/system/partial.timer
 systemd-run --unit=cron -p DefaultDependencies=no /usr/sbin/cron -f
 mkfifo pipe; script poller 'for i in $(seq 25); do echo "polled $i"; sleep 1; done; cat /srv/pipe'
 printf '[Service]\nExecStart=/srv/poller\n' >/etc/systemd/system/poller.service
@@ -53,6 +55,8 @@ EXPECTED = {
     "locked": "/run/x.lock is stale",
     "tagged": "no-such-tool: not found",
     "dotted.sh": "name has a dot",
+    "undated": "bad day-of-month",
+    "partial": "Sun 25:00",
     "silent": "not checked",
     "curious": "not checked",
     "fine": "succeeded",

@@ -1,7 +1,7 @@
 """The handlers that stop a database session, or close one client's idle connections."""
 
 from collections.abc import Callable, Generator, Iterable, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Any
 
 from engine.core.clock import Clock
@@ -18,6 +18,7 @@ from engine.observe.checks.datastores.fix_targets import (
 from engine.observe.checks.datastores.locks import BLOCKED, waiters_by_root
 from engine.observe.checks.datastores.pooling import is_stalled
 from engine.observe.checks.datastores.read.access import StoreError
+from engine.observe.checks.datastores.read.base import StoreCollector
 from engine.observe.checks.datastores.read.sql_collector import SqlCollector
 from engine.observe.checks.datastores.sessions import Session
 from engine.observe.checks.model import CheckedObject, CheckFinding, FindingSeverity, SessionTarget
@@ -36,6 +37,14 @@ class Databases:
     def __init__(self, collectors: Callable[[], Iterable[Collector]], clock: Clock) -> None:
         self._collectors = collectors
         self.clock = clock
+
+    def retry_save(self, service: str) -> None:
+        """Make a store save again if it rejects writes after a failed save. This call blocks."""
+        for it in self._collectors():
+            if isinstance(it, StoreCollector) and it.service == service:
+                # A monitoring account may not do that. The finding then stays, and has the command.
+                with suppress(StoreError):
+                    it.retry_save()
 
     @contextmanager
     def reading(self, service: str) -> Generator[tuple[SqlCollector[Any], Sequence[CheckFinding]]]:

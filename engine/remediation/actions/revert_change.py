@@ -86,8 +86,14 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
         reader: ServiceStateReader,
         copies_dir: Path,
         restorers: Sequence[Restorer] = (),
+        *,
+        on_access_restored: Callable[[str], None] = lambda _: None,
     ) -> None:
-        """Create the handler. It keeps the files that it replaces in ``copies_dir``."""
+        """Create the handler. It keeps the files that it replaces in ``copies_dir``.
+
+        ``on_access_restored`` gets the service whose path has its owner and mode back, and may block.
+        """
+        self._on_access_restored = on_access_restored
         self._states = states
         self._bindings = bindings
         self._reader = reader
@@ -122,6 +128,7 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
             async with self._states.reverting(HOST):
                 context.begin()
                 await _to_end(path.apply)
+            await asyncio.to_thread(self._on_access_restored, action.service)
             return ""
         was_stopped = self._reader.is_stopped(action.service) and not self._is_reversal(action)
         async with self._one_undo:

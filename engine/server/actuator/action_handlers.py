@@ -58,6 +58,8 @@ class MachineAccess(NamedTuple):
 def action_handlers(machine: MachineAccess) -> Handlers:
     """Return the handler of each type of guarded action."""
     handlers: Handlers = {}
+    checks = machine.checks
+    databases = Databases(lambda: checks.collectors if checks else (), machine.clock)
     if machine.states is not None:
         restorers = [
             create(
@@ -71,8 +73,8 @@ def action_handlers(machine: MachineAccess) -> Handlers:
             machine.reader,
             machine.paths.actuator / "replaced",
             restorers,
+            on_access_restored=databases.retry_save,
         )
-    checks = machine.checks
     handlers[RunCommand] = RunCommandHandler(
         machine.settings.action,
         ActionLog(machine.paths.actuator / "commands.jsonl", machine.clock),
@@ -102,7 +104,6 @@ def action_handlers(machine: MachineAccess) -> Handlers:
     handlers[DRAIN_INSTANCE] = BalancerDrainHandler(
         lambda proxy: [pid for _, pid in machine.reader.processes_of(proxy)]
     )
-    databases = Databases(lambda: checks.collectors if checks else (), machine.clock)
     handlers[StopQuery] = StopQueryHandler(databases)
     handlers[CloseIdleConnections] = CloseIdleConnectionsHandler(databases)
     return handlers

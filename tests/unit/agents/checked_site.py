@@ -80,7 +80,7 @@ def _check(name: str, fault: FaultKind, **more: object) -> Check:
 LOCK = _check("db.lock", FaultKind.LOCKED)
 CONNECTIONS = _check("db.connections", FaultKind.USED_UP, restart_helps=True, follows=(LOCK.id,))
 DISK = _check("disk.space", FaultKind.USED_UP)
-SAVES = _check("redis.saves", FaultKind.ERRORS, follows=(DISK.id,))
+SAVES = _check("redis.saves", FaultKind.ERRORS, follows=(DISK.id,), cause="data-not-saved")
 QUEUE = _check("queue.length", FaultKind.BACKLOG)
 OVERLOAD = _check("host.overloaded", FaultKind.OVERLOADED)
 ERRORS = _check("traffic.errors", FaultKind.ERRORS, role=CheckRole.SYMPTOM)

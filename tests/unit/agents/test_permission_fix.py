@@ -27,7 +27,7 @@ from engine.observe.changes.model import Change, ChangeReport
 from engine.observe.changes.undo_risks import PATH_PERMISSIONS
 from engine.observe.checks.model import CheckedObject
 from engine.observe.telemetry.probe_failures import status_reason
-from tests.unit.agents.checked_site import DB, DISK, LOCK, PROXY, WEB
+from tests.unit.agents.checked_site import DB, DISK, LOCK, PROXY, SAVES, WEB
 from tests.unit.agents.deployed_site import DeployedSite, breaks_one_page
 
 PATH = "/run/web"
@@ -175,6 +175,15 @@ def test_another_confirmed_cause_comes_first() -> None:
     site.fail()
     assert site.cause.service == DB
     assert not site.restores
+
+
+def test_a_locked_out_store_that_cannot_save_is_no_other_cause() -> None:
+    site = SiteWithSocket()
+    site.chmod(0o700, locked_out=(DB,))
+    site.find(SAVES, DB)
+    site.fail()
+    assert site.cause.service == DB
+    assert site.restores
 
 
 def test_a_bad_release_is_undone_as_quickly_as_without_the_change() -> None:

@@ -159,8 +159,12 @@ def _has_rival(found: _Restorable, view: IncidentView) -> bool:
     window, services = view.window, found.services
     if suspected(window, services) or view.diagnosis().deployment:
         return True
-    if view.cause is not None and view.cause.is_confirmed:
-        return True
+    if (cause := view.cause) is not None and cause.is_confirmed:
+        # A store that cannot save shows the effect of the lost access, and no other cause.
+        return (
+            cause.finding.check.cause != "data-not-saved"
+            or cause.service not in found.use.locked_out
+        )
     # A restart needs no approval, and shows whether the service can still start.
     return len(view.incident.attempts) == 1 and any(
         window.dead_for(ServiceName(it), view.now_ms)[0] for it in services

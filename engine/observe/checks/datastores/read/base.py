@@ -192,6 +192,13 @@ class StoreCollector[ConnectionT: StoreConnection](Collector):
             self._open[1].close()
             self._open = None
 
+    def retry_save(self) -> None:
+        """Make a store that rejects writes after a failed save try again. Only a fix calls this.
+
+        Raises:
+            StoreError: The store has refused.
+        """
+
     def _has_found_process(self, context: CheckContext) -> bool:
         """Check whether the connection is from before the server's process and its socket were known."""
         if self._open is None or self._open[0].server is not None or self._config.address:
