@@ -161,10 +161,10 @@ def test_a_wrong_label_is_named_with_its_line(host):
     assert host.walk()["state"] == "up"
     host.app(labels=LABELS | {"traefik.http.routers.shop.middlewares": "gone"})
     assert host.position("shop.yaml", "middlewares") in host.cause("walk.label", 404)["summary"]
-    host.app(labels=LABELS | {"traefik.http.middlewares.zip.compres": "true"})
+    host.app(labels=LABELS | {"traefik.http.middlewares.zip.squeeze": "true"})
     summary = host.cause("walk.label", 404)["summary"]
     assert "field not found" in summary
-    assert host.position("shop.yaml", "compres") in summary
+    assert host.position("shop.yaml", "squeeze") in summary
     host.app(labels=LABELS | {PORT: "8001"})
     assert host.position("shop.yaml", "8001") in host.cause("walk.address", 502)["summary"]
 

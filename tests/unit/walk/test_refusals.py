@@ -173,7 +173,7 @@ def proxy(tmp_path, monkeypatch):
     [
         ({"middlewares": ["gone"]}, "router", "gone@file"),
         ({"rule": "Host(`a.test`) &&"}, "router", "parsing rule"),
-        ({"priorty": 1}, "provider", "priorty"),
+        ({"precedence": 1}, "provider", "precedence"),
     ],
 )
 def test_the_refusal_of_a_real_traefik_is_quoted(proxy, router, subject, quote):

@@ -50,7 +50,7 @@ def test_a_rejected_schedule_is_quoted(judge, line, state, words):
 
 @pytest.mark.parametrize("state", [{}, WAITING])
 def test_an_ignored_line_that_starts_nothing_is_no_finding(judge, state):
-    assert judge("Persistant=true", state) is None
+    assert judge("CatchUp=true", state) is None
 
 
 def test_a_warning_about_an_earlier_version_of_the_file_is_no_finding(judge):
