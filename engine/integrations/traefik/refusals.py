@@ -10,6 +10,8 @@ _TEXT_ERROR = re.compile(r'time="[^"]*" level=error |\S+ ERR (?:\S+\.go:\d+ > )?
 _FIELD = re.compile(r'(?:^| )(\w+)=(?:"((?:\\.|[^"\\])*+)"?|(\S*))')
 _ESCAPE = re.compile(r"\\(.)")
 _CONTAINER_ID = re.compile(r"-([0-9a-f]{12})[0-9a-f]{52}\b")
+_LOGIN = re.compile(r"(?<=User: ).+")
+"""The entry of a middleware's users that is malformed, and so may have a plain password."""
 
 
 def _fields(line: str) -> dict[str, str]:
@@ -38,7 +40,8 @@ def _parse(line: str) -> Refusal | None:
     is_of_part = "middlewareName" in fields or "serviceName" in fields
     if not reason or (is_of_part and not (router or containers)):
         return None
-    return Refusal(" ".join(reason.split()), provider or source, router, containers)
+    reason = _LOGIN.sub("<login>", " ".join(reason.split()))
+    return Refusal(reason, provider or source, router, containers)
 
 
 REFUSALS = RefusalFormat(_parse, no_route_page=b"404 page not found\n")

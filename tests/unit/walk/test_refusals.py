@@ -67,6 +67,11 @@ def test_each_format_of_traefik_is_read(line, expected):
     assert parsed("traefik", line) == ([expected] if expected else [])
 
 
+def test_a_malformed_login_is_not_quoted():
+    line = f'{TIME} ERR error="error parsing BasicUser: ann:open:sesame" routerName=wiki@docker'
+    assert [it.reason for it in parsed("traefik", line)] == ["error parsing BasicUser: <login>"]
+
+
 def test_a_recording_keeps_the_container_that_an_error_names():
     line = f"{TIME} ERR error=unknown container=app-{'0f3a9c71be42d856' * 4} providerName=docker"
     found, recording = record(lambda: read_refusals(line))
