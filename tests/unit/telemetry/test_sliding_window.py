@@ -332,7 +332,7 @@ def test_a_log_is_quoted_with_its_exception_and_not_the_lines_before_it() -> Non
         "Traceback (most recent call last):": 7,
         "GET / failed": 5,
         "shop.errors.NoPrice: none": 5,
-        "slow": 6,
+        "slow": 8,  # Too frequent to be the header of the five traces.
     }
     for line, count in lines.items():
         window.add(LogObservation(START_MS, ServiceName("orders"), "error", line, count))
