@@ -131,9 +131,8 @@ def _has_failed(probe: CounterInterval) -> bool:
 def _recent_cause_line(
     span_ms: int, window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> LogCount | None:
-    # What was logged before a site or a route recovered does not explain the next outage.
-    recoveries = (window.checks.site_recovered_ms, window.checks.requests_recovered_ms)
-    recovered_ms = max(it.get(service, 0) for it in recoveries)
+    # What was logged before a site recovered does not explain its next outage.
+    recovered_ms = window.checks.site_recovered_ms.get(service, 0)
     log_counts = window.logs(service, max(now_ms - span_ms, recovered_ms), now_ms)
     lately = [it for it in log_counts if it.cause and it.level in HIGH_SEVERITY_LEVELS]
     lately = [it for it in lately if not _is_misleading(it, window, service, now_ms)]
