@@ -717,6 +717,12 @@ COMMANDS = (
         ("lab aws --list", "lab aws ecs-bad-release", "lab aws rds-lock --database-account"),
     ),
     Command(
+        "lab exercises",
+        "score `inspect` on broken servers that follow public troubleshooting exercises",
+        "lab.cli.exercises",
+        ("lab exercises",),
+    ),
+    Command(
         "lab faults",
         "break a reference fleet in generated ways, and score whether `inspect` finds each cause",
         "lab.cli.faults",

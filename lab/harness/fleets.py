@@ -218,7 +218,7 @@ class Fleet(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def __post_init__(self) -> None:
         """Reject repeated scenario names, unknown kinds of visit, and invalid patterns or networks."""
-        if bool(self.url and self.visit) == bool(self.job_log):
+        if self.scenarios and bool(self.url and self.visit) == bool(self.job_log):
             raise ValueError("a fleet needs one kind of traffic. Set url and visit, or job_log")
         names = [scenario.name for scenario in self.scenarios]
         if repeated := {name for name in names if names.count(name) > 1}:

@@ -16,6 +16,14 @@ from lab.scorecard.product import COMMAND_TIMEOUT_S, MAIN
 from lab.scorecard.recording import InspectedProblem, Recording
 
 
+async def run_inspect(host: str, directory: Path, name: str) -> bytes:
+    """Return the output of ``inspect --json`` on a fleet's host, and keep it in ``directory``."""
+    command = shlex.join((*ON_HOST, host, *MAIN, "inspect", "--json"))
+    file = f"inspect-{name}.json"
+    await shell.run(f"{command} >{file} 2>>inspect.log", directory, COMMAND_TIMEOUT_S)
+    return (directory / file).read_bytes()
+
+
 class Inspector:
     """A person who runs ``inspect`` on one host, without settings or history."""
 
@@ -32,7 +40,7 @@ class Inspector:
     @asynccontextmanager
     async def running(self) -> AsyncGenerator[None]:
         """Inspect the healthy fleet, whose problems count for no scenario."""
-        self._healthy = await self._run("healthy")
+        self._healthy = await run_inspect(self._host, self._directory, "healthy")
         yield
 
     async def inspect(self, scenario: Scenario) -> tuple[InspectedProblem, ...]:
@@ -41,17 +49,11 @@ class Inspector:
         Raises:
             HarnessError: ``inspect`` printed no report.
         """
-        self._latest = await self._run(scenario.name)
+        self._latest = await run_inspect(self._host, self._directory, scenario.name)
         try:
             return new_problems(self._latest, self._healthy)
         except msgspec.DecodeError as error:
             raise HarnessError(f"`inspect` printed no report ({error}); see inspect.log") from None
-
-    async def _run(self, name: str) -> bytes:
-        command = shlex.join((*ON_HOST, self._host, *MAIN, "inspect", "--json"))
-        file = f"inspect-{name}.json"
-        await shell.run(f"{command} >{file} 2>>inspect.log", self._directory, COMMAND_TIMEOUT_S)
-        return (self._directory / file).read_bytes()
 
     def is_settled(self, scenario: Scenario, recording: Recording) -> bool:
         """Check whether it is time for the inspection, which ends the scenario."""

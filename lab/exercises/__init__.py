@@ -1,0 +1,1 @@
+"""Broken servers that follow public troubleshooting exercises, and the scores of ``inspect`` on them."""

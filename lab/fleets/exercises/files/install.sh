@@ -1,0 +1,4 @@
+# First half of the build: the packages of the one image that all servers share.
+apt-get update -q
+apt-get install -qy --no-upgrade --no-install-recommends -o Dpkg::Options::=--force-unsafe-io \
+  ca-certificates openssl dbus systemd-sysv curl procps iptables iproute2 sudo
