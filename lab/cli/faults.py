@@ -34,7 +34,7 @@ from lab.harness.results import (
 from lab.harness.runner import Runner, interruptible, print_progress
 from lab.harness.table import format_table
 
-FLEETS = ("apps", "go", "messy", "node", "vps", *DOCKER_FLEETS)
+FLEETS = ("apps", "go", "managed", "messy", "node", "vps", *DOCKER_FLEETS)
 """The reference fleets that have one server with systemd or Docker."""
 MAX_STARTS = 5
 """A fleet that does not recover from a fault is started afresh, up to this many starts in all."""
@@ -56,7 +56,8 @@ class ScoredFault(msgspec.Struct, frozen=True):
         scores = [f"live: {describe_live(self.live)}"] if self.live else []
         if self.score:
             scores.append(("inspect: " if self.live else "") + describe(self.score))
-        return f"{self.attempt.fault.label}: {'; '.join(scores)}"
+        beside = f" (beside {self.attempt.beside.label})" if self.attempt.beside else ""
+        return f"{self.attempt.fault.label}{beside}: {'; '.join(scores)}"
 
     @property
     def is_failure(self) -> bool:
@@ -95,7 +96,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="K",
         help="score this many faults that fail visits (default: 10)",
     )
-    add(
+    mode = parser.add_mutually_exclusive_group().add_argument
+    mode("--pairs", action="store_true", help="inject two faults at once, and score each")
+    mode(
         "--live",
         action="store_true",
         help="install Incident Commander, and also score its notifications and actions",
@@ -106,7 +109,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="FILE",
         help="write the results to this file (default: faults.json in the run's directory)",
     )
-    add(
+    mode(
         "--recordings",
         type=Path,
         metavar="DIR",
@@ -126,11 +129,12 @@ def run(args: argparse.Namespace) -> int:
         raise CommandError(
             f"--json: {args.json.parent} is not a directory. Create it first.", exit_code=2
         )
-    if args.recordings and (args.live or not args.recordings.is_dir()):
-        raise CommandError("--recordings needs an existing directory, and no --live.", exit_code=2)
-    if args.live and args.fleet in DOCKER_FLEETS:
+    if args.recordings and not args.recordings.is_dir():
+        raise CommandError("--recordings needs an existing directory.", exit_code=2)
+    if (args.live or args.pairs) and args.fleet in DOCKER_FLEETS:
+        option = "--live" if args.live else "--pairs"
         raise CommandError(
-            f"--live needs systemd, which {args.fleet} lacks. Omit --live.", exit_code=2
+            f"{option} needs systemd, which {args.fleet} lacks. Omit {option}.", exit_code=2
         )
     results = Results(args.fleet, args.seed)
     if signal_code := asyncio.run(interruptible(_play(args, results))):
@@ -150,7 +154,8 @@ async def _play(args: argparse.Namespace, results: Results) -> None:
     """Add faults to ``results`` until there are enough, and write the file after each."""
     fleet = load_fleet(args.fleet)
     runner = Runner(ReferenceFleet(fleet, on_server=True), "lab.faults.player", _MESSAGE)
-    mode = "live" if args.live else "record" if args.recordings else "inspect"
+    chosen = {"live": args.live, "pairs": args.pairs, "record": args.recordings}
+    mode = next((name for name, is_chosen in chosen.items() if is_chosen), "inspect")
     path: Path | None = args.json
 
     def arguments() -> list[str] | None:

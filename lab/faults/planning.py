@@ -8,13 +8,15 @@ from typing import Literal
 
 import msgspec
 
-from lab.faults.usage import Usage, listener_of, port_of
+from lab.faults.usage import DNS_PORT, Usage, listener_of, port_of
 
 Action = Literal[
     "remove",
     "corrupt",
     "forbid",
     "block",
+    "refuse",
+    "strand",
     "hang",
     "move",
     "occupy",
@@ -45,13 +47,13 @@ SYSTEM_FILES = re.compile(
 
 
 class Fault(msgspec.Struct, frozen=True, order=True):
-    """One way to break one file, address or Compose service. The target is the ground truth."""
+    """One way to break one file, address, route or Compose service. The target is the ground truth."""
 
     action: Action
-    kind: Literal["path", "address", "container"]
+    kind: Literal["path", "address", "route", "container"]
     target: str
     unit: str
-    """The unit that opens the file or listens at the address. Empty for another host's address."""
+    """The unit that opens the file or listens at the address. Empty for a route or another host."""
     aliases: tuple[str, ...] = ()
     """Other names of the target, such as a symbolic link."""
     needs_restart: bool = False
@@ -70,7 +72,8 @@ class Fault(msgspec.Struct, frozen=True, order=True):
 
 def plan_faults(usage: Usage, seed: int) -> list[Fault]:
     """Return every possible fault once, in an order that depends only on the arguments."""
-    return draw_faults({*_file_faults(usage), *_address_faults(usage)}, seed)
+    routes = (Fault(how, "route", it, "") for it in usage.routes for how in ("block", "refuse"))
+    return draw_faults({*_file_faults(usage), *_address_faults(usage), *routes}, seed)
 
 
 def draw_faults(faults: Iterable[Fault], seed: int) -> list[Fault]:
@@ -82,7 +85,7 @@ def draw_faults(faults: Iterable[Fault], seed: int) -> list[Fault]:
     rng = random.Random(seed)
     groups: dict[tuple[str, str, str], list[Fault]] = defaultdict(list)
     for fault in sorted(faults):
-        area = fault.target.split("/")[1] if fault.kind == "path" else ""
+        area = fault.target.split("/")[1] if fault.kind == "path" else fault.kind
         groups[fault.action, fault.unit, area].append(fault)
     plan: dict[str, Fault] = {}
     while groups:
@@ -122,8 +125,10 @@ def _address_faults(usage: Usage) -> Iterator[Fault]:
         unit = listener_of(address, usage.listeners)
         addresses[unit].append(address)
         actions: tuple[Action, ...]
-        if port_of(address):
-            actions = ("block", "move", "occupy") if unit else ("block",)
+        if port_of(address) == DNS_PORT:
+            actions = ("block", "refuse")
+        elif port_of(address):
+            actions = ("block", "move", "occupy") if unit else ("block", "refuse", "strand")
         else:
             actions = ("forbid", "move") if unit else ()
         for action in actions:
@@ -135,11 +140,28 @@ def _address_faults(usage: Usage) -> Iterator[Fault]:
 
 
 def touched_units(fault: Fault, usage: Usage) -> set[str]:
-    """Return the units whose processes, sockets or files a fault changes. A firewall rule has none."""
-    if fault.action == "block":
+    """Return the units whose processes, sockets or files a fault changes."""
+    if fault.action == "strand":
+        return {it.unit for it in usage.connections if it.address == fault.target}
+    if fault.action in ("block", "refuse"):
         return set()
     uses = usage.at_start | usage.during_visits
     return {fault.unit, *(it.unit for it in uses if it.path == fault.target)}
+
+
+def in_pairs(faults: Iterable[Fault], usage: Usage) -> Iterator[tuple[Fault, Fault]]:
+    """Pair each fault with an earlier one that it cannot undo, because they share no target or unit."""
+
+    def parts(fault: Fault) -> set[str]:
+        return {fault.target, *touched_units(fault, usage)}
+
+    waiting: list[Fault] = []
+    for fault in faults:
+        if other := next((it for it in waiting if parts(it).isdisjoint(parts(fault))), None):
+            waiting.remove(other)
+            yield other, fault
+        else:
+            waiting.append(fault)
 
 
 def corrupted(content: bytes) -> bytes:

@@ -1,8 +1,8 @@
 """The player of ``lab faults``: on a fleet's server, it learns the fleet, injects faults and inspects.
 
 Usage: ``python -m lab.faults.player FLEET MODE SEED COUNT [LABEL...]``. The mode is ``inspect``,
-``record`` or ``live``, and each label is a fault that was already tried. In the second mode,
-each inspection has its recording.
+``record``, ``pairs`` or ``live``, and each label is a fault that was already tried. In the second
+mode, each inspection has its recording.
 """
 
 import asyncio
@@ -16,6 +16,7 @@ from contextlib import ExitStack, contextmanager
 from itertools import islice
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 import msgspec
 from msgspec.structs import replace
@@ -23,10 +24,10 @@ from msgspec.structs import replace
 from lab.faults.container_planning import ContainerChange, plan_changes
 from lab.faults.docker_host import DockerHost
 from lab.faults.live import monitor
-from lab.faults.planning import DOCKER_FLEETS, Fault, plan_faults, touched_units
-from lab.faults.scoring import Attempt, Baseline, Inspection, RepairRun, printed_repairs
+from lab.faults.planning import DOCKER_FLEETS, Fault, in_pairs, plan_faults, touched_units
+from lab.faults.scoring import Attempt, Baseline, Inspection, RepairRun, printed_repairs, together
 from lab.faults.server import NotApplicable, Server
-from lab.faults.usage import Connection, FileUse, Usage
+from lab.faults.usage import Connection, FileUse, Usage, routes_of
 from lab.harness.fleets import CHECKOUT, Fleet, load_fleet
 from lab.harness.player import HarnessError, player_process, report, send_result
 from lab.scorecard.visitors import VISIT_TIMEOUT_S, failed_visits
@@ -99,20 +100,35 @@ class Player(_BasePlayer):
         self._old_repairs: list[str] = []
         """The repairs that are printed for the healthy fleet's known problems."""
 
-    def play(self, seed: int, count: int, tried: Collection[str], *, is_live: bool) -> None:
+    def play(self, seed: int, count: int, tried: Collection[str], mode: str) -> None:
         """Inject faults until ``count`` of them have failed visits, or the attempts are used up.
 
         Raises:
             HarnessError: the fleet did not start or did not recover.
         """
         self._require_healthy("after the start")
+        self._server.pin(urlsplit(self._fleet.url).hostname or "")
         send_result(Baseline(healthy := inspect(records=self._records)))
         self._old_repairs = printed_repairs(healthy)
         self._running, self._failed = map(self._server.services, ("running", "failed"))
         usage = self._learn()
         plan = [it for it in plan_faults(usage, seed) if it.label not in tried]
         report(f"learned {len(plan)} possible faults in {', '.join(self._units)}")
-        candidates = iter(plan[: count * MAX_ATTEMPTS_PER_FAULT])
+        candidates = map(self._with_aliases, plan[: count * MAX_ATTEMPTS_PER_FAULT])
+        if mode == "pairs":
+            self._play_pairs(candidates, count, usage)
+        else:
+            self._play_singly(candidates, count, usage, is_live=mode == "live")
+        send_result(Baseline(inspect(records=self._records)))
+
+    def _with_aliases(self, fault: Fault) -> Fault:
+        addresses = (fault.target, *fault.aliases) if fault.kind == "address" else ()
+        spellings = [it for address in addresses for it in self._server.aliases(address)]
+        return replace(fault, aliases=(*fault.aliases, *spellings))
+
+    def _play_singly(
+        self, candidates: Iterator[Fault], count: int, usage: Usage, *, is_live: bool
+    ) -> None:
         faults = self._screened(candidates, usage) if is_live else candidates
         # Screening comes first, because the product leaves a service alone after a manual restart.
         while batch := list(islice(faults, count)):
@@ -121,16 +137,26 @@ class Player(_BasePlayer):
                     attempt = self._attempt(fault, usage, is_live=is_live)
                     send_result(attempt)
                 count -= attempt.counts
-        send_result(Baseline(inspect(records=self._records)))
+
+    def _play_pairs(self, candidates: Iterator[Fault], count: int, usage: Usage) -> None:
+        """Inject two faults that each fail a visit alone, and score one inspection for both."""
+        for pair in in_pairs(self._screened(candidates, usage), usage):
+            with self._isolated(pair[1], usage), ExitStack() as undo:
+                first, second = (self._inject(it, usage, undo, RECHECK_TIMEOUT_S) for it in pair)
+                both = self._inspected(together(first, second))
+                send_result(both)
+                send_result(replace(both, fault=second.fault, beside=first.fault))
+            if (count := count - 2 * both.counts) <= 0:
+                return
 
     def _screened(self, faults: Iterator[Fault], usage: Usage) -> Iterator[Fault]:
-        """Yield the faults that fail a visit, because a start of the product takes much longer."""
+        """Yield the faults that fail a visit, each when it is the only one."""
         for fault in faults:
             with self._isolated(fault, usage), ExitStack() as undo:
                 attempt = self._inject(fault, usage, undo, RECHECK_TIMEOUT_S)
             if attempt.failed_visits:
                 report(f"{fault.label}: selected")
-                yield fault
+                yield replace(fault, needs_restart=attempt.fault.needs_restart)
             else:
                 send_result(attempt)
 
@@ -168,6 +194,7 @@ class Player(_BasePlayer):
             frozenset(during_visits),
             frozenset(connections),
             server.listeners(),
+            routes_of(it.path for it in self._fleet.visit if not it.is_placeholder),
         )
 
     def _attempt(self, fault: Fault, usage: Usage, *, is_live: bool) -> Attempt:
@@ -189,13 +216,12 @@ class Player(_BasePlayer):
             edited = server.inject(fault, usage, undo)
         except NotApplicable:
             return Attempt(fault)
-        if fault.kind == "address":
-            spellings = [it for to in (fault.target, *fault.aliases) for it in server.aliases(to)]
-            fault = replace(fault, aliases=(*fault.aliases, *spellings, *edited))
+        fault = replace(fault, aliases=(*fault.aliases, *edited))
         if edited:
             self._await_start(fault.unit)
         failed = {} if fault.needs_restart else self._visit(timeout_s)
         if not failed and fault.kind == "path":
+            fault = replace(fault, needs_restart=True)
             afterwards.callback(server.restart, fault.unit)
             server.restart(fault.unit)
             self._await_start(fault.unit)
@@ -348,7 +374,7 @@ def main() -> None:
             ContainerPlayer(fleet, host, records=records).play(int(seed), int(count), tried)
         else:
             player = Player(fleet, Server(), records=records)
-            player.play(int(seed), int(count), tried, is_live=mode == "live")
+            player.play(int(seed), int(count), tried, mode)
 
 
 if __name__ == "__main__":

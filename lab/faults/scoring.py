@@ -6,9 +6,10 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from lab.faults.planning import Action, Fault
-from lab.faults.usage import host_of, port_of
+from lab.faults.usage import DNS_PORT, host_of, port_of
 from lab.scorecard.recording import ActionRecord, NotificationRecord, PushRecord
 
 FINE_EXIT_CODES = (0, 1)
@@ -17,6 +18,8 @@ FALSE_CLAIMS: dict[Action, str] = {
     "corrupt": r"firewall|permission",
     "forbid": r"firewall|does not exist",
     "block": r"nothing listens|does not exist",
+    "refuse": r"does not exist",
+    "strand": r"nothing listens|does not exist|does not respond|is down|unreachable",
     "hang": r"firewall|nothing listens|does not exist|crashed|not running|has exited",
     "move": r"firewall",
     "occupy": r"firewall",
@@ -136,11 +139,24 @@ class Attempt(msgspec.Struct, frozen=True, tag=True):
     """The Compose services whose health check did not pass."""
     unit_aliases: dict[str, tuple[str, ...]] = {}
     """The other names and the addresses of each Compose service."""
+    beside: Fault | None = None
+    """Another fault that was present at the same time."""
 
     @property
     def counts(self) -> bool:
         """Whether the fault failed visits until the end, or until the product fixed it."""
         return self.inspection is not None or bool(self.monitoring and self.monitoring.is_fixed)
+
+
+def together(first: Attempt, second: Attempt) -> Attempt:
+    """Return the attempt of the first fault, after the second was injected on top of it."""
+    return Attempt(
+        first.fault,
+        second.failed_visits if first.failed_visits else {},
+        tuple(sorted({*first.down_units, *second.down_units})),
+        touched_units=tuple(sorted({*first.touched_units, *second.touched_units})),
+        beside=second.fault,
+    )
 
 
 class Score(msgspec.Struct, frozen=True):
@@ -251,6 +267,9 @@ def is_wrong(cause: str, subject: str, attempt: Attempt) -> bool:
     A cause is right if it names the broken object, or if it names a service that the fault stopped
     or hung and blames no other file. In both cases, it must claim nothing that the fault rules out.
     """
+    if other := attempt.beside:
+        alone = (replace(attempt, fault=it, beside=None) for it in (attempt.fault, other))
+        return all(is_wrong(cause, subject, it) for it in alone)
     text = f"{subject}\n{cause}"
     is_down = any(names_unit(text, it) for it in attempt.down_units)
     claims = re.sub(r"“.*?”|\S*/\S*", "", cause)  # Quotations and paths claim nothing.
@@ -260,7 +279,9 @@ def is_wrong(cause: str, subject: str, attempt: Attempt) -> bool:
         return True
     if _CRASH.search(claims) and not attempt.down_units:
         return True
-    if names_target(text, attempt.fault):
+    if names_target(text, attempt.fault) or (
+        attempt.fault.kind == "route" and "firewall" in claims
+    ):
         return False
     return not is_down or _FILE.search(subject or cause) is not None
 
@@ -324,6 +345,8 @@ def names_target(text: str, fault: Fault) -> bool:
     text = _ASIDE.sub("", text)
     if fault.kind == "container":
         return any(re.search(it, text) for it in fault.patterns)
+    if fault.kind == "route":
+        return re.search(rf"{re.escape(fault.target.rstrip('/'))}(?![\w-])", text) is not None
     is_local = bool(fault.unit)
     return any(
         re.search(pattern, text)
@@ -341,7 +364,9 @@ def _patterns(name: str, *, is_local: bool) -> Iterator[str]:
         hosts += [r"localhost", r"127\.0\.0\.1", r"\[::1?\]", r"0\.0\.0\.0", r"\*"]
         is_local = True
     yield rf"(?<![\w.])(?:{'|'.join(hosts)}):{port}(?!\d)"
-    if is_local:
+    if port == DNS_PORT:  # A resolver is named by its address alone.
+        yield rf"(?<![\w.]){hosts[0]}(?![\w:]|\.\w)"
+    elif is_local:
         yield rf"(?:(?<![\w.\]]):|(?i:port) ){port}(?!\d)"
     else:  # The server itself can listen on the same port as another host.
         yield rf"(?<![\w.]){hosts[0]}(?!\w|\.\w).*(?i:port) {port}(?!\d)"

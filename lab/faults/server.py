@@ -13,10 +13,12 @@ from pathlib import Path
 
 from lab.faults.planning import SYSTEM_FILES, Fault, corrupted, with_port_moved
 from lab.faults.usage import (
+    DNS_PORT,
     Connection,
     FileUse,
     Usage,
     host_of,
+    listener_of,
     parse_listeners,
     parse_trace,
     port_of,
@@ -170,14 +172,20 @@ class Server:
         _run("journalctl", "--sync")
         _run("journalctl", "--rotate", "--vacuum-size=1")
 
+    def pin(self, name: str) -> None:
+        """Add a name to ``/etc/hosts``, so that visitors do not depend on the server's resolver."""
+        hosts, address = Path("/etc/hosts"), socket.gethostbyname(name)
+        if name != address and name not in (text := hosts.read_text()).split():
+            hosts.write_text(f"{text}{address} {name}\n")
+
     def aliases(self, address: str) -> tuple[str, ...]:
-        """Return the other spellings of an address, from ``/var/run`` and ``/etc/hosts``."""
+        """Return the other spellings of an address, from ``/var/run``, ``/etc/hosts`` and DNS."""
         if not (port := port_of(address)):
             return (f"/var{address}",) if address.startswith("/run/") else ()
+        host = host_of(address)
         rows = [it.partition("#")[0].split() for it in Path("/etc/hosts").read_text().splitlines()]
-        return tuple(
-            f"{it}:{port}" for row in rows if row[:1] == [host_of(address)] for it in row[1:]
-        )
+        names = {it for row in rows if row[:1] == [host] for it in row[1:]}
+        return tuple(f"{it}:{port}" for it in sorted(names or [socket.getfqdn(host)]))
 
     def inject(self, fault: Fault, usage: Usage, undo: ExitStack) -> tuple[str, ...]:
         """Inject a fault, and push the steps that undo it on ``undo``.
@@ -187,6 +195,9 @@ class Server:
         Raises:
             NotApplicable: nothing was changed.
         """
+        if fault.action in ("block", "refuse", "strand"):
+            _cut_off(fault, usage, undo)
+            return ()
         path = Path(fault.target)
         if not port_of(fault.target) and not _is_fleet_file(path):
             raise NotApplicable(f"{path} is gone")
@@ -200,8 +211,6 @@ class Server:
                 undo.callback(_set_access, path, before)
                 os.chown(path, 0, 0)
                 path.chmod(0o600)
-            case "block":
-                _block(fault.target, undo)
             case "hang":
                 undo.callback(_run, "systemctl", "kill", "--signal=CONT", fault.unit)
                 _run("systemctl", "kill", "--signal=STOP", fault.unit)
@@ -313,9 +322,33 @@ def _set_access(path: Path, before: os.stat_result) -> None:
         path.chmod(stat.S_IMODE(before.st_mode))
 
 
-def _block(address: str, undo: ExitStack) -> None:
+def _cut_off(fault: Fault, usage: Usage, undo: ExitStack) -> None:
+    """Drop or reject the packets to an address, those of its open connections, or those of a route."""
+    drop = ("-j", "DROP")
+    reset = drop if fault.action == "block" else ("-j", "REJECT", "--reject-with", "tcp-reset")
+    if fault.kind == "route":
+        # Only a request line has a space before the path. The proxy has received the request.
+        request = ("-m", "string", "--algo", "bm", "--string", f" {fault.target}")
+        for hop in {it.address for it in usage.connections}:
+            if port_of(hop) and listener_of(hop, usage.listeners):
+                _add_rule("INPUT", "tcp", hop, (*request, *reset), undo)
+    elif fault.action == "strand":
+        rows = _run("ss", "-Htn", "state", "established", "dst", fault.target).splitlines()
+        for row in rows:
+            source = ("--sport", str(port_of(row.split()[2])))
+            _add_rule("OUTPUT", "tcp", fault.target, (*source, *drop), undo)
+    else:
+        _add_rule("OUTPUT", "tcp", fault.target, reset, undo)
+        if port_of(fault.target) == DNS_PORT:
+            verdict = drop if fault.action == "block" else ("-j", "REJECT")
+            _add_rule("OUTPUT", "udp", fault.target, verdict, undo)
+
+
+def _add_rule(
+    chain: str, protocol: str, address: str, rest: tuple[str, ...], undo: ExitStack
+) -> None:
     host = host_of(address)
     program = "ip6tables" if ":" in host else "iptables"
-    rule = ("OUTPUT", "-p", "tcp", "-d", host, "--dport", str(port_of(address)), "-j", "DROP")
+    rule = (chain, "-p", protocol, "-d", host, "--dport", str(port_of(address)), *rest)
     subprocess.run((program, "-I", *rule), check=True)
     undo.callback(subprocess.run, (program, "-D", *rule), check=True)

@@ -5,8 +5,10 @@ from collections.abc import Iterable
 
 import msgspec
 
+DNS_PORT = 53
+
 _OPEN = re.compile(r'open(?:at)?\([^"]*"([^"\\]+)", ([A-Z_|]+).*\) += \d+<(/[^>\\]+)>$')
-_CONNECT = re.compile(r"connect\(\d+<(TCP|UNIX)[^{]*\{(.*)\}, \d+\) += (?:0|-1 EINPROGRESS)")
+_CONNECT = re.compile(r"connect\(\d+<(TCP|UDP|UNIX)[^{]*\{(.*)\}, \d+\) += (?:0|-1 EINPROGRESS)")
 _SOCKET_PATH = re.compile(r'sun_path="(/[^"\\]+)"')
 _IP_AND_PORT = re.compile(r'port=htons\((\d+)\).*?"([0-9a-f.:]+)"')
 _WILDCARDS = ("0.0.0.0", "*", "[::]")  # noqa: S104 - compared with, never bound
@@ -37,10 +39,12 @@ class Usage(msgspec.Struct, frozen=True):
     connections: frozenset[Connection]
     listeners: dict[str, str]
     """The unit that listens at each address."""
+    routes: frozenset[str] = frozenset()
+    """The fixed beginnings of the paths that visitors request."""
 
 
 def parse_trace(unit: str, lines: Iterable[str]) -> tuple[set[FileUse], set[Connection]]:
-    """Return the successful opens and stream connections in the output of ``strace -ff -yy``."""
+    """Return the successful opens, stream connections and resolvers in the output of ``strace -yy``."""
     files: set[FileUse] = set()
     connections: set[Connection] = set()
     for line in lines:
@@ -50,10 +54,17 @@ def parse_trace(unit: str, lines: Iterable[str]) -> tuple[set[FileUse], set[Conn
         elif connected := _CONNECT.match(line):
             if path := _SOCKET_PATH.search(connected[2]):
                 connections.add(Connection(unit, path[1]))
-            elif peer := _IP_AND_PORT.search(connected[2]):
+            elif (peer := _IP_AND_PORT.search(connected[2])) and (
+                connected[1] == "TCP" or int(peer[1]) == DNS_PORT
+            ):
                 host = f"[{peer[2]}]" if ":" in peer[2] else peer[2]
                 connections.add(Connection(unit, f"{host}:{peer[1]}"))
     return files, connections
+
+
+def routes_of(paths: Iterable[str]) -> frozenset[str]:
+    """Return each path up to its first placeholder or its query. ``/`` would match every request."""
+    return frozenset(re.split(r"[{?]", it)[0] for it in paths) - {"/"}
 
 
 def parse_listeners(text: str) -> dict[str, int]:

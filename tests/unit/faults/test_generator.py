@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from lab.faults.planning import Fault, plan_faults, touched_units, with_port_moved
+from lab.faults.planning import Fault, in_pairs, plan_faults, touched_units, with_port_moved
 from lab.faults.server import NotInFleet, require_fleet
-from lab.faults.usage import Connection, FileUse, Usage, parse_listeners, parse_trace
+from lab.faults.usage import Connection, FileUse, Usage, parse_listeners, parse_trace, routes_of
 
 TRACE = """\
 openat(AT_FDCWD</>, "/etc/enabled/shop", O_RDONLY|O_CLOEXEC) = 5</etc/available/shop>
@@ -14,7 +14,8 @@ openat(AT_FDCWD</srv>, "shop.db", O_RDWR|O_CREAT, 0644) = 6</srv/shop.db>
 openat(AT_FDCWD</>, "/etc/missing", O_RDONLY) = -1 ENOENT (No such file or directory)
 openat(AT_FDCWD</>, "/etc", O_RDONLY|O_DIRECTORY) = 7</etc>
 connect(8<TCP:[1]>, {sa_family=AF_INET, sin_port=htons(5432), sin_addr=inet_addr("127.0.0.1")}, 16) = -1 EINPROGRESS (Operation now in progress)
-connect(9<UDP:[2]>, {sa_family=AF_INET, sin_port=htons(53), sin_addr=inet_addr("127.0.0.1")}, 16) = 0
+connect(9<UDP:[2]>, {sa_family=AF_INET, sin_port=htons(53), sin_addr=inet_addr("192.0.2.53")}, 16) = 0
+connect(9<UDP:[2]>, {sa_family=AF_INET, sin_port=htons(443), sin_addr=inet_addr("192.0.2.1")}, 16) = 0
 connect(9<UNIX-STREAM:[3]>, {sa_family=AF_UNIX, sun_path="/run/php.sock"}, 110) = 0
 """
 FILES = frozenset(
@@ -27,8 +28,9 @@ CONNECTIONS = frozenset({Connection("shop", "127.0.0.1:5432"), Connection("shop"
 USAGE = Usage(FILES, frozenset(), CONNECTIONS, {"*:5432": "db", "/run/php.sock": "php"})
 
 
-def test_a_trace_yields_successful_opens_and_stream_connections() -> None:
-    assert parse_trace("shop", TRACE.splitlines()) == (set(FILES), set(CONNECTIONS))
+def test_a_trace_yields_successful_opens_stream_connections_and_resolvers() -> None:
+    connections = {*CONNECTIONS, Connection("shop", "192.0.2.53:53")}
+    assert parse_trace("shop", TRACE.splitlines()) == (set(FILES), connections)
 
 
 def test_listeners_are_read_with_their_process() -> None:
@@ -45,10 +47,31 @@ def test_a_written_file_is_only_forbidden() -> None:
     assert [it.action for it in plan_faults(USAGE, 1) if it.target == "/srv/shop.db"] == ["forbid"]
 
 
-def test_an_address_of_another_host_is_only_blocked_and_system_files_are_spared() -> None:
+def test_a_remote_dependency_is_only_cut_off_and_system_files_are_spared() -> None:
     files = frozenset({FileUse("shop", "/etc/passwd", "/etc/passwd", is_written=False)})
     usage = Usage(files, files, frozenset({Connection("shop", "192.0.2.1:80")}), {"*:80": "web"})
-    assert [it.label for it in plan_faults(usage, 1)] == ["block 192.0.2.1:80"]
+    plan = {it.action: touched_units(it, usage) for it in plan_faults(usage, 1)}
+    assert plan == {"block": set(), "refuse": set(), "strand": {"shop"}}
+
+
+def test_each_route_but_the_front_page_is_broken_by_its_fixed_part():
+    routes = routes_of(["/", "/?p={n}", "/events/{n}/seats", "/login"])
+    plan = plan_faults(Usage(frozenset(), frozenset(), frozenset(), {}, routes), 1)
+    assert sorted(it.label for it in plan) == [
+        "block /events/",
+        "block /login",
+        "refuse /events/",
+        "refuse /login",
+    ]
+
+
+def test_the_faults_of_a_pair_share_no_target_and_no_unit():
+    hang, block, other = (
+        Fault("hang", "address", "127.0.0.1:5432", "db"),
+        Fault("block", "address", "127.0.0.1:5432", "db"),
+        Fault("move", "address", "/run/db.sock", "db"),
+    )
+    assert list(in_pairs([hang, block, other], USAGE)) == [(block, other)]
 
 
 def test_a_service_with_two_addresses_is_hung_once() -> None:

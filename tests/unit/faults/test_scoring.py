@@ -11,12 +11,15 @@ from lab.faults.scoring import (
     names_target,
     printed_repairs,
     score_fault,
+    together,
     totals,
 )
 
 FILE = Fault("remove", "path", "/etc/shop/app.conf", "shop.service")
 PORT = Fault("block", "address", "127.0.0.1:5432", "postgresql@15-main.service")
 REMOTE = Fault("block", "address", "192.0.2.1:80", "")
+RESOLVER = Fault("block", "address", "192.0.2.53:53", "")
+ROUTE = Fault("refuse", "route", "/events/", "")
 HEALTHY = Inspection(0, 1.0, {"findings": []})
 
 
@@ -40,6 +43,10 @@ def with_cause(summary: str, *, is_confirmed: bool = True) -> Inspection:
         (PORT, "shop.test is down (nginx routes it to 127.0.0.1:5432).", False),
         (REMOTE, "nginx listens on :80, which is port 80", False),
         (REMOTE, "-A OUTPUT -d 192.0.2.1/32 -p tcp --dport 80 -j DROP", True),
+        (RESOLVER, "The resolver 192.0.2.53 does not answer.", True),
+        (RESOLVER, "192.0.2.53:5432 refuses", False),
+        (ROUTE, "GET /events/{id} fails", True),
+        (ROUTE, "GET /events-archive fails", False),
     ],
 )
 def test_only_the_exact_object_is_named(fault: Fault, text: str, *, is_named: bool) -> None:
@@ -50,6 +57,20 @@ def test_blaming_a_service_is_wrong_only_while_the_service_runs() -> None:
     blame = with_cause("postgresql-15-main crashed")
     assert score_fault(Attempt(PORT), blame, HEALTHY).wrong_causes
     assert not score_fault(Attempt(PORT, down_units=(PORT.unit,)), blame, HEALTHY).wrong_causes
+
+
+def test_blaming_a_dependency_for_a_stale_pool_is_wrong():
+    stranded = Attempt(Fault("strand", "address", REMOTE.target, ""))
+    assert score_fault(stranded, with_cause("192.0.2.1:80 does not respond"), HEALTHY).wrong_causes
+    right = with_cause("shop has dead connections to 192.0.2.1:80")
+    assert not score_fault(stranded, right, HEALTHY).wrong_causes
+
+
+def test_the_cause_of_the_other_fault_of_a_pair_is_not_wrong_but_names_only_that_fault():
+    both = together(Attempt(FILE, {"home": "500"}), Attempt(PORT, {"home": "timeout"}))
+    score = score_fault(both, with_cause("A rule drops port 5432."), HEALTHY)
+    assert (score.is_object_named, score.wrong_causes) == (False, ())
+    assert score_fault(both, with_cause("The disk is full."), HEALTHY).wrong_causes
 
 
 def test_an_unconfirmed_cause_is_never_wrong() -> None:

@@ -9,7 +9,7 @@ unit() {
 case $1 in
 web)
   echo 'nameserver 10.78.0.53' >/etc/resolv.conf
-  tee /usr/local/share/ca-certificates/public.crt </etc/tls/public-ca.crt >>/etc/ssl/certs/ca-certificates.crt
+  tee /usr/local/share/ca-certificates/public-ca.crt </etc/tls/public-ca.crt >>/etc/ssl/certs/ca-certificates.crt
   install -o caddy -m 600 /etc/tls/site.{crt,key} /etc/caddy/
   install -m 644 /etc/tls/database-ca.crt /etc/ssl/database-ca.crt
   rm -r /etc/tls
