@@ -13,11 +13,17 @@ from msgspec.structs import replace
 
 from engine.integrations.cron.log import CronLog, run_key
 from engine.integrations.cron.read.daemon import Daemon, find_daemon, running_jobs
-from engine.integrations.cron.read.messages import mailed_lines, read_messages, tagged_lines
+from engine.integrations.cron.read.messages import (
+    mailed_lines,
+    read_messages,
+    read_rotated_messages,
+    tagged_lines,
+)
 from engine.integrations.cron.read.tables import LOCAL_TIME, read_entries, read_zone, table_files
-from engine.integrations.cron.refusals import Refusals
+from engine.integrations.cron.refusals import CronMessage, Refusals
 from engine.integrations.cron.tables import CronEntry, due_times
 from engine.observe.host import clock, files, identity
+from engine.observe.host.readings import NotRecordedError
 from engine.observe.host.users import NOBODY, user_with_name
 from engine.observe.walk.errors import LoggedError, quoted
 from engine.observe.work.model import (
@@ -102,10 +108,16 @@ class CronSource:
         """Read a daemon's own messages, which may be much older than the last runs in the log."""
         daemon, now = self._daemon, datetime.fromtimestamp(now_ms / 1_000, self._zone)
         self._log.refusals = Refusals(daemon.pid if daemon else 0)
-        if daemon is not None:
-            with suppress(OSError):  # The reading of the runs reports an unreadable log.
-                for message in read_messages(daemon.started_ms - SETTLE_MS, now, daemon.pid):
-                    self._log.refusals.add(message)
+        if daemon is None:
+            return
+        since_ms, messages = daemon.started_ms - SETTLE_MS, list[CronMessage]()
+        # The reading of the runs reports an unreadable log.
+        with suppress(OSError, NotRecordedError):
+            messages = read_messages(since_ms, now, daemon.pid)
+            if not messages or messages[0].at_ms > daemon.started_ms + SETTLE_MS:
+                messages[:0] = read_rotated_messages(daemon.pid, since_ms, now)
+        for message in messages:
+            self._log.refusals.add(message)
 
     def _note_clock(self, now_ms: int) -> None:
         """Note the boot, a resume or a step of the clock. No start is expected before it."""

@@ -1,11 +1,14 @@
 """What cron logs about a table decides whether its jobs start."""
 
 import getpass
+import gzip
 import os
+from datetime import UTC, datetime
 
 import pytest
 
 from engine.integrations.cron import scheduled_jobs as cron
+from engine.integrations.cron.read import messages as cron_messages
 from engine.integrations.cron.read.daemon import Daemon
 from engine.integrations.cron.refusals import CronMessage, Refusals
 from engine.integrations.cron.tables import entries_in
@@ -65,6 +68,33 @@ def test_a_refused_table_is_quoted_even_after_many_later_runs(monkeypatch, text,
     daemon.log(*["(root) CMD (other)"] * 50, pid=5)
 
     assert daemon.obstacles(86_400) == {"reports": f"cron ignores {TABLE}: “{messages[0]}”"}
+
+
+@pytest.mark.parametrize(
+    ("later", "is_refused"),
+    [
+        ("(root) CMD (other)", True),
+        (f"(*system*reports) RELOAD ({TABLE})", False),
+        ("x" * 900, False),
+    ],
+    ids=["refused", "loaded since", "a reload may be unread"],
+)
+def test_a_refusal_is_found_in_a_rotated_log(monkeypatch, tmp_path, later, is_refused):
+    daemon = Cron(monkeypatch, "0 4 32 * * root report\n")
+    monkeypatch.setattr(cron_messages, "_FILES", (str(tmp_path / "syslog"),))
+    monkeypatch.setattr(cron_messages, "MAX_SEARCHED_BYTES", 800)
+    for day, (name, text) in enumerate(
+        {"syslog.2.gz": SYNTAX[0], "syslog.1": later, "syslog": ""}.items()
+    ):
+        at_s = START_MS // 1_000 + day * 86_400
+        pid = 5 if "CMD" in text else DAEMON
+        line = (
+            f"{datetime.fromtimestamp(at_s, UTC).isoformat()} host cron[{pid}]: {text}\n".encode()
+        )
+        (tmp_path / name).write_bytes(gzip.compress(line) if name.endswith(".gz") else line)
+        os.utime(tmp_path / name, (at_s, at_s))
+
+    assert ("bad day-of-month" in daemon.obstacles(3 * 86_400)["reports"]) == is_refused
 
 
 def test_a_table_that_cron_accepts_has_no_obstacle(monkeypatch):

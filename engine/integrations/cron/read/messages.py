@@ -1,6 +1,7 @@
 """Reads cron's log, and the output of jobs that went to the journal or to a local mailbox."""
 
 import re
+import zlib
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import datetime
@@ -11,10 +12,13 @@ from engine.integrations.cron.refusals import CronMessage
 from engine.integrations.systemd.walk_journal import journal_entries
 from engine.observe.host import files
 from engine.observe.host.logs import read_log
+from engine.observe.host.readings import reading
 from engine.observe.host.users import user_with_name
 from engine.observe.work.model import MAX_RUN_LINES
 
 MAX_MESSAGES, MAX_FILE_BYTES = 1_500, 1 << 20
+MAX_ROTATED_FILES, MAX_SEARCHED_BYTES = 64, 32 << 20
+"""The older logs are searched once for each daemon, which takes about 0.1 s."""
 MAX_MAILBOXES, MAX_MAIL_BYTES = 16, 128 << 10
 _FILES = ("/var/log/cron", "/var/log/cron.log", "/var/log/syslog")
 _PROGRAM = re.compile(r"(?i)\bcrond?$")
@@ -50,6 +54,33 @@ def read_messages(since_ms: int, now: datetime, pid: int = 0) -> list[CronMessag
         CronMessage(round(it.at_s * 1_000), int(pid[:7]) if pid.isdecimal() else 0, it.text)
         for it, pid in zip(entries, pids, strict=True)
     ]
+
+
+@reading("cron.rotated", key=lambda pid, *_: pid, is_optional=True)
+def read_rotated_messages(pid: int, since_ms: int, now: datetime, /) -> list[CronMessage]:
+    """Return the messages of one process in the files of syslog, including the rotated ones.
+
+    The search goes back without a gap, so that it cannot miss the reload that has ended a refusal.
+    """
+    path = next(filter(files.is_file, _FILES), "")
+    rotated = files.glob(f"{path}[.-][0-9]*", MAX_ROTATED_FILES) if path else []
+    times = {it: at.st_mtime for it in (path, *rotated) if (at := files.status_or_none(it))}
+    own_line, lines = re.compile(rb"\[%d\]: .*" % pid), list[bytes]()
+    remaining = MAX_SEARCHED_BYTES
+    with suppress(OSError, zlib.error):
+        for name in sorted(times, key=times.__getitem__, reverse=True):
+            if remaining <= 0 or times[name] * 1_000 < since_ms:
+                break
+            data = read_log(name, remaining)
+            if name.endswith(".gz"):
+                data = (archive := zlib.decompressobj(wbits=31)).decompress(data, remaining)
+                if not archive.eof:
+                    break
+            remaining -= len(data)
+            found = own_line.finditer(data)
+            lines[:0] = (data[data.rfind(b"\n", 0, it.start()) + 1 : it.end()] for it in found)
+    text = b"\n".join(lines[-MAX_MESSAGES:]).decode(errors="replace")
+    return [it for it in syslog_messages(text, now) if it.at_ms >= since_ms and it.pid == pid]
 
 
 def _may_log(uid: str, text: str) -> bool:
