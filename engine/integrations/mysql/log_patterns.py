@@ -7,7 +7,12 @@ LOG_PATTERNS = LogPatterns(
     # that means the same.
     errors=(
         ServerError("53100", "ER_DISK_FULL", number=1021),
-        ServerError("53300", "ER_CON_COUNT_ERROR", ("too many connections",), 1040),
+        ServerError(
+            "53300",
+            "ER_CON_COUNT_ERROR",
+            (("too many connections", r"connections(?! from| per| for (?!role|database))"),),
+            1040,
+        ),
         ServerError(
             "42501",
             "ER_DBACCESS_DENIED_ERROR",
@@ -21,7 +26,7 @@ LOG_PATTERNS = LogPatterns(
             1045,
         ),
         ServerError(
-            "42S22", "ER_BAD_FIELD_ERROR", (("unknown column ", r"column \S{1,200} in "),), 1054
+            "42S22", "ER_BAD_FIELD_ERROR", (("unknown column ", r"column \W\S{1,200} in "),), 1054
         ),
         ServerError(
             "28000", "ER_HOST_IS_BLOCKED", ("is blocked because of many connection",), 1129
@@ -31,7 +36,7 @@ LOG_PATTERNS = LogPatterns(
         ),
         ServerError("42501", "ER_TABLEACCESS_DENIED_ERROR", ("command denied to user",), 1142),
         ServerError(
-            "42S02", "ER_NO_SUCH_TABLE", (("doesn't exist", r"\btable \S{1,200} doesn"),), 1146
+            "42S02", "ER_NO_SUCH_TABLE", (("doesn't exist", r"\btable \W\S{1,200} doesn"),), 1146
         ),
         ServerError(
             "53300",
@@ -53,7 +58,9 @@ LOG_PATTERNS = LogPatterns(
             1836,
         ),
         ServerError("25006", "ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION", number=1792),
-        ServerError("28P01", "ER_MUST_CHANGE_PASSWORD_LOGIN", ("your password has expired",), 1862),
+        ServerError(
+            "28P01", "ER_MUST_CHANGE_PASSWORD_LOGIN", ("password has expired. to log in",), 1862
+        ),
     ),
     causes={
         "data-damaged": ("database page corruption",),

@@ -40,12 +40,17 @@ LOG_PATTERNS = LogPatterns(
         ServerError(
             "42703",
             "undefined_column",
-            (("does not exist", r"\bcolumn \S{1,200}(?: of relation \S{1,200})? does not exist"),),
+            (
+                (
+                    "does not exist",
+                    r"\bcolumn (?!\w+ )\S{1,200}(?: of relation \S{1,200})? does not exist",
+                ),
+            ),
         ),
         ServerError(
             "42P01",
             "undefined_table",
-            (("does not exist", r"\brelation \S{1,200} does not exist"),),
+            (("does not exist", r"\brelation \W\S{1,200} does not exist"),),
         ),
         ServerError("53100", "disk_full"),
         ServerError(

@@ -273,6 +273,7 @@ CAUSE_OVERRIDES: Mapping[str, tuple[tuple[str, str], ...]] = {
     "certificate-expired": (
         _CUSTOMER_ENDPOINTS,
         _CLIENT_CERTIFICATES,
+        (r"\bgift certificate", ""),
         # Go uses one message for both cases and appends which one applies.
         (r"\bis after\b", "certificate-expired"),
         (r"\bis before\b", "clock-wrong"),

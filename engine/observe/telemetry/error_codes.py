@@ -156,7 +156,11 @@ _NAMES = {
     **{it.name.lower(): (CodeKind.SQLSTATE, it.state) for it in _SERVER_ERRORS if it.number},
     **_NODE_NAMES,
 }
-_NAME = re.compile(r"\b(?:e[a-z]{4,11}|[a-z]{2,12}_[a-z_]{2,40})\b")
+_NAME = re.compile(
+    # A path is skipped. Only Erlang and Elixir write a name in lower case, as an atom.
+    r"""/[^\s"',]*+|\b(E[A-Z]{4,11}|[A-Z]{2,12}_[A-Z_]{2,40})(?![\w@/]|\.\w)"""
+    r"|(?:\{error, ?|(?<![\w:]):|\b(?=\w{5,12}\}))(e[a-z]{4,11})\b"
+)
 _ERRNO_NUMBER = re.compile(
     # Python, Rust, MySQL; nginx; Apache.
     r"(\[errno |\(os error |\berrcode: )(-?\d{1,3})\b|(failed \()(\d{1,3}): |(?<!\S)(\()(\d{1,3})\)[a-z]"
@@ -170,12 +174,13 @@ _DRIVER_CLASS = re.compile(
 """The drivers of Python and Ruby name a class after each condition."""
 _STATE = re.compile(
     # PDO, pgx, JDBC and ODBC; Node.js and Prisma; Npgsql; a verbose server and Ecto; MySQL's clients.
-    r"(?:\bsql ?state\W{1,4}|\bcode\W{1,4}|exception(?: \(\w{10}\))?: (?=\w{5}:)|\b(?:error|fatal):? {1,2}(?=\w{5}(?::| \())"
+    r"""(?:\bsql ?state\W{1,4}|(?<![a-z] )\bcode[\\"']{0,2}: ?\\?["'`]|\(code """
+    r"|exception(?: \(\w{10}\))?: (?=\w{5}:)|\b(?:error|fatal):? {1,2}(?=\w{5}(?::| \())"
     r"|\b\d{4} \((?=\w{5}\):))((?:\d[\da-z]|xx)[\da-z]{3})\b"
 )
 _SERVER_NUMBER = re.compile(
     # Python; Go and the command line; PDO; Hibernate.
-    r"(?:error: \((?=\d{4}, )|\berror:? (?=\d{4}(?: \(\w{5}\))?(?::| at line))|\bsqlstate\[\w{5}\](?: \[|: [^:]{1,60}: )|\bsql error: )"
+    r"(?:error: \((?=\d{4}, )|\berror:? (?=\d{4} \(\w{5}\)(?::| at line))|\bsqlstate\[\w{5}\](?: \[|: [^:]{1,60}: )|\bsql error: )"
     r"(\d{4})\b"
 )
 
@@ -197,22 +202,26 @@ _LIBRARY_STATUSES = tuple((words, re.compile(form)) for words, form in (
 ))  # fmt: skip
 _NOT_SERVED = r"^(?!.*\b(?:get|post|put|patch|delete|head|options) \\?[\"']?/)"
 """Excludes lines about requests that the service served itself, which have a path but no host."""
-_BARE_STATUS = r"\b([45][0-3]\d)\b(?=$|[^\w\s]| (?:internal|bad|service|gateway|server|error|unauthorized|forbidden|too|from|on|after|when|while)\b)"
+_USUAL_STATUS = r"(4[0-2]\d|50[0-8]|52\d)\b(?![.,:]\d)"
+_BARE_STATUS = rf"{_USUAL_STATUS}(?=$|[^\w\s]| (?:internal|bad|service|gateway|server|error|unauthorized|forbidden|too|from|on|after|when|while)\b)"
 _ANSWERED = r"(?:answer|return|respond|repli|reply|fail)(?:s|ed|ing)?"
+_LABELLED_STATUS = (
+    rf"(?: with)?(?: an?)?(?: (?:http|status|code|error)){{0,3}}(?::? |=){_BARE_STATUS}"
+)
 _REASON = r"(?:unauthorized|payment required|forbidden|too many requests|internal server error|bad gateway|service unavailable|gateway time-?out)"
 _WRITTEN_STATUSES = tuple((words, re.compile(form)) for words, form in (
     # Go has no standard message, and neither has ``fetch``: "billing API returned HTTP 503".
-    ("from", rf"\b{_STATUS} [a-z ]{{3,40}} from (?:get|post|put|patch|delete|head) \S{{0,8}}://"),
+    # A number needs the word before it or its reason after it, because it may be an id, a size or a time.
     ("unexpected", rf"{_NOT_SERVED}.*\bunexpected (?:http )?(?:response )?status(?: code)?:? {_STATUS}"),
     *(
-        (verb, rf"{_NOT_SERVED}.*\b{_ANSWERED}(?: with)?(?: an?)?(?: (?:http|status|code|error)){{0,3}}:? {_BARE_STATUS}")
+        (verb, rf"{_NOT_SERVED}.*\b{_ANSWERED}{_LABELLED_STATUS}")
         for verb in ("answer", "return", "respond", "repl")
     ),
-    ("://", rf"https?://[^\s\"']{{1,300}}+\W{{0,3}} .{{0,40}}\b(?:{_ANSWERED}|got|gave|status|http|error)\b.{{0,20}}{_BARE_STATUS}"),
-    ("://", rf"https?://[^\s\"']{{1,300}}: {_STATUS} [a-z]"),
+    ("://", rf"https?://[^\s\"']{{1,300}}+\W{{0,3}} .{{0,40}}\b(?:{_ANSWERED}|got|gave|status(?:_?code)?|http|error){_LABELLED_STATUS}"),
+    ("://", rf"https?://[^\s\"']{{1,300}}: {_USUAL_STATUS} (?![a-z]+(?<!ou)s\b)[a-z]"),
     ("://", rf"{_NOT_SERVED}(?=.*https?://).*\b{_STATUS} {_REASON}\b"),
-    ("from", r"\b(?:status|http|error)(?: code)?:? ([45][0-3]\d) (?:returned |received )?from \S"),
-    ("://", r"\b([45][0-3]\d)\b[^:]{0,40}\b(?:from|for|by|calling)\b.{0,20}://"),
+    ("from", rf"\b(?:status|http|error)(?: code)?:? {_USUAL_STATUS} (?:returned |received )?from \S"),
+    ("://", rf"(?:^|: |\b(?:got|received|status|http|code|error)(?: an?)? ){_USUAL_STATUS}(?: response| error)?(?: when| while)? (?:from|for|calling) .{{0,20}}://"),
 ))  # fmt: skip
 _ANY_STATUS = re.compile(r"\b[45]\d\d\b")
 _CALLEE = re.compile(r"://|\b(?:api|upstream|provider|unexpected)\b|\bfrom [a-z][\w-]{0,62}\.[a-z]")
@@ -221,7 +230,7 @@ _CALLEE = re.compile(r"://|\b(?:api|upstream|provider|unexpected)\b|\bfrom [a-z]
 
 def codes_in(text: str) -> tuple[ErrorCode, ...]:
     """Return the codes that ``text`` reports. Numbers and names come before messages."""
-    return _codes(text[:MAX_CHARACTERS].lower())
+    return _codes(text[:MAX_CHARACTERS])
 
 
 def has_code(text: str, kind: CodeKind, value: str = "") -> bool:
@@ -230,8 +239,9 @@ def has_code(text: str, kind: CodeKind, value: str = "") -> bool:
 
 
 @lru_cache(maxsize=256)
-def _codes(lowered: str) -> tuple[ErrorCode, ...]:
-    found = [ErrorCode(*_NAMES[it], it) for it in _NAME.findall(lowered) if it in _NAMES]
+def _codes(text: str) -> tuple[ErrorCode, ...]:
+    lowered, names = text.lower(), (name.lower() or atom for name, atom in _NAME.findall(text))
+    found = [ErrorCode(*_NAMES[name], name) for name in names if name in _NAMES]
     found += (*_numbered_errnos(lowered), *_sql_states(lowered), *_http_status(lowered))
     for code, form in _MESSAGES:
         if code.words in lowered and (form is None or form.search(lowered)):

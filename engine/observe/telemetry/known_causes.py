@@ -241,11 +241,16 @@ _PLAIN_ROWS = tuple(row for row in _ROWS if row[0].words.isascii())
 _QUOTED = re.compile(
     r"""(?<!\\)"(?:[^"\\]++|\\.)*+"|(?<![\w\\!?])(?<!\w>)'(?:[^'\\]++|\\.)*+'""", re.DOTALL
 )
+_REQUESTED_PATH = re.compile(
+    r"""(\b(?:GET|HEAD|POST|PUT|PATCH|DELETE) |Server Error: |https?://[^\s/"']{1,300}+)/[^\s"']*\w"""
+    r"|((?<![Ff]ile )\bNot Found: )/.*"
+)
+"""A visitor can choose every word of a URL. Django logs a missing one with its spaces."""
 _ESCAPED = re.compile(r"""\\(["'\\])""")
 _STATES_ERROR = re.compile(
     # error="…", "reason": "…", Errcode: 28 "…", OSError(28, '…'), Os { kind: …, message: "…" },
     # Elasticsearch's TransportError(429, 'name', '…'), and quoted errors of other programs.
-    r"(?<![a-z])(?:err(?:or|no|msg|code)?(?:[_.]\w{1,20})?|reason|cause|code|sqlstate|type|msg|exception)"
+    r"(?i)(?<![a-z])(?:err(?:or|no|msg|code)?(?:[_.]\w{1,20})?|reason|cause|code|sqlstate|type|msg|exception)"
     r"[\"']?\s{0,2}(?:=>|[:=])\s{0,2}(?:\d{1,5} )?\\?$|(?:error|exception)(?:: )?\(\d{1,5}, (?:'\w{1,40}', )?$|kind: \w{1,20}, message: $"
     r"|\b(?:sent in stderr:|message from server:|failed with result|(?:client|server) error) $"
 )
@@ -296,15 +301,17 @@ def cause_in(text: str) -> str:
 
 def match_cause(text: str) -> CauseMatch | None:
     """Return the first known cause in ``text`` with the substring that matched, or None."""
-    lowered = " ".join(text[:MAX_CHARACTERS].lower().split())
+    text = " ".join(text[:MAX_CHARACTERS].split())
+    lowered = text.lower()
     rows = _PLAIN_ROWS if lowered.isascii() else _ROWS
     candidates = [row for row in rows if row[0].words in lowered]
-    if not candidates and not _coded_causes(lowered):
+    if not candidates and not _coded_causes(text):
         return None
-    normalized = _QUOTED.sub(_keep_error_quote, lowered)
+    own_words = _REQUESTED_PATH.sub(r"\1\2/", _QUOTED.sub(_keep_error_quote, text))
+    normalized = own_words.lower()
     if _RESOLVED.search(normalized) is not None:
         return None
-    found = _coded_causes(normalized)
+    found = _coded_causes(own_words)
     for sign, pattern in candidates:
         if sign.words in normalized and (pattern is None or pattern.search(normalized) is not None):
             found.append(sign)

@@ -176,7 +176,7 @@ def with_code(error: str, found: Mapping[str, object]) -> str:
     for name, form in _CODE_FORMS.items() if error else ():
         value = found.get(f"err.{name}") or found.get(f"error.{name}")
         code = form.format(value)[:MAX_CODE_CHARACTERS] if isinstance(value, str | int) else ""
-        if code and codes_in(code) and not codes_in(error):
+        if code and codes_in(f"({code})") and not codes_in(error):
             return f"{error} ({code})"
     return error
 
