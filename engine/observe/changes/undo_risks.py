@@ -34,6 +34,8 @@ RESTORED_SECRET = "restored-secret"  # noqa: S105 - An id.
 PERMISSIONS = "rights"
 """Marks an undo that changes what a service may do, or who can reach it."""
 SERVICE_DATA = "service-data"
+STORE_SNAPSHOT = "store-snapshot"
+"""Marks a restore of permissions after which the data store is made to save."""
 SUBMODULES = "submodules"
 UNCOMPARED_RELEASE = "uncompared-release"
 UNTESTED_CONFIGURATION = "untested-configuration"
@@ -134,6 +136,10 @@ _WORDING = {
     SERVICE_DATA: _Wording(
         "the undo reverts a file that the service itself may have written",
         "The service loses any data that it stored there, but a copy is kept in actuator/replaced/.",
+    ),
+    STORE_SNAPSHOT: _Wording(
+        "the fix then makes the data store save a snapshot, so that it accepts writes again",
+        "The snapshot replaces the last one on disk, and can need as much memory as the data.",
     ),
     SUBMODULES: _Wording(
         "the undo changes a git submodule",

@@ -28,7 +28,7 @@ from engine.core.types import (
     StopQuery,
 )
 from engine.observe.changes.model import SHORT_ID_CHARS
-from engine.observe.changes.undo_risks import PATH_PERMISSIONS
+from engine.observe.changes.undo_risks import PATH_PERMISSIONS, STORE_SNAPSHOT
 
 _CATEGORY_NAMES = {
     "journal": "old journal files",
@@ -44,6 +44,8 @@ def guarded_action_phrase(action: GuardedAction) -> tuple[str, ...]:  # noqa: C9
     match action:
         case RevertChange(service, change) if PATH_PERMISSIONS in action.risks:
             phrase = "[restore|restored] the permissions of a path of {} (change {})"
+            if STORE_SNAPSHOT in action.risks:
+                phrase += " and [start|started] a snapshot"
             return phrase, service, change.hex()[:SHORT_ID_CHARS]
         case RevertChange(service, change):
             return "[revert|reverted] change {} of {}", change.hex()[:SHORT_ID_CHARS], service

@@ -19,6 +19,7 @@ from engine.observe.changes.undo_risks import (
     FILE_PERMISSIONS,
     PATH_PERMISSIONS,
     SERVICE_DATA,
+    STORE_SNAPSHOT,
     WEAKER_PROTECTION,
     merged_risks,
     risk_reason,
@@ -71,7 +72,8 @@ log = structlog.get_logger()
 class RevertChangeHandler(ResumableHandler[RevertChange]):
     """Restores the parts that differ, validates the files, and then restarts or reloads once.
 
-    An action with the risk ``PATH_PERMISSIONS`` restores only the owner and mode of one path.
+    An action with the risk ``PATH_PERMISSIONS`` restores only the owner and mode of one path. With
+    ``STORE_SNAPSHOT`` too, it then makes the service save.
     """
 
     timeout_s = 600.0
@@ -87,13 +89,13 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
         copies_dir: Path,
         restorers: Sequence[Restorer] = (),
         *,
-        on_access_restored: Callable[[str], None] = lambda _: None,
+        save_snapshot: Callable[[str], None] = lambda _: None,
     ) -> None:
         """Create the handler. It keeps the files that it replaces in ``copies_dir``.
 
-        ``on_access_restored`` gets the service whose path has its owner and mode back, and may block.
+        ``save_snapshot`` gets the name of a data store, and may block.
         """
-        self._on_access_restored = on_access_restored
+        self._save_snapshot = save_snapshot
         self._states = states
         self._bindings = bindings
         self._reader = reader
@@ -109,7 +111,8 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
     async def dry_run(self, action: RevertChange) -> tuple[str, ...]:
         """Check that nothing has changed since the plan was made, and list the steps of the undo."""
         if path := self._permission_restore(action):
-            return (await asyncio.to_thread(path.describe),)
+            snapshot = [f"make {action.service} save a snapshot"] * (STORE_SNAPSHOT in action.risks)
+            return (await asyncio.to_thread(path.describe), *snapshot)
         changes, status = await self._changes(action), await self._status(action)
         steps = await asyncio.to_thread(_plan, changes, UndoPlan())
         delegated = self._delegated(changes)
@@ -128,7 +131,8 @@ class RevertChangeHandler(ResumableHandler[RevertChange]):
             async with self._states.reverting(HOST):
                 context.begin()
                 await _to_end(path.apply)
-            await asyncio.to_thread(self._on_access_restored, action.service)
+            if STORE_SNAPSHOT in action.risks:
+                await asyncio.to_thread(self._save_snapshot, action.service)
             return ""
         was_stopped = self._reader.is_stopped(action.service) and not self._is_reversal(action)
         async with self._one_undo:

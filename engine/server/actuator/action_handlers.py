@@ -73,7 +73,7 @@ def action_handlers(machine: MachineAccess) -> Handlers:
             machine.reader,
             machine.paths.actuator / "replaced",
             restorers,
-            on_access_restored=databases.retry_save,
+            save_snapshot=databases.retry_save,
         )
     handlers[RunCommand] = RunCommandHandler(
         machine.settings.action,

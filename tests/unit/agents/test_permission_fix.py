@@ -24,7 +24,7 @@ from engine.observe.changes.machine.permissions import (
 )
 from engine.observe.changes.machine.subjects import HOST
 from engine.observe.changes.model import Change, ChangeReport
-from engine.observe.changes.undo_risks import PATH_PERMISSIONS
+from engine.observe.changes.undo_risks import PATH_PERMISSIONS, STORE_SNAPSHOT
 from engine.observe.checks.model import CheckedObject
 from engine.observe.telemetry.probe_failures import status_reason
 from tests.unit.agents.checked_site import DB, DISK, LOCK, PROXY, SAVES, WEB
@@ -76,6 +76,7 @@ def test_the_mode_before_the_failure_is_proposed_and_needs_approval() -> None:
     site.chmod(0o700)
     site.fail()
     assert {it.restored for it in site.restores} == {access_digest(PATH, directory(0o755))}
+    assert {it.risks for it in site.restores} == {(PATH_PERMISSIONS,)}
     assert [it.status for it in site.incidents] == [IncidentStatus.AWAITING_APPROVAL]
 
 
@@ -183,7 +184,8 @@ def test_a_locked_out_store_that_cannot_save_is_no_other_cause() -> None:
     site.find(SAVES, DB)
     site.fail()
     assert site.cause.service == DB
-    assert site.restores
+    assert {it.risks for it in site.restores} == {(PATH_PERMISSIONS, STORE_SNAPSHOT)}
+    assert [it.status for it in site.incidents] == [IncidentStatus.AWAITING_APPROVAL]
 
 
 def test_a_bad_release_is_undone_as_quickly_as_without_the_change() -> None:

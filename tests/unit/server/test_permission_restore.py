@@ -10,6 +10,7 @@ from contextlib import closing
 from itertools import count
 
 import pytest
+from msgspec.structs import replace
 
 from engine.consensus.cluster.action_catalogue import undo_of
 from engine.core.clock import SystemClock
@@ -23,7 +24,7 @@ from engine.observe.changes.read.machine.permissions import PermissionObserver
 from engine.observe.changes.runner import ChangeRecorder
 from engine.observe.changes.settings import ChangesConfig
 from engine.observe.changes.store.stored_tracker import StoredTracker
-from engine.observe.changes.undo_risks import PATH_PERMISSIONS
+from engine.observe.changes.undo_risks import PATH_PERMISSIONS, STORE_SNAPSHOT
 from engine.observe.checks.collector import ServiceTarget
 from engine.observe.host.users import NOBODY, User
 from engine.remediation.actions.revert_change import RevertChangeHandler
@@ -65,7 +66,12 @@ class Machine:
 
 
 @pytest.fixture
-async def machine(tmp_path_factory, monkeypatch):
+def snapshots():
+    return []
+
+
+@pytest.fixture
+async def machine(tmp_path_factory, monkeypatch, snapshots):
     root, clock = tmp_path_factory.mktemp("paths").resolve(), SystemClock()
     monkeypatch.setattr(permissions, "service_users", lambda _: {OTHER_USER})
     monkeypatch.setattr(permissions, "SETTLE_MS", 0)
@@ -88,7 +94,9 @@ async def machine(tmp_path_factory, monkeypatch):
         observers = [PermissionObserver()]
         recorder = ChangeRecorder(stored, observers, lambda: targets, clock, redact_configuration)
         reader = ServiceStateReader({}, store, clock)
-        handler = RevertChangeHandler(recorder, {}, reader, root / "replaced")
+        handler = RevertChangeHandler(
+            recorder, {}, reader, root / "replaced", save_snapshot=snapshots.append
+        )
         task = asyncio.create_task(recorder.run())
         it = Machine(root, recorder, GuardedExecutor({RevertChange: handler}, reader, store))
         try:
@@ -118,6 +126,14 @@ async def test_the_mode_of_a_sockets_directory_is_restored_and_that_can_be_undon
 
     assert (await machine.perform(*undo_of((action,)))).outcome is OutcomeKind.DONE
     assert mode_of(machine.run) == 0o700
+
+
+@pytest.mark.parametrize(("step", "expected"), [((), []), ((STORE_SNAPSHOT,), ["app"])])
+async def test_a_snapshot_is_started_only_if_the_plan_has_it(machine, snapshots, step, expected):
+    machine.run.chmod(0o700)
+    action = replace(await machine.plan(), risks=(PATH_PERMISSIONS, *step))
+    assert (await machine.perform(action)).outcome is OutcomeKind.DONE
+    assert snapshots == expected
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="Only root can give a file away.")

@@ -3,6 +3,8 @@
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from engine.agents.diagnosis.scope import initial_services
 from engine.agents.planning.fixes.remedy import IncidentView
 from engine.agents.symptoms.change_suspects import suspected
@@ -14,7 +16,7 @@ from engine.observe.changes.machine.permissions import (
     restore_obstacle,
 )
 from engine.observe.changes.model import Change
-from engine.observe.changes.undo_risks import PATH_PERMISSIONS
+from engine.observe.changes.undo_risks import PATH_PERMISSIONS, STORE_SNAPSHOT
 from engine.observe.changes.verdicts.blame import BlameStatus
 from engine.observe.checks.sites.catalogue import DENIED_PATH
 from engine.observe.fleet.finding_refs import object_name
@@ -24,6 +26,7 @@ ONSET_MS = 300_000
 """Without a test of the path, the failure must begin within this time after the change."""
 DATING_ERROR_MS = 15_000
 """A change may be dated this long after the first failure that it caused."""
+_CANNOT_SAVE = "data-not-saved"
 
 
 class _Restorable(NamedTuple):
@@ -76,6 +79,8 @@ def permission_restores(view: IncidentView) -> list[RevertChange]:
         if not known or failing.isdisjoint((*known, *tested_for)):
             continue
         action = it.action(next((name for name in known if name in failing), known[0]))
+        if _needs_snapshot(action, window, view.now_ms):
+            action = replace(action, risks=(PATH_PERMISSIONS, STORE_SNAPSHOT))
         if tested_for:
             confirmed.append(action)
         elif first and not _has_rival(it, view):
@@ -84,11 +89,14 @@ def permission_restores(view: IncidentView) -> list[RevertChange]:
 
 
 def is_restore_outdated(action: RevertChange, window: SlidingWindow, now_ms: int) -> bool:
-    """Check whether the path has changed again, or a deployment has become the better suspect."""
+    """Check whether the path has changed again, a deployment is the better suspect, or a step is missing."""
     if not window.changes.is_current(action.service, now_ms):
         return False
+    if STORE_SNAPSHOT not in action.risks and _needs_snapshot(action, window, now_ms):
+        return True
     restorable = list(_restorable(window, now_ms))
-    found = next((it for it in restorable if it.action(action.service) == action), None)
+    restore = replace(action, risks=(PATH_PERMISSIONS,))
+    found = next((it for it in restorable if it.action(action.service) == restore), None)
     if found is None or action.service not in found.services:
         return True
     if any(_is_nested_lockout(found, other) for other in restorable):
@@ -97,6 +105,14 @@ def is_restore_outdated(action: RevertChange, window: SlidingWindow, now_ms: int
         it.blame_status is BlameStatus.BLAMED for it in suspected(window, found.services)
     )
     return is_blamed and not _tested_for(found, window, now_ms)
+
+
+def _needs_snapshot(action: RevertChange, window: SlidingWindow, now_ms: int) -> bool:
+    """Check whether the service rejects writes until its next snapshot, which can take an hour."""
+    return any(
+        it.service == action.service and it.check.cause == _CANNOT_SAVE
+        for it in window.checks.critical(now_ms)
+    )
 
 
 def _restorable(window: SlidingWindow, now_ms: int) -> Iterator[_Restorable]:
@@ -162,8 +178,7 @@ def _has_rival(found: _Restorable, view: IncidentView) -> bool:
     if (cause := view.cause) is not None and cause.is_confirmed:
         # A store that cannot save shows the effect of the lost access, and no other cause.
         return (
-            cause.finding.check.cause != "data-not-saved"
-            or cause.service not in found.use.locked_out
+            cause.finding.check.cause != _CANNOT_SAVE or cause.service not in found.use.locked_out
         )
     # A restart needs no approval, and shows whether the service can still start.
     return len(view.incident.attempts) == 1 and any(

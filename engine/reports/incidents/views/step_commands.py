@@ -30,7 +30,7 @@ from engine.core.types import (
     RevertChange,
     StopQuery,
 )
-from engine.observe.changes.undo_risks import PATH_PERMISSIONS
+from engine.observe.changes.undo_risks import PATH_PERMISSIONS, STORE_SNAPSHOT
 from engine.observe.checks.datastores.fix_targets import MAX_CLOSED
 from engine.observe.checks.datastores.settings import StoreType
 from engine.observe.checks.fix_readings import (
@@ -64,7 +64,10 @@ def step_command(
     binding = resources.get(action.service)
     match action:
         case RevertChange() if PATH_PERMISSIONS in action.risks:
-            return permissions_command(action, window.changes.reports.values() if window else ())
+            command = permissions_command(action, window.changes.reports.values() if window else ())
+            return command + f"; then send BGSAVE to {action.service}" * (
+                STORE_SNAPSHOT in action.risks
+            )
         case RevertChange():
             reported = window.changes.by_id if window is not None else {}
             return undo_command(action, binding, state_machine, reported)
