@@ -125,6 +125,7 @@ _TLS: _Messages = {
     "CERTIFICATE_VERIFY_FAILED": (
         *("certificate verify failed", "failed to verify certificate", "ssl certificate problem"),
         *("pkix path ", "remote certificate is invalid", "upstream ssl certificate verify error"),
+        *("curl: (60) ", "curl error 60: "),
     ),
 }  # fmt: skip
 _NODE_NAMES = {
@@ -195,6 +196,8 @@ _LIBRARY_STATUSES = tuple((words, re.compile(form)) for words, form in (
     ("does not indicate success", rf"success: {_STATUS}"),  # .NET
     ("exception", rf"\b(?:http(?:client|server)(?:error)?|webclientresponse|feign)exception[\w$]{{0,40}}: \[?{_STATUS}"),  # Spring, Ruby
     ("net::http", rf"\b{_STATUS} \W[^()]{{0,60}} \(net::http"),
+    ("url returned", rf"\brequested url returned error: {_STATUS}"),  # curl, git
+    ("http error", rf"\bhttp error[!:] status: {_STATUS}"),  # The example for fetch in MDN
     ("server responded with", rf"responded with status {_STATUS}"),  # Faraday
     ("resulted in a", rf"resulted in a `{_STATUS}"),  # Guzzle
     ("status", rf"(?:\bresponse error statuscode|\(service: \w{{1,40}}[,;] status code): {_STATUS}"),  # AWS

@@ -23,8 +23,8 @@ _LEADS_ON = re.compile(r":(?: \[[^\[\]]{0,80}\]){0,4}$")
 """A trailing colon. Rails may append a request ID."""
 _NESTED_EXCEPTION = re.compile(
     # An indented exception line, in a nested or fully indented trace. Source lines that raise one
-    # start differently.
-    r"(?:\W|Caused by: |Suppressed: |cause\]: )*"
+    # start differently. Node.js's class "Error" has been removed as the line's level.
+    r"\[cause\]: |(?:\W|Caused by: |Suppressed: |cause\]: )*"
     r"(?:(?:\w{1,80}\.){0,20}[A-Z]\w{0,80}(?:Exception|Error|Throwable|Group)(?=:| \(|$)|Error: )"
 )
 
