@@ -67,6 +67,15 @@ def test_each_format_of_traefik_is_read(line, expected):
     assert parsed("traefik", line) == ([expected] if expected else [])
 
 
+def test_apaches_refusal_names_the_line():
+    lines = (
+        "AH00526: Syntax error on line 4 of /etc/apache2/shop.conf:",
+        "Invalid command 'ProxyPas', perhaps misspelled or defined by a module not included",
+        '192.0.2.1 - - [x] "GET / HTTP/1.1" 404 19 "-" "AH00526: Syntax error on line 1 of /x:"',
+    )
+    assert parsed("apache", *lines) == [Refusal("Syntax error on line 4 of /etc/apache2/shop.conf")]
+
+
 def test_a_malformed_login_is_not_quoted():
     line = f'{TIME} ERR error="error parsing BasicUser: ann:open:sesame" routerName=wiki@docker'
     assert [it.reason for it in parsed("traefik", line)] == ["error parsing BasicUser: <login>"]
