@@ -22,7 +22,8 @@ BOUNCES = Check(
     condition="The finding is informational if the last message for a relay, a provider or a local "
     "transport has bounced in the last 24 hours, for a reason other than its recipient. It is a warning "
     "after 5 such messages in a row, if they keep making up a third of the last 30, or if the mail for "
-    "20 recipients in a row has bounced for any reason.",
+    "20 recipients in a row has bounced for any reason. Mail that Postfix rejects from a program on "
+    "its own host counts like the bounces of one relay.",
     unit="messages",
     permission="root, to read the mail log",
     role=CheckRole.SYMPTOM,

@@ -23,6 +23,8 @@ from engine.observe.work.read.consumers import DescribingCollector
 LOG_DELAY_MS = 5_000
 """How long a line may need to reach the log."""
 RECENT_ERROR_MS = 3_600_000
+IDLE_READING_MS = 300_000
+"""A rejected message never enters the queue, so the log of an idle queue is read this often."""
 
 
 class QueueCollector(DescribingCollector):
@@ -60,16 +62,17 @@ class QueueCollector(DescribingCollector):
         return CollectorResult(tuple(filter(None, findings)), work=tuple(work))
 
     def _read_log(self, pid: int, spools: Sequence[Spool], now_ms: int) -> None:
-        """Read the new lines, but only if mail has moved or has yet to be picked up."""
+        """Read the new lines, at once if mail has moved or has yet to be picked up."""
         since_ms = min(max(self._log_ms - LOG_DELAY_MS, now_ms - KEPT_MS), now_ms)
         later = MailLog()
-        if any(
+        if now_ms - since_ms > IDLE_READING_MS or any(
             it.passed_ms > since_ms or it.lengths["maildrop"] + it.lengths["incoming"]
             for it in spools
         ):
             with suppress(NotRecordedError):
                 later = read_mail_log(self._described, pid, spools[0].log_file, since_ms)
-        self._log, self._log_ms = with_later(self._log, later, now_ms), now_ms
+            self._log_ms = now_ms
+        self._log = with_later(self._log, later, now_ms)
 
     def _doubt(self, spool: Spool, bounced: CheckFinding | None, now_ms: int) -> str:
         """Return why the mail that has left a queue is not known to be delivered."""

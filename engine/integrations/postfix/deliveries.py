@@ -23,16 +23,25 @@ MANY_REFUSED, MANY_RECIPIENTS = 5, 20
 COMPARED_DELIVERIES = 30
 MAX_LINE_CHARS = 2_000
 NO_SERVER = "none"
+SUBMISSION = "submission"
+"""Stands for the server if Postfix itself has accepted or rejected a local program's message."""
 LOG_PREFIX = re.compile(r"(?:[^<]{0,100}? )??postfix[\w./-]{0,60}\[\d+\]: ")
 """The journal keeps this part of a line in fields of its own."""
 _DELIVERY = re.compile(
     r"(\w{6,30}): to=<([^>]*)>,(?: orig_to=<[^>]*>,)? relay=([\w.:-]{1,100})(?:\[([\w.:/-]{1,100})\])?(:\d{1,5})?,"
     r"(?: \w+=[\d./]+,)*? dsn=([25]\.\d{1,3}\.\d{1,3}), status=(sent|bounced) \((.*)"
 )
+_SUBMITTED = re.compile(
+    # Only loopback counts, because a server rejects strangers all day.
+    r"(\w{6,30}): (?:client=|(?:milter-)?reject: \w{1,10} from )[\w.-]{1,255}\[(?:127\.0\.0\.1|::1)\]"
+    r"(?::\d{1,5})?(?:: (\d{3} ([45]\.\d{1,3}\.\d{1,3}) .*?); (?:from|proto)=|,|$)"
+)
 _NOTIFICATION = re.compile(r"(\w{6,30}): from=<>,")
-_OWN_LINE = re.compile(r"\w{6,30}: (?:from|to|message-id)=<|daemon started|(?:dis)?connect from ")
+_OWN_LINE = re.compile(
+    r"\w{6,30}: (?:(?:from|to|message-id)=<|reject: )|daemon started|(?:dis)?connect from "
+)
 _ERROR = re.compile(r"(?:fatal|panic|error): ")
-_OF_RECIPIENT = re.compile(r"5\.(?:1\.(?:[0-6]|10)|2\.[0-3]|4\.4)")
+_OF_RECIPIENT = re.compile(r"[45]\.(?:1\.(?:[0-6]|10)|2\.[0-3]|4\.4)")
 """The codes for a wrong address, a closed or full mailbox, and an unknown domain (RFC 3463)."""
 
 
@@ -97,6 +106,14 @@ def parse_log(lines: Iterable[tuple[int, str]]) -> MailLog:
             reply = "" if outcome == "sent" else plain_words(reply.removesuffix(")"), text)
             deliveries.append(
                 Delivery(at_ms, queue_id, recipient, server, peer, status, reply, port)
+            )
+        elif found := _SUBMITTED.match(text):
+            queue_id, reply, status = found.groups("")
+            if reply:  # A rejected message has no id, and its line may be read twice.
+                queue_id = str(zlib.crc32(line.encode(errors="replace")) if prefix else at_ms)
+            reply = plain_words(reply, text)
+            deliveries.append(
+                Delivery(at_ms, queue_id, -1, SUBMISSION, "", status or "2.0.0", reply)
             )
         elif _ERROR.match(text):
             error = quoted(LoggedError(re.sub(r"\S*@\S*", "…", text)))
@@ -171,7 +188,10 @@ def _sentence(loss: _Loss, service: str, now_ms: int) -> str:
     share = "" if loss.bounced == loss.among else f"{loss.bounced:,} of "
     amount = "message" if loss.among == 1 else pluralize(loss.among, "message")
     route = "without a next server" if last.server == NO_SERVER else f"for {last.server}{last.port}"
+    verb = "bounced"
+    if last.server == SUBMISSION:
+        verb, route = "rejected", "from programs on its own host"
     return (
-        f"{service} has bounced {share}the last {amount} {route}, most recently "
+        f"{service} has {verb} {share}the last {amount} {route}, most recently "
         f"{format_duration(max(0, now_ms - last.at_ms))} ago (status {last.status}): “{last.reply}”."
     )

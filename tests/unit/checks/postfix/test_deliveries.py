@@ -69,6 +69,25 @@ def test_the_reply_is_quoted_without_the_recipient(prefix):
     )
 
 
+def rejections(client):
+    reply = "451 4.3.0 <dora@example.org>: Temporary lookup failure; from=<a@shop.test> proto=ESMTP"
+    return [(at, f"NOQUEUE: reject: RCPT from {client}: {reply}") for at in range(6)]
+
+
+def test_mail_that_is_rejected_from_a_local_program_warns_until_some_is_accepted():
+    lines = rejections("localhost[127.0.0.1]")
+    assert finding_of(lines).severity == WARNING
+    assert finding_of(lines).summary == (
+        "mail has rejected the last 6 messages from programs on its own host, most recently 60 s "
+        "ago (status 4.3.0): “451 4.3.0 … Temporary lookup failure”."
+    )
+    assert finding_of([*lines, (9, "00000000AB: client=localhost[127.0.0.1]")]) is None
+
+
+def test_mail_that_is_rejected_from_a_stranger_is_no_loss():
+    assert finding_of(rejections("unknown[203.0.113.9]")) is None
+
+
 def test_a_new_relay_ends_the_losses_of_the_old_one():
     assert finding_of(lines_of("bbbbbo"), relay="mx.other.test") is None
     assert finding_of(lines_of("obbbbbo"), relay="mx.other.test").severity is WARNING

@@ -6,6 +6,7 @@ another directory with the result of ``dpkg -x``.
 
 import os
 import subprocess
+import sys
 import time
 from pathlib import Path
 
@@ -74,6 +75,8 @@ lmtp unix - - n - - lmtp
 retry unix - - n - - error
 error unix - - n - - error
 scache unix - - n - 1 scache
+127.0.0.1:2526 inet n - n - - smtpd
+proxymap unix - - n - - proxymap
 postlog unix-dgram n - n - 1 postlogd
 END
 touch -d '1 minute ago' /mnt/etc/*
@@ -146,3 +149,32 @@ def test_bounced_mail_is_found_in_the_log_or_is_not_checked(tmp_path, log_file):
     assert replay(recording, observe) == (result, [])
     assert result[0] is (Availability.UNKNOWN if log_file == "/dev/stdout" else Availability.DOWN)
     assert "@example" not in f"{result}{recording}"
+
+
+def test_mail_that_is_rejected_before_the_queue_is_quoted(tmp_path):
+    settings = (
+        "smtpd_relay_restrictions = reject_unauth_destination\nsmtpd_peername_lookup = no\n"
+        "alias_maps =\nmaillog_file = /mnt/data/mail.log\nmaillog_file_prefixes = /mnt"
+    )
+    client = (
+        "import smtplib; s = smtplib.SMTP('127.0.0.1', 2526, 'shop', 30); s.helo(); s.mail('amy@example.test')\n"
+        "for it in range(6): s.rcpt(f'bob{it}@example.org')"
+    )
+    log, kinds = tmp_path / "log", ("mount", "net", "pid")
+    with first_process(BOOT, str(PACKAGE), settings, log=log, kinds=kinds) as init:
+        wait_until(lambda: "qmgr" in map(name_of, process_tree(init)))
+        services = (ServiceTarget(name="mail", pids=(init,)),)
+        (collector,) = queue_collectors(services)
+
+        def observe(after_s):
+            now_ms = int(time.time() + after_s) * 1_000
+            return collector.collect(CheckContext(now_ms=now_ms, services=services)).findings
+
+        assert observe(0) == ()
+        subprocess.run(["nsenter", "-t", str(init), "-n", sys.executable, "-c", client], check=True)
+        written = Path(f"/proc/{init}/root/mnt/data/mail.log")
+        wait_until(lambda: "bob5" in written.read_text())
+        (finding,) = observe(310)
+    assert finding.severity is FindingSeverity.WARNING
+    assert "Relay access denied" in finding.summary
+    assert "@example" not in str(finding)
