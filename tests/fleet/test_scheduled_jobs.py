@@ -113,3 +113,15 @@ def test_a_machine_with_only_cron_jobs_connects_with_its_daemon_as_the_service(t
         printed = machine.run(*command, "--yes", "--no-start")
     assert "/etc/cron.d/backup:1" in printed
     assert [it["name"] for it in tomllib.loads(settings.read_text())["service"]] == ["cron"]
+
+
+def test_a_service_whose_unit_systemd_refuses_is_explained_in_its_words(tmp_path):
+    start = r"""
+    printf '[Unit]\nDefaultDependencies=no\n[Service]\nExecStart=bin/shop\n[Install]\nWantedBy=multi-user.target\n' >/etc/systemd/system/shop.service
+    ip link set lo up; systemctl enable shop; ! systemctl start shop
+    """
+    with systemd_machine(tmp_path) as machine:
+        machine.run("sh", "-ec", start)
+        command = (sys.executable, str(REPOSITORY / "main.py"), "inspect", "--json", "shop")
+        printed = machine.run("sh", "-c", '"$@" 2>&1; true', "sh", *command)
+    assert "shop.service:4: Neither a valid executable name" in printed, printed

@@ -44,7 +44,7 @@ def select_units(
         if is_absent or not unit.get("Id"):
             continue
         facts = facts_of(unit)
-        is_loaded = unit.get("LoadState") == "loaded" and unit.get("FragmentPath")
+        is_loaded = unit.get("LoadState") in ("loaded", "bad-setting") and unit.get("FragmentPath")
         reason = (
             selection.reason_to_omit(unit, facts) if is_loaded else "It has no valid unit file."
         )

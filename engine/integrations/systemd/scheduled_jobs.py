@@ -8,7 +8,6 @@ from msgspec.structs import replace
 
 from engine.integrations.systemd.packages import package_of
 from engine.integrations.systemd.selection import Package
-from engine.integrations.systemd.timer_warnings import read_warnings
 from engine.integrations.systemd.timers import (
     RUN_FIELDS,
     Unit,
@@ -18,6 +17,7 @@ from engine.integrations.systemd.timers import (
     with_ignored_status,
     with_last_run,
 )
+from engine.integrations.systemd.unit_warnings import read_warnings
 from engine.integrations.systemd.walk_journal import journal_entries
 from engine.observe.host import clock, files
 from engine.observe.host.effects import ProgramTest

@@ -98,7 +98,7 @@ def state_from_systemd(
     Raises:
         StateUnavailableError: systemd has no such unit.
     """
-    if shown.get("LoadState") in {"not-found", "masked", "bad-setting", "error"}:
+    if shown.get("LoadState") in {"not-found", "masked", "error"}:
         why = f"systemd cannot run the unit {unit!r}: its load state is {shown['LoadState']}"
         raise StateUnavailableError(why, f"systemctl status {unit}")
     state, pid = shown.get("ActiveState", ""), _number(shown, "MainPID")

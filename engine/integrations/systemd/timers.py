@@ -173,8 +173,8 @@ def _ignored_schedule(timer: Unit, warnings: Sequence[UnitWarning]) -> str:
     return ""
 
 
-def _quotation(unit: str, warnings: Sequence[UnitWarning]) -> str:
-    """Quote the warnings about a unit, of which the last usually only sums up the one before."""
+def quoted_warnings(unit: str, warnings: Sequence[UnitWarning]) -> str:
+    """Quote the warnings about a unit, after a colon. The last usually only sums up the one before."""
     quotes = [quoted(LoggedError(it.text)) for it in warnings if it.unit == unit]
     return f": {' and '.join(quotes[-2:])}" if quotes else ""
 
@@ -190,9 +190,11 @@ def _obstacle(
         return ""  # A deployment stops a timer for a moment.
     for shown, unit_name in ((timer, name), (service, unit)):
         if (state := shown.get("LoadState", "loaded")) != "loaded":
-            return f"systemd cannot load {unit_name} ({state}){_quotation(unit_name, warnings)}"
+            return (
+                f"systemd cannot load {unit_name} ({state}){quoted_warnings(unit_name, warnings)}"
+            )
     if timer.get("ActiveState") == "failed":
-        return f"{name} is enabled, but has failed{_quotation(name, warnings)}"
+        return f"{name} is enabled, but has failed{quoted_warnings(name, warnings)}"
     if timer.get("ActiveState") != "active":
         return f"{name} is enabled, but is stopped"
     if timer.get("SubState") == "elapsed" and (ignored := _ignored_schedule(timer, warnings)):

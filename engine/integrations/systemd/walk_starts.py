@@ -8,6 +8,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import islice
 
+from engine.integrations.systemd.timers import quoted_warnings
+from engine.integrations.systemd.unit_warnings import read_warnings
 from engine.observe.changes.host.launch import expand_words
 from engine.observe.changes.host.servers import check_arguments, server_of
 from engine.observe.host.access import has_access
@@ -85,6 +87,9 @@ def start_repair(name: str, unit: Mapping[str, str], socket: str) -> Repair:
     """Return how to start a unit or, with ``socket``, to make it create that file again."""
     if unit.get("LoadState") == "masked":
         return Repair(advice="Its unit is masked.")
+    if unit.get("LoadState") == "bad-setting":
+        reasons = quoted_warnings(name, read_warnings([unit]))
+        return Repair(advice=f"systemd cannot load its unit{reasons}.")
     rivals = (it for key in ("Conflicts", "ConflictedBy") for it in listed(unit, key))
     for rival in islice((it for it in rivals if it.endswith(".service")), MAX_PATHS):
         if read_unit(rival).get("ActiveState") == "active":

@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from engine.integrations.systemd import timer_warnings
+from engine.integrations.systemd import unit_warnings
 from engine.integrations.systemd.timers import timer_job
 from engine.integrations.systemd.walk_journal import JournalEntry
 from engine.observe.checks.model import FindingSeverity
@@ -21,11 +21,11 @@ def judge(tmp_path, monkeypatch):
         (path := tmp_path / "prune.timer").write_text(f"[Timer]\nOnBootSec=5m\n{line}\n")
         texts = (f"{path}:3: Some new words, ignoring.", f"{tmp_path}/other.timer:2: Wrong.")
         entries = [JournalEntry(time.time() - age_s, text, {}) for text in texts]
-        monkeypatch.setattr(timer_warnings, "journal_entries", lambda *_: entries)
+        monkeypatch.setattr(unit_warnings, "journal_entries", lambda *_: entries)
         timer = {"Id": "prune.timer", "Unit": "prune.service", "FragmentPath": str(path)}
         timer |= {"ActiveState": "active", "SubState": "elapsed"} | state
         runs = [JobRun(started_ms=NOW_MS - 9_000, ended_ms=NOW_MS - 8_000, failure="")]
-        job = timer_job(timer, {}, runs, timer_warnings.read_warnings([timer]), 0, NOW_MS)
+        job = timer_job(timer, {}, runs, unit_warnings.read_warnings([timer]), 0, NOW_MS)
         return judge_job(JobReading(job=job), JobMemory(), NOW_MS).finding
 
     return judge

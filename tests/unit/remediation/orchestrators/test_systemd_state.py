@@ -123,7 +123,7 @@ def test_the_journal_shows_whether_a_stop_was_requested() -> None:
     assert not ended_by_itself("")
 
 
-@pytest.mark.parametrize("state", ["not-found", "masked", "bad-setting"])
+@pytest.mark.parametrize("state", ["not-found", "masked", "error"])
 def test_a_unit_that_cannot_run_is_reported_with_the_command_for_details(state: str) -> None:
     with pytest.raises(StateUnavailableError, match=state) as caught:
         read_state(FAILED.replace("=loaded", f"={state}"))
