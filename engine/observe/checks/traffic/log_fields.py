@@ -30,6 +30,7 @@ class Request(msgspec.Struct, array_like=True, gc=False):
     """The fields of one access log line. All texts are untrusted."""
 
     method: str
+    """Empty if the request itself was not seen, because a backend refused the connection."""
     target: str
     """The path with its query string."""
     status: Annotated[int, msgspec.Meta(ge=0, le=999)]

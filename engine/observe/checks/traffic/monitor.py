@@ -83,6 +83,8 @@ MAX_SITE_ROUTES = 512
 MAX_SITES = 256
 MAX_LOADS = 32
 """The sites with the newest requests, whose sources of load are counted."""
+UNREAD_ROUTES = "unknown routes"
+"""Stands for the route of a request whose connection a backend has refused. It has no series."""
 UNANSWERED_STATUSES = frozenset({ABANDONED, 502, 503, 504})
 CLIENT_FAULTS = frozenset({501, 505})
 """An unknown method or HTTP version. Any client can cause these."""
@@ -375,6 +377,8 @@ class LogMonitor:
                 if (found := served.get(key)) is None:
                     found = served[key] = self._destination_of(now_ms, request, kind, cells)
                 self._count(now_ms, request, found)
+            elif not request.method:
+                self._count_unread(now_ms, request, cells)
             elif status not in CLIENT_FAULTS:
                 self._count(now_ms, request, self._destination_of(now_ms, request, kind, cells))
         for series, count in rejected.items():
@@ -403,14 +407,32 @@ class LogMonitor:
         cells: defaultdict[tuple[str, str], Reading],
     ) -> _Destination:
         """Return where a user's request counts, and add its route and its upstream if they are new."""
-        if self._first_ms is None:
-            self._first_ms, self.site = now_ms, self._new_series("site", "", now_ms, now_ms)
+        first_ms = self._start(now_ms)
         is_served = request.status < ABANDONED
         name = self._table.route_of(request.method, kind.shape, is_served=is_served)
         route = self._route_on(request.site, name)
-        series = self.routes.get(route) or self._new_route(route, request, self._first_ms, now_ms)
-        upstream = self._upstream_of(request.upstream, self._first_ms, now_ms)
+        series = self.routes.get(route) or self._new_route(route, request, first_ms, now_ms)
+        upstream = self._upstream_of(request.upstream, first_ms, now_ms)
         return _Destination(name, route, upstream, series, cells[route, upstream])
+
+    def _start(self, now_ms: int) -> int:
+        """Return the time of the first request, which may be this one."""
+        if self._first_ms is None:
+            self._first_ms, self.site = now_ms, self._new_series("site", "", now_ms, now_ms)
+        return self._first_ms
+
+    def _count_unread(
+        self, now_ms: int, request: Request, cells: defaultdict[tuple[str, str], Reading]
+    ) -> None:
+        """Count a failed request whose route is not known, only for its site and its upstream."""
+        route = on_site(UNREAD_ROUTES, request.site if request.site in self.sites else "")
+        upstream = self._upstream_of(request.upstream, self._start(now_ms), now_ms)
+        cell, client = cells[route, upstream], self._clients.claimed_client_of(request)
+        cell.requests += 1
+        cell.failed += 1
+        cell.errors.unanswered += 1
+        _note_bad(cell.errors, client, (route, upstream, request.status), 1.0)
+        self.samples.add(now_ms, request, OTHER_ROUTES, upstream)
 
     def _count(self, now_ms: int, request: Request, destination: _Destination) -> None:
         name, route, upstream, series, cell = destination

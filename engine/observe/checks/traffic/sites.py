@@ -22,6 +22,9 @@ class ProxySites:
     def __init__(self, proxy: str, system_map: SystemMap) -> None:
         self._proxy = proxy
         self._sites = {it.name: it for it in system_map.sites if it.proxy == proxy}
+        self._caching = [
+            it for it in self._sites.values() if any(route.is_cached for route in it.routes)
+        ]
         self._names = {name: it.name for it in self._sites.values() for name in it.host_names}
         self._names |= {it: it for it in self._sites}
         self._callees = {name for it in self._sites.values() for name in it.callees}
@@ -76,6 +79,14 @@ class ProxySites:
                 it.upstream = ROUTED + service
             elif service and len(self._logged) < MAX_REMEMBERED:
                 self._logged[it.upstream] = service
+
+    def may_be_cached(self, request: Request) -> bool:
+        """Check whether the proxy may answer ``request`` with a stored copy, also if its backend fails."""
+        name = self._names.get(request.host) or request.site
+        sites = [it for it in self._caching if it.name == name or name not in self._sites]
+        return request.method in ("GET", "HEAD", "") and any(
+            route.is_cached for it in sites for route in _routes_for(it, path_of(request.target))
+        )
 
     def resolve(self, name: str, found: Upstream) -> Upstream:
         """Return what is behind the upstream ``name``, given what was ``found`` without the map."""

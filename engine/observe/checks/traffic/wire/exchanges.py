@@ -11,10 +11,9 @@ from engine.observe.checks.traffic.log_fields import (
     BAD_GATEWAY,
     MAX_DURATION_MS,
     MIN_CLIENT_WAIT_MS,
-    SWITCHING_PROTOCOLS,
     Request,
 )
-from engine.observe.checks.traffic.wire.packets import Segment, SegmentKind
+from engine.observe.checks.traffic.wire.packets import Segment, SegmentKind, is_final
 
 MAX_OPEN = 4_096
 """The unanswered requests of one network. The oldest make room."""
@@ -25,8 +24,8 @@ _REQUEST, _RESPONSE = SegmentKind.REQUEST, SegmentKind.RESPONSE
 
 class _OpenRequest(msgspec.Struct, gc=False):
     request: Request
-    number: int
-    """The sequence number at which the response will start."""
+    number: int | None
+    """The sequence number at which the response will start, if that is known."""
     at_us: int
     abandoned_ms: int = 0
 
@@ -44,6 +43,8 @@ class Exchanges:
         """
         key, kind = (segment.server, segment.port, segment.client), segment.kind
         known = self._open.get(key)
+        if known is not None and known.number is None and kind is _RESPONSE:
+            known.number = segment.number
         if known is None or known.number != segment.number:
             if kind is _REQUEST and segment.request is not None:
                 self._open.pop(key, None)
@@ -52,10 +53,10 @@ class Exchanges:
                     del self._open[next(iter(self._open))]
             return None
         duration_ms = min(MAX_DURATION_MS, max(0, (segment.at_us - known.at_us + 500) // 1_000))
-        if kind is _RESPONSE and (segment.status >= 200 or segment.status == SWITCHING_PROTOCOLS):
+        if kind is _RESPONSE and is_final(segment.status):
             status = segment.status
         elif kind is _RESPONSE:
-            known.number = (known.number + segment.size) % 2**32
+            known.number = (segment.number + segment.size) % 2**32 if segment.size else None
             return None
         elif kind is SegmentKind.SERVER_CLOSED:
             status = DROPPED if may_drop else BAD_GATEWAY

@@ -1,7 +1,10 @@
 """Decides which ports are watched, and for which service their requests count. No I/O."""
 
 from collections.abc import Collection, Iterator, Mapping
+from typing import NamedTuple
 
+from engine.observe.checks.traffic.log_fields import Request
+from engine.observe.checks.traffic.upstreams import ROUTED
 from engine.observe.topology.model import Route, Site, SystemMap
 
 PACKETS_PER_S = 1_000
@@ -9,6 +12,46 @@ PACKETS_PER_S = 1_000
 MIN_PACKETS_PER_S = 100
 """A service's share of the budget is at least this."""
 MAX_ONE_IN = 4_096
+
+
+class Hop(NamedTuple):
+    """How the packets of one server count."""
+
+    owner: str
+    """The service for which the requests count."""
+    upstream: str = ""
+    """The backend, if the owner is a proxy with TLS, or the replica."""
+    site: str = ""
+    """The only site of the backend, to which a proxy may not pass the host name."""
+    may_drop: bool = False
+    """Whether it is a proxy that runs no application, so that only a rule leaves a request unanswered."""
+    health_paths: frozenset[str] = frozenset()
+    """The paths with which the owner may check its backend."""
+    is_encrypted: bool = False
+    """Whether it is the owner's own port with TLS."""
+    only_refusals: bool = False
+    """Whether its requests, if it has any, are counted elsewhere, as for a container's published port."""
+
+    def is_health_check(self, request: Request) -> bool:
+        """Check whether the proxy has sent ``request`` on its own behalf."""
+        return (
+            request.target in self.health_paths
+            and not request.forwarded_for
+            and request.agent.partition("/")[0] in ("", "go-http-client")
+        )
+
+
+def hop_of(service: str, owner: str, system_map: SystemMap) -> Hop:
+    """Return how the requests to ``service`` count for ``owner``."""
+    routes = [route for it in system_map.sites if it.proxy == service for route in it.routes]
+    is_proxy = any(it.proxy == service for it in system_map.sites)
+    may_drop = is_proxy and not any(it.is_embedded for it in routes)
+    if owner == service:
+        return Hop(owner, may_drop=may_drop)
+    sites = [it for it in system_map.sites if service in it.callees]
+    paths = {it.health_path or "/" for site in sites for it in site.routes if service in it.callees}
+    site = sites[0].name if len(sites) == 1 else ""
+    return Hop(owner, ROUTED + service, site, may_drop, frozenset(paths))
 
 
 def counted_for(system_map: SystemMap) -> dict[str, str]:
@@ -37,7 +80,7 @@ def unseen_sites(proxy: str, system_map: SystemMap, watched: Collection[str]) ->
 def _is_unseen(route: Route, watched: Collection[str]) -> bool:
     is_plain = route.protocol in ("", "http") and not any(at.path for at in route.upstreams)
     is_seen = is_plain and route.callees and all(name in watched for name in route.callees)
-    return route.is_embedded or bool(route.upstreams and not is_seen)
+    return route.is_embedded or bool(route.upstreams and (route.is_cached or not is_seen))
 
 
 def sampling(packets_per_s: Mapping[str, float], before: Mapping[str, int]) -> dict[str, int]:

@@ -9,9 +9,9 @@ from typing import Annotated
 import msgspec
 
 from engine.observe.checks.traffic.clients import MAX_AGENT_CHARS
-from engine.observe.checks.traffic.log_fields import Request, host_of
+from engine.observe.checks.traffic.log_fields import SWITCHING_PROTOCOLS, Request, host_of
 from engine.observe.checks.traffic.routes import without_query
-from engine.observe.checks.traffic.wire.socket_filter import ACK, FIN, RST
+from engine.observe.checks.traffic.wire.socket_filter import ACK, FIN, RST, TLS_RECORD
 
 MAX_BATCH_PACKETS = 1_000
 MAX_HEADER_CHARS = 255
@@ -23,10 +23,7 @@ _TCP_HEADER = struct.Struct("!HHIIBB")
 _STAMP = struct.Struct("qq")
 _REQUEST_LINE = re.compile(rb"([A-Z]{3,7}) ([!-~]+)(?: HTTP/1\.[01]\r?\n|\Z)")
 """A long target may exceed the copy of the packet."""
-_STATUS_LINE = re.compile(
-    rb"(?:HTTP/1\.[01] 10[023](?:[^\r\n]*+\r\n)+?\r\n)?HTTP/1\.[01] ([1-5]\d\d)"
-)
-"""An interim response may share its packet with the final one."""
+_STATUS_LINE = re.compile(rb"HTTP/1\.[01] ([1-5]\d\d)")
 
 
 class SegmentKind(IntEnum):
@@ -39,6 +36,10 @@ class SegmentKind(IntEnum):
     SERVER_CLOSED = 4
     NO_CONNECTION = 5
     """The server's kernel knows no such connection, so the request has reached no service."""
+    REFUSED = 6
+    CLIENT_RECORD = 7
+    """The start of encrypted data."""
+    SERVER_RECORD = 8
 
 
 class Segment(msgspec.Struct, array_like=True, gc=False):
@@ -55,8 +56,10 @@ class Segment(msgspec.Struct, array_like=True, gc=False):
     at_us: int
     status: Annotated[int, msgspec.Meta(ge=0, le=599)] = 0
     size: int = 0
-    """The length of a response's payload."""
+    """The length of an interim response, or 0 if its end is not seen."""
     request: Request | None = None
+    digest: int = 0
+    """A hash of the request's head, which a proxy's retry shares."""
 
 
 def parse_packets(
@@ -82,32 +85,63 @@ def _segment(data: bytes, stamp: bytes, is_outgoing: bool) -> Segment | None:
     if is_outgoing:
         client = target + data[tcp + 2 : tcp + 4]
         if line := _STATUS_LINE.match(data, start):
-            status = int(line[1])
-            return Segment(
-                _RESPONSE, source, from_port, client, sequence, at_us, status, length - start
-            )
-        if flags & (FIN | RST) and length <= start:
+            status, size = _response(line, length)
+            return Segment(_RESPONSE, source, from_port, client, sequence, at_us, status, size)
+        if data.startswith(TLS_RECORD, start):
+            kind = SegmentKind.SERVER_RECORD
+        elif flags & RST and flags & ACK and not sequence:  # RFC 9293, 3.10.7.1
+            kind = SegmentKind.REFUSED
+        elif flags & (FIN | RST) and length <= start:
             kind = SegmentKind.SERVER_CLOSED if flags & ACK else SegmentKind.NO_CONNECTION
         return Segment(kind, source, from_port, client, sequence, at_us)
-    client, request = source + data[tcp : tcp + 2], None
+    client = source + data[tcp : tcp + 2]
     if line := _REQUEST_LINE.match(data, start):
-        kind, request = _REQUEST, _request(line, source)
+        head = data[line.end() - 2 :].partition(b"\r\n\r\n")[0]
+        request, digest = _request(line, head, source), hash((line[0], head))
+        return Segment(
+            _REQUEST, target, to_port, client, acknowledged, at_us, 0, 0, request, digest
+        )
+    if data.startswith(TLS_RECORD, start):
+        kind = SegmentKind.CLIENT_RECORD
     elif flags & (FIN | RST):
         kind = SegmentKind.CLIENT_CLOSED
-    return Segment(kind, target, to_port, client, acknowledged, at_us, 0, 0, request)
+    return Segment(kind, target, to_port, client, acknowledged, at_us)
 
 
 _OTHER, _REQUEST, _RESPONSE = SegmentKind.OTHER, SegmentKind.REQUEST, SegmentKind.RESPONSE
 
 
-def _request(line: re.Match[bytes], source: bytes) -> Request:
+def address_of(packed: bytes) -> str:
+    """Return the text of an IP address, or "" if ``packed`` is none."""
+    if len(packed) == 4:
+        return f"{packed[0]}.{packed[1]}.{packed[2]}.{packed[3]}"
+    return str(IPv6Address(packed)) if len(packed) == 16 else ""
+
+
+def is_final(status: int) -> bool:
+    """Check whether no further response follows one with ``status``."""
+    return status >= 200 or status == SWITCHING_PROTOCOLS
+
+
+def _response(line: re.Match[bytes], packet_bytes: int) -> tuple[int, int]:
+    """Return the last status in a packet, and ``Segment.size``."""
+    data, start = line.string, line.start()
+    while not is_final(status := int(line[1])):
+        end = data.find(b"\r\n\r\n", line.end()) + 4
+        if end < 4 or (following := _STATUS_LINE.match(data, end)) is None:
+            return status, end - start if end == packet_bytes else 0
+        line = following
+    return status, 0
+
+
+def _request(line: re.Match[bytes], headers: bytes, source: bytes) -> Request:
     """Return the request, with the headers that identify its site, a monitor and its client."""
-    head = line.string[line.end() - 2 :].partition(b"\r\n\r\n")[0].decode("latin-1").lower()
+    head = headers.decode("latin-1").lower()
     return Request(
         line[1].decode(),
         without_query(line[2].decode()),
         0,
-        ".".join(map(str, source)) if len(source) == 4 else str(IPv6Address(source)),
+        address_of(source),
         _header(head, "\nuser-agent:")[:MAX_AGENT_CHARS],
         forwarded_for=_header(head, "\nx-forwarded-for:")[-MAX_HEADER_CHARS:],
         host=host_of(_header(head, "\nhost:")[:MAX_HEADER_CHARS]),

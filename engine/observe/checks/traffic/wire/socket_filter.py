@@ -1,6 +1,6 @@
 """The classic BPF program with which the kernel selects the packets of HTTP exchanges. No I/O.
 
-It passes the start of a request or a response, and the end of a connection.
+It passes the start of a request, of a response or of a TLS record, and the end of a connection.
 
 A request acknowledges the sequence number at which its response will start, and so does a client
 that gives up. Sampling by a hash of that number keeps whole exchanges, and stays even if a proxy
@@ -15,6 +15,10 @@ REQUEST_BYTES = 2_048
 """The part of a request that is copied. Later headers are not seen."""
 RESPONSE_BYTES = 128
 """Room for the longest headers of IP and TCP that are usual, and for the status."""
+INTERIM_BYTES = 16_384
+"""An interim response is copied whole, because the final one may follow in its packet."""
+TLS_RECORD = b"\x17\x03\x03"
+"""The start of application data in TLS 1.2 and 1.3."""
 REQUEST_STARTS = (b"GET ", b"POST", b"PUT ", b"HEAD", b"DELE", b"PATC", b"OPTI")
 MAX_PORTS = 256
 FIN, RST, ACK = 0x01, 0x04, 0x10
@@ -99,10 +103,16 @@ def socket_filter(one_in_by_port: Mapping[int, int]) -> bytes:
         _Step(_ADD_X),
         _Step(_COPY_TO_X),
         _Step(_INDEXED_WORD, 0),  # This drops a packet without a payload.
-        _Step(_IF_EQUAL, int.from_bytes(b"HTTP"), then="response"),
+        _Step(_IF_EQUAL, int.from_bytes(b"HTTP"), then="status"),
         *(_Step(_IF_EQUAL, int.from_bytes(start), then="request") for start in REQUEST_STARTS),
+        _Step(_SHIFT_RIGHT, 8),
+        _Step(_IF_EQUAL, int.from_bytes(TLS_RECORD), then="response"),
         "drop",
         _Step(_RETURN, 0),
+        "status",
+        _Step(_INDEXED_HALF, len("HTTP/1.1 ")),
+        _Step(_IF_EQUAL, int.from_bytes(b"10"), otherwise="response"),
+        _Step(_RETURN, INTERIM_BYTES),
         "response",
         _Step(_RETURN, RESPONSE_BYTES),
         "request",
