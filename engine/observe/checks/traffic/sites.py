@@ -82,6 +82,8 @@ class ProxySites:
 
     def may_be_cached(self, request: Request) -> bool:
         """Check whether the proxy may answer ``request`` with a stored copy, also if its backend fails."""
+        if not self._caching:
+            return False
         name = self._names.get(request.host) or request.site
         sites = [it for it in self._caching if it.name == name or name not in self._sites]
         return request.method in ("GET", "HEAD", "") and any(

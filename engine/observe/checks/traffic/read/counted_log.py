@@ -2,9 +2,10 @@
 
 from engine.observe.checks.traffic.declared_formats import DeclaredLog
 from engine.observe.checks.traffic.log_fields import Request
-from engine.observe.checks.traffic.monitor import LogMonitor
+from engine.observe.checks.traffic.monitor import LogMonitor, Series
 from engine.observe.checks.traffic.read.files import AccessLogFiles
 from engine.observe.checks.traffic.read.wire import WireSource
+from engine.observe.checks.traffic.routes import site_of, without_site
 from engine.observe.checks.traffic.sites import ProxySites
 from engine.observe.checks.traffic.streams import AccessLogStream
 
@@ -61,6 +62,18 @@ class CountedLog:
     def has_requests(self) -> bool:
         """Whether the source has turned out to be an access log."""
         return self.has_backlog or self.source.has_format
+
+    @property
+    def is_backend_hop(self) -> bool:
+        """Whether it has a proxy's requests to its backends, in place of the visitors' encrypted ones."""
+        return isinstance(self.source, WireSource) and self.source.attempts is not None
+
+    def routes(self) -> dict[tuple[str, str], Series]:
+        """Return the series of each route by its site, or "" if that is not known, and its name."""
+        return {
+            (site_of(name) or self.monitor.only_site, without_site(name)): series
+            for name, series in self.monitor.routes.items()
+        }
 
     def read(self, limit: int) -> tuple[list[Request], int]:
         if isinstance(self.source, AccessLogFiles):

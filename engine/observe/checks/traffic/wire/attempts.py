@@ -66,6 +66,12 @@ class Attempts:
         self._served_us = deque[int](maxlen=MAX_PENDING)
         self._waiting: dict[bytes, Segment] = {}
         """The last record of each visitor's connection."""
+        self._refused: dict[bytes, tuple[Request, float, int]] = {}
+        """The request, weight and reading of each connection that got a record after a refusal.
+
+        The record may be a session ticket, and the refusal that of a health check. Then a backend's
+        response still follows.
+        """
         self._settled: list[tuple[Request, float]] = []
         self._reading = 0
 
@@ -98,6 +104,8 @@ class Attempts:
             )
         while self._failures and self._failures[0].reading < self._reading:
             self._settle(self._failures.popleft())
+        for client in [key for key, it in self._refused.items() if it[2] < self._reading]:
+            self._settled.append(self._refused.pop(client)[:2])
         settled, self._settled = self._settled, []
         return settled
 
@@ -136,6 +144,8 @@ class Attempts:
     def _add_record(self, record: Segment, own_addresses: Collection[str]) -> None:
         if record.kind is SegmentKind.CLIENT_RECORD:
             _remember(self._waiting, record.client, record)
+            if refused := self._refused.pop(record.client, None):
+                self._settled.append(refused[:2])
         asked = self._waiting.get(record.client)
         if record.kind is not SegmentKind.SERVER_RECORD or asked is None:
             return
@@ -146,16 +156,19 @@ class Attempts:
             self._served_us.pop()
         elif self._failures and self._failures[-1].observation.segment.at_us >= since_us:
             self._settle(self._failures.pop())
-        elif self._refusals and self._refusals[-1].segment.at_us >= since_us:
-            _, hop, _, weight = self._refusals.pop()
-            if (client := address_of(record.client[:-2])) not in own_addresses:
+        else:
+            is_refused = self._refusals and self._refusals[-1].segment.at_us >= since_us
+            if is_refused and record.client not in self._refused:
+                _, hop, _, weight = self._refusals.pop()
+                client = address_of(record.client[:-2])
                 request = Request(
                     "", "/", BAD_GATEWAY, client, upstream=hop.upstream, site=hop.site
                 )
-                self._settled.append((request, weight))
-        else:
+                if client not in own_addresses:
+                    self._refused[record.client] = (request, weight, self._reading)
             return
         del self._waiting[record.client]
+        self._refused.pop(record.client, None)
 
     def _settle(self, failure: _Failure) -> None:
         self._settled.append((failure.request, failure.observation.weight))
