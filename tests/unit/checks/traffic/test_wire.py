@@ -45,6 +45,11 @@ class Handler(BaseHTTPRequestHandler):
         if "Drop" in self.headers:
             self.close_connection = True
             return
+        if size := int(self.headers.get("Hints", 0)):
+            hints = b"HTTP/1.1 103 Early Hints\\r\\nLink: " + b"x" * size + b"\\r\\n\\r\\n"
+            self.wfile.write(hints + b"HTTP/1.1 200 OK\\r\\nContent-Length: 0\\r\\n\\r\\n")
+            self.close_connection = True
+            return
         time.sleep(float(self.headers.get("Delay", 0)))
         self.send_response_only(int(self.headers.get("Status", 200)))
         self.send_header("Content-Length", "0")
@@ -124,6 +129,7 @@ def test_each_request_is_counted_once_for_its_site(stack):
     machine.visit("/orders/41?token=secret", 7)
     machine.visit("/orders/42", 3, host="::1", Status="500")
     machine.visit("/", 5, **{"User-Agent": "incident-commander/1"})
+    machine.collect()  # A failure waits for a retry until the next run.
     assert machine.totals() == [("proxy", "app", 10, 3)]
     kept = machine.collector.requests("app", 0, machine.now_ms)[0]
     assert {(it.site, it.sample.route) for it in kept} == {("shop.test", "GET /orders/:id")}
@@ -138,6 +144,18 @@ def test_a_closed_connection_is_a_failure_only_of_an_application(stack, proxy, f
     machine.visit("/", 2)
     machine.drop()
     assert machine.totals() == [("app", "", 2 + failed, failed)]
+
+
+@pytest.mark.parametrize(("size", "counted"), [(5_000, 2), (20_000, 1)])
+def test_large_early_hints_are_no_failure(stack, size, counted):
+    machine = Machine(stack)
+    machine.visit("/")
+    (connection,) = machine.connections.values()
+    connection.sock.sendall(f"GET / HTTP/1.1\r\nUser-Agent: a\r\nHints: {size}\r\n\r\n".encode())
+    while connection.sock.recv(65_536):
+        pass
+    machine.collect()
+    assert machine.totals() == [("proxy", "app", counted, 0)]
 
 
 def test_a_request_through_two_proxies_enters_once(stack):

@@ -1,5 +1,6 @@
 """The parser of packets, the pairing of requests with responses, and the choice of the sampling."""
 
+import math
 import random
 import struct
 from ipaddress import ip_address
@@ -8,19 +9,30 @@ import msgspec
 import pytest
 
 from engine.observe.checks.traffic.routes import is_long_poll
+from engine.observe.checks.traffic.wire.attempts import Attempts, Observation
 from engine.observe.checks.traffic.wire.exchanges import MAX_OPEN, Exchanges
-from engine.observe.checks.traffic.wire.hops import PACKETS_PER_S, sampling
+from engine.observe.checks.traffic.wire.hops import PACKETS_PER_S, Hop, sampling
 from engine.observe.checks.traffic.wire.packets import Segment, parse_packets
-from engine.observe.checks.traffic.wire.socket_filter import ACK, FIN, RST
+from engine.observe.checks.traffic.wire.socket_filter import ACK, FIN, RST, TLS_RECORD
 
 GET = b"GET /cart HTTP/1.1\r\nHost: Shop.test:8080\r\n\r\n"
 OK = b"HTTP/1.1 200 OK\r\n\r\n"
 VISITOR = "203.0.113.9"
 
 
-def packet(payload, at_ms, *, is_outgoing=False, flags=ACK, number=7, client="10.0.0.2", port=4000):
+def packet(
+    payload,
+    at_ms,
+    *,
+    is_outgoing=False,
+    flags=ACK,
+    number=7,
+    client="10.0.0.2",
+    port=4000,
+    server_port=80,
+):
     server = "fd00::1" if ":" in client else "10.0.0.1"
-    ends = [(ip_address(client).packed, port), (ip_address(server).packed, 80)]
+    ends = [(ip_address(client).packed, port), (ip_address(server).packed, server_port)]
     (source, from_port), (target, to_port) = reversed(ends) if is_outgoing else ends
     numbers = (number, 99) if is_outgoing else (99, number)
     tcp = struct.pack("!HHIIBB6x", from_port, to_port, *numbers, 0x50, flags) + payload
@@ -82,6 +94,11 @@ def test_a_final_response_is_found_in_the_packet_of_an_interim_one():
     assert outcomes(packet(GET, 0), reply(both, 3), closes) == [(200, 3)]
 
 
+def test_a_final_response_is_found_after_an_interim_one_of_several_packets():
+    start = b"HTTP/1.1 103 Early Hints\r\nLink: </a.css>"
+    assert outcomes(packet(GET, 0), reply(start, 1), reply(OK, 80, number=3_000)) == [(200, 80)]
+
+
 def test_a_server_that_closes_without_a_response_has_failed():
     assert outcomes(packet(GET, 0), reply(b"", 40, flags=FIN | ACK)) == [(502, 40)]
 
@@ -114,6 +131,28 @@ def test_the_oldest_unanswered_request_makes_room():
     assert outcomes(*requests, reply(OK, 1, port=1), reply(OK, 2, port=2)) == [(200, 2)]
 
 
+def visitors_statuses(*packets):
+    """Return what counts for a proxy on port 443, whose backend is on port 80."""
+    attempts, exchanges = Attempts(), Exchanges()
+    observations = [
+        Observation(it, Hop("proxy", is_encrypted=it.port == 443), exchanges.add(it), 1)
+        for it in parse_packets(list(packets))
+    ]
+    counted = attempts.add(observations, (), math.inf) + attempts.add((), (), math.inf)
+    return [request.status for request, _ in counted]
+
+
+def test_a_refusal_fails_only_the_visitor_whose_reply_follows():
+    visitor = {"client": VISITOR, "server_port": 443}
+    asks, refusal = packet(TLS_RECORD, 1, **visitor), reply(b"", 2, flags=RST | ACK, number=0)
+    record = reply(TLS_RECORD, 3, **visitor)
+    assert visitors_statuses(asks, refusal, record, record) == [502]
+    assert visitors_statuses(asks, refusal) == []
+    assert visitors_statuses(refusal, packet(TLS_RECORD, 3, **visitor), record) == []
+    served = packet(GET, 4), reply(OK, 5), reply(TLS_RECORD, 6, number=500, **visitor)
+    assert visitors_statuses(asks, refusal, record, *served) == [200]
+
+
 def test_damaged_packets_give_valid_segments():
     rng, exchanges, statuses = random.Random(0), Exchanges(), set()
     forwarded = GET.replace(b"\r\n", b"\r\nX-Forwarded-For: 1.2.3.4\r\nUser-Agent: a\r\n", 1)
@@ -122,6 +161,7 @@ def test_damaged_packets_give_valid_segments():
         reply(OK, 9),
         packet(GET, 0, client="::2"),
         reply(b"", 9, flags=17),
+        reply(b"HTTP/1.1 103 Early Hints\r\nLink: a\r\n\r\n" + OK, 9),
     ]
     decode = msgspec.msgpack.Decoder(list[Segment]).decode
     for _ in range(20_000):
