@@ -10,21 +10,22 @@ import time
 from collections.abc import Generator
 from contextlib import closing, contextmanager
 from pathlib import Path
-from statistics import median
+from statistics import mean, median, stdev
 from typing import NamedTuple
 
 from engine.cli import CommandError
 from engine.observe.checks.collector import CheckContext, ServiceTarget
 from engine.observe.checks.traffic.collectors import TrafficCollector
+from engine.observe.checks.traffic.read.worker import LOG_PARSER
 from engine.observe.checks.traffic.settings import TrafficConfig
-from engine.observe.host.procfs import read_process_stat
 from engine.observe.topology.model import Listener, Service, SystemMap
 from engine.observe.topology.proxy.model import Address
-from lab.bench.access_logs import checks_cpu_s
 from lab.bench.bench_session import BenchSession
 from lab.bench.figure import Figure
 
-SECONDS, SETTLING_S, THROUGHPUT_S = 8, 3, 4
+SECONDS, SETTLING_S = 8, 3
+THROUGHPUT_PAIRS = 10
+"""In each round. Many short runs in turn cancel the drift of the machine's speed."""
 TARGET_CORE_PERCENT = {100: 0.5, 10_000: 3.0}
 """By requests a second."""
 TARGET_LOSS_PERCENT = 3.0
@@ -68,10 +69,8 @@ def bench(rounds: int, sitting: BenchSession) -> list[Figure]:
         raise CommandError("this benchmark needs root, nginx, wrk, nsenter and ip")
     with _nginx() as pid:
 
-        def one_round(_number: int) -> tuple[dict[int, _Cost], float]:
-            costs = {rate: _cost(pid, rate) for rate in TARGET_CORE_PERCENT}
-            rates = [_throughput(pid, wire=wire) for wire in (False, True, True, False)]
-            return costs, 100 * (1 - (rates[1] + rates[2]) / (rates[0] + rates[3]))
+        def one_round(_number: int) -> tuple[dict[int, _Cost], list[float]]:
+            return {rate: _cost(pid, rate) for rate in TARGET_CORE_PERCENT}, _losses(pid)
 
         results = sitting.rounds(rounds, one_round)
     if not results:
@@ -83,8 +82,9 @@ def bench(rounds: int, sitting: BenchSession) -> list[Figure]:
         beside = {"times nginx's CPU time": cost.of_nginx, "% counted": cost.counted_percent}
         title, percent = f"{rate:,} requests a second", cost.core_percent
         figures.append(Figure(title, percent, "% of a core", aim, "lower", percent <= aim, beside))
-    losses = [round(loss, 1) for _, loss in results]
-    loss, spread = median(losses), {"lowest": min(losses), "highest": max(losses)}
+    losses = [loss for _, each in results for loss in each]
+    loss, margin = round(mean(losses), 1), 2 * stdev(losses) / len(losses) ** 0.5
+    spread = {"± for 95 % confidence": round(margin, 1), "pairs of runs": len(losses)}
     is_met = loss <= TARGET_LOSS_PERCENT
     return [
         *figures,
@@ -136,29 +136,46 @@ def _cost(pid: int, rate: int) -> _Cost:
     with closing(TrafficCollector(TrafficConfig())) as collector:
         _collect(collector, pid)
         before = send(SETTLING_S)
-        began_s, own_s, nginx_s = time.monotonic(), checks_cpu_s(), _cpu_s(pid)
+        began_s, own_s, nginx_s = time.monotonic(), _own_cpu_s(), _cpu_s(pid)
         counted = send(SECONDS) - before
-        own_s, nginx_s = checks_cpu_s() - own_s, _cpu_s(pid) - nginx_s
+        own_s, nginx_s = _own_cpu_s() - own_s, _cpu_s(pid) - nginx_s
         core_percent = 100 * own_s / (time.monotonic() - began_s)
     return _Cost(core_percent, own_s / max(0.01, nginx_s), 100 * counted / rate / SECONDS)
 
 
-def _throughput(pid: int, *, wire: bool) -> float:
-    with closing(TrafficCollector(TrafficConfig(wire=wire))) as collector:
+def _losses(pid: int) -> list[float]:
+    """Return the percentage of throughput that the tap costs, in each pair of runs."""
+    losses = []
+    with closing(TrafficCollector(TrafficConfig())) as collector:
+        for _ in range(SETTLING_S):
+            _throughput(pid, collector)
+        for number in range(THROUGHPUT_PAIRS):
+            order = (collector, None) if number % 2 else (None, collector)
+            rates = {it: _throughput(pid, it) for it in order}
+            losses.append(100 * (1 - rates[collector] / rates[None]))
+    return losses
+
+
+def _throughput(pid: int, collector: TrafficCollector | None) -> float:
+    """Return the requests of one second. Closing a collector removes its tap, but keeps its sampling."""
+    if collector:
         _collect(collector, pid)
-        output = ""
-        for seconds in (2, THROUGHPUT_S):
-            url = f"http://127.0.0.1:{PROXY_PORT}/"
-            with _in_network(pid, "wrk", "-t1", "-c16", f"-d{seconds}", url) as load:
-                while load.poll() is None:
-                    time.sleep(1)
-                    _collect(collector, pid)
-                output = load.communicate()[0]
+    with _in_network(pid, "wrk", "-t1", "-c16", "-d1", f"http://127.0.0.1:{PROXY_PORT}/") as load:
+        if collector:
+            time.sleep(0.9)
+            _collect(collector, pid)
+        output = load.communicate()[0]
+    if collector:
+        collector.close()
     if (found := re.search(r"Requests/sec: +([\d.]+)", output)) is None:
         raise CommandError(f"wrk has failed: {output[-200:]}")
     return float(found[1])
 
 
+def _own_cpu_s() -> float:
+    return time.process_time() + (_cpu_s(pid) if (pid := LOG_PARSER.pid) else 0)
+
+
 def _cpu_s(pid: int) -> float:
-    stat = read_process_stat(pid)
-    return stat.cpu_ticks / os.sysconf("SC_CLK_TCK") if stat else 0
+    """Return the CPU time of a process with one thread. Clock ticks are too coarse for this."""
+    return int(Path(f"/proc/{pid}/schedstat").read_text().split()[0]) / 1e9

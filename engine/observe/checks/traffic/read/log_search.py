@@ -60,11 +60,9 @@ class LogSearch:
             # A process that has just started may not have opened its log or its port yet.
             is_starting = now_ms - self._sources.restarted_ms.get(name, 0) < SEARCH_INTERVAL_MS
             # An empty file shows that it is an access log only with its first line.
-            is_awaited = (
-                (found := self._sources.found.get(name))
-                and found.server
-                and not self._sources.has_log(name)
-            )
+            found, wire = self._sources.found.get(name), self._sources.wire.sources.get(name)
+            is_counted = self._sources.has_log(name) or (wire and wire.has_format)
+            is_awaited = found and found.server and not is_counted
             interval_ms = (
                 QUICK_SEARCH_INTERVAL_MS if is_starting or is_awaited else SEARCH_INTERVAL_MS
             )

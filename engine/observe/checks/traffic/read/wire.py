@@ -75,7 +75,7 @@ class _Network:
     """The tap of one network namespace, and its servers by packed address and port."""
 
     def __init__(self, pid: int) -> None:
-        self.tap, self.exchanges = PacketTap(pid, socket_filter({})), Exchanges()
+        self.tap, self.exchanges = PacketTap(pid, socket_filter({}), INTERIM_BYTES), Exchanges()
         self.hops: dict[tuple[bytes, int], Hop] = {}
         self.one_in_by_port: dict[int, int] = {}
 
@@ -241,7 +241,7 @@ class WireMeter:
 
     def _receive(self, network: _Network) -> tuple[list[Packet], int]:
         try:
-            return network.tap.read(INTERIM_BYTES)
+            return network.tap.read()
         except OSError as error:
             self._report_loss(network, error)
             return [], 0
