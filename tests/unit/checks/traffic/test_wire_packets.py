@@ -153,6 +153,13 @@ def test_a_refusal_fails_only_the_visitor_whose_reply_follows():
     assert visitors_statuses(asks, refusal, record, *served) == [200]
 
 
+def test_a_retransmitted_session_ticket_is_no_reply():
+    visitor = {"client": VISITOR, "server_port": 443}
+    asks, ticket = packet(TLS_RECORD, 1, **visitor), reply(TLS_RECORD, 2, **visitor)
+    refusal = reply(b"", 3, flags=RST | ACK, number=0)
+    assert visitors_statuses(asks, ticket, refusal, reply(TLS_RECORD, 4, **visitor)) == []
+
+
 def test_damaged_packets_give_valid_segments():
     rng, exchanges, statuses = random.Random(0), Exchanges(), set()
     forwarded = GET.replace(b"\r\n", b"\r\nX-Forwarded-For: 1.2.3.4\r\nUser-Agent: a\r\n", 1)

@@ -270,8 +270,10 @@ def test_refused_probes_are_no_failures_of_visitors(stack, tmp_path):
         ),
         (
             "haproxy",
-            "retries 1\n option redispatch 1\n option httpchk GET /\n timeout check 10s\n"
-            "default-server check inter 50 fall 10000",
+            (
+                "retries 1\n option redispatch 1\n option httpchk GET /\n timeout check 10s\n"
+                "default-server check inter 50 fall 10000"
+            ),
         ),
     ],
 )

@@ -1,7 +1,6 @@
 """Reads the requests that the services of this machine receive in plain HTTP."""
 
 import math
-import os
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -130,7 +129,7 @@ class WireMeter:
                 self.watched.discard(service.name)
             if owner != service.name and (source := self.sources.get(owner)):
                 source.attempts = source.attempts or Attempts()
-        self._local_addresses = {*_LOOPBACK, *local_addresses(os.getpid())}
+        self._local_addresses = {*_LOOPBACK, *local_addresses("self")}
         for number in earlier.keys() - self._networks.keys():
             earlier[number].tap.close()
         self._set_filters()

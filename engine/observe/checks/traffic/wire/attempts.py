@@ -66,6 +66,8 @@ class Attempts:
         self._served_us = deque[int](maxlen=MAX_PENDING)
         self._waiting: dict[bytes, Segment] = {}
         """The last record of each visitor's connection."""
+        self._replied: dict[bytes, int] = {}
+        """The sequence number of the last record to each visitor's connection."""
         self._refused: dict[bytes, tuple[Request, float, int]] = {}
         """The request, weight and reading of each connection that got a record after a refusal.
 
@@ -149,6 +151,10 @@ class Attempts:
         asked = self._waiting.get(record.client)
         if record.kind is not SegmentKind.SERVER_RECORD or asked is None:
             return
+        last = self._replied.get(record.client)
+        if last is not None and (last - record.number) % 2**32 <= MAX_PREAMBLE_BYTES:
+            return  # TCP has sent an earlier record again.
+        _remember(self._replied, record.client, record.number)
         if (record.number - asked.number) % 2**32 > MAX_PREAMBLE_BYTES:
             return
         since_us = max(asked.at_us, record.at_us - REPLY_US)
