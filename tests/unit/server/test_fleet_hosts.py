@@ -10,8 +10,8 @@ from engine.config.loader import EngineSettings
 from engine.consensus.bus.remote import RemoteBusConfig, RemoteBusServer, write_remote_bus
 from engine.core.paths import DataPaths
 from engine.observe.checks.fix_readings import ClientBlock
+from engine.observe.checks.traffic import collectors
 from engine.observe.checks.traffic.collectors import TrafficCollector, TrafficInputs
-from engine.observe.checks.traffic.read import source_findings
 from engine.observe.checks.traffic.settings import TrafficConfig
 from engine.server.checks.fleet_hosts import FleetHosts
 from engine.server.nodes.membership import NodeCredentials
@@ -33,7 +33,7 @@ def paths(tmp_path, monkeypatch) -> DataPaths:
             raise socket.gaierror
         return [(socket.AF_INET, socket.SOCK_STREAM, 0, "", (HOST, 0))]
 
-    monkeypatch.setattr(source_findings, "find_block", confirm)
+    monkeypatch.setattr(collectors, "find_block", confirm)
     monkeypatch.setattr(socket, "getaddrinfo", resolve)
     monkeypatch.setattr("engine.observe.checks.mapping.read.settings.LOOKUP_WAIT_S", 60)
     paths = DataPaths(tmp_path).make()

@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 
 from engine.observe.checks.acceptance import Acceptance
-from engine.observe.checks.collector import CheckContext, Collector, CollectorResult
+from engine.observe.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
 from engine.observe.checks.fix_readings import ClientBlock
 from engine.observe.checks.model import (
     CheckedObject,
@@ -29,6 +29,7 @@ from engine.observe.checks.traffic.read import summaries
 from engine.observe.checks.traffic.read.counted_log import CountedLog
 from engine.observe.checks.traffic.read.files import AccessLogFiles
 from engine.observe.checks.traffic.read.log_search import LogSearch
+from engine.observe.checks.traffic.read.network import find_block
 from engine.observe.checks.traffic.read.source_findings import SourceFindings
 from engine.observe.checks.traffic.read.source_status import unavailable
 from engine.observe.checks.traffic.read.sources import RequestSources
@@ -92,7 +93,7 @@ class TrafficCollector(Collector):
         sources.follow_streams(inputs.streams)
         self._search = LogSearch(sources, settings, inputs.log_files, self._replay)
         self._watched = ClientWatch()
-        self._findings = SourceFindings(sources, settings, self._watched, inputs.fleet_addresses)
+        self._findings = SourceFindings(sources, settings, self._watched, self.find_block)
         self._routes: tuple[RouteReading, ...] = ()
         self._counted_bin = -1
         self._visited = VisitedPages(ClientResolver(settings.trusted_proxies).address_of)
@@ -181,7 +182,20 @@ class TrafficCollector(Collector):
 
     def find_block(self, proxy: str, address: str) -> ClientBlock | str:
         """Return the block of a client of ``proxy``, or why there can be none. Any thread may call this."""
-        return self._findings.find_block(proxy, address)
+        sites, service = (
+            self._sources.map.sites,
+            self._sources.services.get(proxy, ServiceTarget(name=proxy)),
+        )
+        known = (
+            *(it for site in sites for route in site.routes for it in route.upstreams),
+            *(it for external in self._sources.map.externals for it in external.addresses),
+        )
+        if any(it.host == address for it in known):
+            return "your services depend on that address"
+        if address in self._fleet_addresses():
+            return "it belongs to a host of your fleet"
+        ports = {it.address.port for it in sites if it.proxy == proxy and it.address}
+        return find_block(service, ports, address)
 
     def follow_streams(self, streams: Sequence[AccessLogStream]) -> None:
         """Read these streams in place of the earlier ones. A log that remains keeps its baselines."""

@@ -1,13 +1,12 @@
 """Chooses among the findings of all sources of requests, so that each failure is reported once."""
 
 import shlex
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
 
 import msgspec
 
 from engine.core.installation import COMMAND
-from engine.observe.checks.collector import ServiceTarget
 from engine.observe.checks.fix_readings import ClientBlock
 from engine.observe.checks.model import (
     CheckedObject,
@@ -27,7 +26,6 @@ from engine.observe.checks.traffic.findings import (
 )
 from engine.observe.checks.traffic.read.counted_log import SAMPLING_SHOWN_MS, CountedLog
 from engine.observe.checks.traffic.read.discovery import FoundLogs
-from engine.observe.checks.traffic.read.network import find_block
 from engine.observe.checks.traffic.read.sources import RequestSources
 from engine.observe.checks.traffic.saturation import saturation_finding
 from engine.observe.checks.traffic.settings import TrafficConfig
@@ -48,10 +46,10 @@ class SourceFindings:
         sources: RequestSources,
         settings: TrafficConfig,
         watched: ClientWatch,
-        fleet_addresses: Callable[[], Collection[str]],
+        find_block: Callable[[str, str], ClientBlock | str],
     ) -> None:
         self._sources, self._settings = sources, settings
-        self._watched, self._fleet_addresses = watched, fleet_addresses
+        self._watched, self._find_block = watched, find_block
         self._blocks: dict[tuple[str, str], tuple[int, ClientBlock | str]] = {}
 
     def distinct(self, now_ms: int) -> tuple[CheckFinding, ...]:
@@ -81,23 +79,6 @@ class SourceFindings:
             if self._reports_failures(log, now_ms)
             for it in read(log.monitor, self._sources.context(log, now_ms))
         )
-
-    def find_block(self, proxy: str, address: str) -> ClientBlock | str:
-        """Return the block of a client of ``proxy``, or why there can be none. Any thread may call this."""
-        sites, service = (
-            self._sources.map.sites,
-            self._sources.services.get(proxy, ServiceTarget(name=proxy)),
-        )
-        known = (
-            *(it for site in sites for route in site.routes for it in route.upstreams),
-            *(it for external in self._sources.map.externals for it in external.addresses),
-        )
-        if any(it.host == address for it in known):
-            return "your services depend on that address"
-        if address in self._fleet_addresses():
-            return "it belongs to a host of your fleet"
-        ports = {it.address.port for it in sites if it.proxy == proxy and it.address}
-        return find_block(service, ports, address)
 
     def _findings(self, log: CountedLog, now_ms: int) -> Iterator[CheckFinding]:
         if not log.has_requests:
@@ -182,5 +163,5 @@ class SourceFindings:
             key: it for key, it in self._blocks.items() if now_ms - it[0] < BLOCK_KEPT_MS
         }
         if (proxy, address) not in self._blocks:
-            self._blocks[proxy, address] = (now_ms, self.find_block(proxy, address))
+            self._blocks[proxy, address] = (now_ms, self._find_block(proxy, address))
         return self._blocks[proxy, address][1]
