@@ -43,8 +43,10 @@ from engine.observe.checks.sites.catalogue import SITE_CHANGED, SITE_DOWN
 from engine.observe.checks.sites.collectors import SiteCollector
 from engine.observe.checks.sites.targets import GREETING_PORTS
 from engine.observe.checks.synthetic.heartbeats import MISSED
+from engine.observe.checks.synthetic.read.certificates import CertificateCollector
 from engine.observe.checks.work import JOB_FAILED, WORK_CHECK_IDS
 from engine.observe.host.clock import HostClock
+from engine.observe.host.local import remembering_silence
 from engine.observe.host.processes import all_pids, arguments_of, name_of, parent_of
 from engine.observe.platforms.discovered import (
     DiscoveredService,
@@ -54,14 +56,16 @@ from engine.observe.platforms.discovered import (
 from engine.observe.platforms.discovery_options import DiscoveryOptions
 from engine.observe.platforms.observed_state import ObservedState
 from engine.observe.topology.health import Availability, SiteHealth
-from engine.observe.topology.model import SystemMap
+from engine.observe.topology.model import Site, SystemMap
 from engine.observe.walk.model import StepResult, Walk, WalkedService
 from engine.observe.walk.read.managers import failed_managers
+from engine.observe.walk.read.system import LocalSystem
 from engine.observe.work.collectors import work_collectors
 from engine.observe.work.read.consumers import with_services
 from engine.remediation.resources.crash_loops import STEADY_MS
 from engine.server.walks.inspected_walks import InspectedWalks
-from engine.server.walks.walked_services import described, log_command, walk_inputs
+from engine.server.walks.served_visitors import weighed_expiry, with_served_routes
+from engine.server.walks.walked_services import described, log_command, logged_requests, walk_inputs
 
 CRASH_LOOP_RESTARTS, CRASH_LOOP_AGE_MS = 3, 30_000
 """After this many restarts, a process of this age that follows a crash is in a crash loop."""
@@ -121,6 +125,18 @@ async def inspect_machine(
     Raises:
         Malformed: ``target`` is no site and no service of this machine.
     """
+    with remembering_silence():
+        return await _inspect(config, supervisord, credentials_dir, target, fleet, learned_dir)
+
+
+async def _inspect(
+    config: ChecksConfig,
+    supervisord: Sequence[str],
+    credentials_dir: Path | None,
+    target: str,
+    fleet: OtherMachines | None,
+    learned_dir: Path | None,
+) -> Inspection:
     tools = await local_platforms()
     results: list[DiscoveryResult] = []
     found = await list_services(DiscoveryOptions(tools, tuple(supervisord)), results.append)
@@ -152,6 +168,7 @@ async def inspect_machine(
         all_collectors, lambda: services, HostClock(), redact_example, config.ignores
     )
     report = await scheduler.run_once()
+    report = await run_in_daemon_thread(_weighed, report, tuple(scheduler.collectors), now_ms)
 
     if target:
         report = _without_other_work(report, renamed.get(target, target))
@@ -162,6 +179,7 @@ async def inspect_machine(
         if any(it.name == target for it in report.work if not it.service) and target not in by_name:
             return  # A cron job has findings, but nothing to walk.
         known, requests = walk_inputs((*failed_managers(), *walked), report, scheduler.collectors)
+        known = with_served_routes(known, _sites_of(report), requests, now_ms)
         local = target if fleet is None or target in known else fleet.local_name(target)
         walks = InspectedWalks(
             found, known, report, config.site, requests, tuple(scheduler.collectors), requested
@@ -197,6 +215,23 @@ async def inspect_machine(
     stopped = tuple(it.name for it in walked if it.was_stopped and not it.is_job)
     changes, causes = recent_host_changes(report.at_ms), decide_inspection(report, walks, services)
     return Inspection(services, report, tuple(walks), changes, stopped, causes)
+
+
+def _sites_of(report: CheckReport) -> Sequence[Site]:
+    return report.system_map.sites if report.system_map else ()
+
+
+def _weighed(report: CheckReport, collectors: Sequence[Collector], now_ms: int) -> CheckReport:
+    """Weigh each expired certificate against what happens to visitors."""
+    chains = [at for it in collectors if isinstance(it, CertificateCollector) for at in it.served]
+    system, requests = LocalSystem({}, 0), logged_requests(report, collectors)
+
+    def resolve(name: str) -> Sequence[str]:
+        return system.resolve("", name) or ()
+
+    sites = _sites_of(report)
+    found = (weighed_expiry(it, chains, sites, requests, resolve, now_ms) for it in report.findings)
+    return replace(report, findings=tuple(found))
 
 
 def _without_other_work(report: CheckReport, target: str) -> CheckReport:

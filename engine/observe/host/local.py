@@ -31,7 +31,12 @@ from engine.observe.host.effects import (
 from engine.observe.host.handshakes import handshake, handshake_all
 from engine.observe.host.http_exchange import PageRequest, exchange
 from engine.observe.host.http_messages import PageReply
-from engine.observe.host.names import ProcessResolver, Resolution
+from engine.observe.host.names import (
+    ProcessResolver,
+    Resolution,
+    own_addresses_of,
+    remembering_silence,
+)
 from engine.observe.host.readings import reading
 from engine.observe.host.sandbox import (
     ExecutionContext,
@@ -43,7 +48,7 @@ from engine.observe.host.sockets import Endpoint, Owner, open_socket
 from engine.observe.host.users import User
 
 # Observers may not import the modules that define these types.
-__all__ = ["Endpoint", "ProcessResolver", "Resolution"]
+__all__ = ["Endpoint", "ProcessResolver", "Resolution", "remembering_silence"]
 
 if TYPE_CHECKING:
     import aiohttp
@@ -196,11 +201,7 @@ class LocalHost:
         Raises:
             OSError: The name is invalid, or was not resolved.
         """
-        try:
-            found = socket.getaddrinfo(name, 0, type=socket.SOCK_STREAM)
-        except ValueError:
-            raise socket.gaierror(socket.EAI_NONAME, "The name is invalid") from None
-        return tuple(dict.fromkeys(str(it[4][0]) for it in found))
+        return own_addresses_of(name)
 
     def resolver_of(self, pid: int, user: User | None) -> ProcessResolver:
         """Return a resolver with the files and the network of a process, and the rights of ``user``."""

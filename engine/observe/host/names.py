@@ -6,8 +6,11 @@ import re
 import secrets
 import socket
 import struct
-from collections.abc import Iterator, Sequence
-from contextlib import suppress
+import threading
+from collections.abc import Generator, Iterator, Sequence
+from concurrent.futures import Future, wait
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar, copy_context
 from pathlib import Path
 from typing import NamedTuple
 
@@ -26,6 +29,12 @@ _FINAL_CODES = (0, 3)
 """NOERROR and NXDOMAIN. After any other response, the next server is asked."""
 _KNOWN_SOURCE = re.compile(r"files|dns|myhostname|mymachines|mdns\w*")
 _NAME = re.compile(rb"[^\0\xc0-\xff]*(?:\0|[\xc0-\xff].)", re.DOTALL)
+SLOW_S, SERVER_TEST_S, SILENT_WAIT_S = 1.0, 2.0, 0.2
+"""A silent server is still asked briefly, because it may answer for its own names, as Docker's does."""
+_NO_ANSWER = "does not answer"
+_silent = ContextVar[set[tuple[int, str]] | None]("silent", default=None)
+"""The networks and addresses of the name servers that were found silent, if they are remembered."""
+_testing = threading.Lock()
 
 
 class Resolution(NamedTuple):
@@ -49,6 +58,53 @@ def has_answer(response: bytes) -> bool:
     """Check whether a DNS response reports success and contains a record or was truncated."""
     is_success = len(response) >= 12 and not response[3] & 0x0F
     return is_success and (any(response[6:8]) or bool(response[2] & 2))
+
+
+@contextmanager
+def remembering_silence() -> Generator[None]:
+    """Keep the caller and its tasks from waiting again for a name server that was found silent."""
+    with _silent.set(set()):
+        yield
+
+
+def own_addresses_of(name: str) -> tuple[str, ...]:
+    """Look up a name with the C library. Within ``remembering_silence``, give up on silent servers.
+
+    Raises:
+        OSError: The name is invalid, or was not resolved.
+    """
+    if _silent.get() is None:
+        return _library_lookup(name)
+    lookup, resolver = Future[tuple[str, ...]](), ProcessResolver(os.getpid(), None)
+
+    def look_up() -> None:
+        try:
+            lookup.set_result(_library_lookup(name))
+        except OSError as error:
+            lookup.set_exception(error)
+
+    threading.Thread(target=copy_context().run, args=(look_up,), daemon=True).start()
+    wait([lookup], SILENT_WAIT_S if all(map(resolver.is_silent, resolver.servers)) else SLOW_S)
+    if lookup.done() or resolver.obstacle(name):
+        return lookup.result()
+    with _testing:  # One test serves all waiting lookups.
+        for server in resolver.servers:
+            if not (lookup.done() or resolver.is_silent(server)):
+                with suppress(OSError):
+                    resolver.server_error(server, [name], SERVER_TEST_S)
+            if lookup.done() or not resolver.is_silent(server):
+                break
+        else:
+            raise socket.gaierror(socket.EAI_AGAIN, "No name server responds")
+    return lookup.result()
+
+
+def _library_lookup(name: str) -> tuple[str, ...]:
+    try:
+        found = socket.getaddrinfo(name, 0, type=socket.SOCK_STREAM)
+    except ValueError:
+        raise socket.gaierror(socket.EAI_NONAME, "The name is invalid") from None
+    return tuple(dict.fromkeys(str(it[4][0]) for it in found))
 
 
 class ProcessResolver:
@@ -78,6 +134,11 @@ class ProcessResolver:
         listed = [it[1] for it in self._rows(_RESOLVER) if it[1:] and it[0] == "nameserver"]
         return listed[:MAX_SERVERS] or ["127.0.0.1"]
 
+    def is_silent(self, server: str) -> bool:
+        """Check whether a name server is remembered as one that answers no query."""
+        silent = _silent.get()
+        return silent is not None and (network_of(self._pid), server) in silent
+
     def server_error(self, server: str, names: Sequence[str], timeout_s: float) -> str:
         """Return how one name server fails, or "" if it works. Each query is sent at most twice.
 
@@ -90,10 +151,10 @@ class ProcessResolver:
         if len({tuple(it.split(".")[-2:]) for it in asked}) < 2:
             asked.append(".")
         family = socket.AF_INET6 if ":" in server else socket.AF_INET
-        error = "does not answer"
+        error = _NO_ANSWER
         with socket_in_network(self._pid, family, socket.SOCK_DGRAM) as client:
             socket.inet_pton(family, server)  # connect() would look up a name.
-            client.settimeout(timeout_s)
+            client.settimeout(SILENT_WAIT_S if self.is_silent(server) else timeout_s)
             for _ in range(2):
                 with suppress(OSError):
                     client.connect((server, DNS_PORT))
@@ -103,6 +164,8 @@ class ProcessResolver:
                         if _is_final(client.recv(512)):
                             return ""
                         error = "fails each query"
+        if error == _NO_ANSWER and (silent := _silent.get()) is not None:
+            silent.add((network_of(self._pid), server))
         return error
 
     def obstacle(self, name: str) -> str:
@@ -156,7 +219,7 @@ class ProcessResolver:
             with client:
                 try:
                     socket.inet_pton(family, server)  # connect() would look up a name.
-                    client.settimeout(timeout_s)
+                    client.settimeout(SILENT_WAIT_S if self.is_silent(server) else timeout_s)
                     client.connect((server, DNS_PORT))
                     if (found := _ask(client, names)) is not None:
                         return found

@@ -99,6 +99,8 @@ class Packet(NamedTuple):
     """The port before a NAT rule has changed the destination, or 0 if none has."""
     out_interface: str | None = ""
     """The interface to which the packet is forwarded. Empty if it is not, and None if unknown."""
+    may_be_private: bool = False
+    """Whether an inbound packet may also come from a private network."""
 
 
 class Redirect(NamedTuple):
@@ -174,6 +176,11 @@ def find_redirect(tables: Sequence[Table], packet: Packet) -> Redirect | None:
                 return Redirect(rule.report)
             return Redirect(rule.report, found[1] or found[2] or "", int(found[3] or packet.port))
     return None
+
+
+def is_public_address(host: str) -> bool:
+    """Check whether clients on the internet can connect to an IP address."""
+    return not any(ip_address(host) in it for it in _NOT_PUBLIC)
 
 
 def filter_verdict(
@@ -291,8 +298,9 @@ def _has_value(packet: Packet, name: str, value: str) -> bool | None:
     """Compare a field, by its nftables name, with a value, a network or a range ``low-high``."""
     match name:
         case "saddr":
+            is_public = packet.is_inbound and not packet.may_be_private
             return _has_address(
-                packet.source, value, is_public=packet.is_inbound, is_unlisted=packet.is_ordinary
+                packet.source, value, is_public=is_public, is_unlisted=packet.is_ordinary
             )
         case "daddr":
             return _has_address(packet.destination, value, is_public=False)

@@ -6,6 +6,8 @@ from enum import IntEnum
 from ipaddress import ip_address
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from engine.observe.checks.model import CheckedObject
 from engine.observe.checks.sites.catalogue import BLOCKED_CONNECTION
 from engine.observe.topology.model import Site
@@ -80,6 +82,15 @@ def unread_firewall(reason: str) -> FirewallTest:
     """Return the result for rules that cannot be read."""
     step = Step(_STEP, StepResult.UNKNOWN, f"not checked: {reason}")
     return FirewallTest(step, "responds on this server, but its firewall was not checked")
+
+
+def bypassed(test: FirewallTest, sign: str) -> FirewallTest:
+    """Weaken the verdict on a closed port by a ``sign`` that visitors have another way to it."""
+    if test.cause is None or not test.cause.is_confirmed:
+        return test
+    cause = test.cause.with_evidence(f"{sign}, so a tunnel may bypass the rule.")
+    summary = "responds on this server, but is closed to direct visitors"
+    return test._replace(summary=summary, cause=replace(cause, is_confirmed=False))
 
 
 def describe_inbound(

@@ -24,7 +24,7 @@ from engine.observe.walk.model import (
     Walk,
     WalkedService,
 )
-from engine.observe.walk.suspects import empty_response, suspected
+from engine.observe.walk.suspects import empty_response, failing_if_logged, suspected
 
 SLOW_MS = 3_000
 """A page that takes this long twice in a row is reported."""
@@ -36,6 +36,10 @@ def walk_listener(
 ) -> Walk:
     """Request ``page`` from the service ``name``, and explain a failure or a delay."""
     page, response = _request(page, system)
+    empty = None
+    if response.result.detail == EMPTY_PAGE:
+        empty = empty_response(name, services, services[name].served_routes.get("", ()))
+    response = failing_if_logged(response, [name]) if empty else response
     result, address = response.result, page.site.address or Address()
     is_slow = not (result.is_failure or result.is_unusable) and result.latency_ms >= SLOW_MS
     what = f"{result.detail} after {result.latency_ms / 1_000:.1f} s" if is_slow else result.detail
@@ -60,8 +64,6 @@ def walk_listener(
         if is_dropped and not (cause or errors_in(response.lines.get(name, ()))):
             return ended(Availability.UNKNOWN, "may not speak HTTP", None)
         cause = cause or _with_calls(inquiry.ask(name), services[name], services, inquiry)
-        if cause is None and result.detail == EMPTY_PAGE:
-            cause = empty_response(name, services)
         return ended(Availability.DOWN, "is down", cause)
     if is_slow:
         cause = _with_calls(inquiry.ask(name), services[name], services, inquiry)
@@ -76,7 +78,7 @@ def walk_listener(
         return ended(Availability.DOWN, "responds, but a test has failed", cause)
     if result.is_complete:
         return ended(Availability.UP, "is up", None)
-    return ended(Availability.UNKNOWN, "responds, but serves no page", None)
+    return ended(Availability.UNKNOWN, "responds, but serves no page", empty)
 
 
 def walk_closed_port(
@@ -104,8 +106,7 @@ def _request(page: PageTarget, system: System) -> tuple[PageTarget, Response]:
     # A first request may load the application.
     if response.result.status and response.result.latency_ms >= SLOW_MS:
         response = system.request(page)
-    is_failure = response.result.is_failure or response.result.detail == EMPTY_PAGE
-    return page, response._replace(result=response.result._replace(is_failure=is_failure))
+    return page, response
 
 
 def _outcome(result: ProbeResult, *, is_slow: bool) -> StepResult:

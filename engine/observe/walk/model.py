@@ -165,6 +165,8 @@ class WalkedService(msgspec.Struct, frozen=True, kw_only=True):
     """The Unix time of ``records``."""
     is_recycled: bool = False
     """Whether it keeps exiting with 0 and being restarted. Only its log shows whether it works."""
+    served_routes: Mapping[str, frozenset[str]] = {}
+    """The routes of each site that still serves visitors, with "" for all. Only an inspection fills it."""
 
     @property
     def record(self) -> ContainerRecord | None:

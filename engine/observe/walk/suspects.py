@@ -5,7 +5,7 @@ import math
 import posixpath
 import re
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -13,8 +13,16 @@ from engine.observe.checks.model import CheckedObject
 from engine.observe.checks.sites import walk_causes
 from engine.observe.checks.sites.targets import PageTarget
 from engine.observe.topology.proxy.model import RouteKind
-from engine.observe.walk.errors import LoggedError, quoted
-from engine.observe.walk.model import NEW_S, Cause, ChangedFile, PathProblem, System, WalkedService
+from engine.observe.walk.errors import LoggedError, errors_in, quoted
+from engine.observe.walk.model import (
+    NEW_S,
+    Cause,
+    ChangedFile,
+    PathProblem,
+    Response,
+    System,
+    WalkedService,
+)
 from engine.observe.walk.paths import path_cause
 
 MAX_NAMED = 2
@@ -121,12 +129,24 @@ def endless_redirect(page: PageTarget) -> Cause:
     return _proxy_response(proxy, summary, ())
 
 
-def empty_response(name: str, services: Mapping[str, WalkedService]) -> Cause:
-    """Return the service that sends an empty page as the suspect."""
+def empty_response(
+    name: str, services: Mapping[str, WalkedService], served: Iterable[str]
+) -> Cause | None:
+    """Suspect a service with an empty front page, unless its visitors are ``served`` other routes."""
+    if any(it != "GET /" for it in served):
+        return None
     command = services[name].log_command if name in services else ""
     summary = f"{name} answers with an empty page, and no error was found in its log."
     subject, kind = CheckedObject("service", name), walk_causes.LOGGED_ERROR.id
-    return Cause(False, subject, summary, command, (name,), check=kind)
+    cause = Cause(False, subject, summary, command, (name,), check=kind)
+    return cause.with_evidence("That is normal for an API, but no log shows another route in use.")
+
+
+def failing_if_logged(response: Response, names: Iterable[str]) -> Response:
+    """Count a response as a failure if one of the named services has logged an error meanwhile."""
+    if not any(errors_in(response.lines.get(it, ())) for it in names):
+        return response
+    return response._replace(result=response.result._replace(is_failure=True))
 
 
 def unfinished_index(page: PageTarget, system: System) -> Cause | None:

@@ -3,6 +3,7 @@
 import math
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import pairwise
 
 from engine.observe.checks.traffic.log_fields import ABANDONED
 from engine.observe.checks.traffic.request_samples import LoggedRequest, RequestSample
@@ -10,6 +11,25 @@ from engine.observe.checks.traffic.routes import without_site
 from engine.observe.walk.model import FailedVisits
 
 RECENT_MS, MIN_FAILURES, TOGETHER_MS = 120_000, 3, 2_000
+MIN_SERVED, SERVED_SPAN_MS = 5, 3_600_000
+
+
+def served_routes(
+    requests: Iterable[LoggedRequest], now_ms: int, since_ms: int = 0
+) -> frozenset[str]:
+    """Return the routes that have served visitors in the last hour, or none if those visits have ceased.
+
+    Visits have ceased if the silence after the last one is longer than each pause between them.
+    """
+    since_ms = max(since_ms, now_ms - SERVED_SPAN_MS)
+    served = [it.sample for it in requests if it.sample.status < 300 and it.sample.at_ms > since_ms]
+    times = sorted(it.at_ms for it in served)
+    if len(times) < MIN_SERVED:
+        return frozenset()
+    pause_ms = max(later - earlier for earlier, later in pairwise(times))
+    if now_ms - times[-1] > pause_ms:
+        return frozenset()
+    return frozenset(without_site(it.route) for it in served)
 
 
 def failed_visits(

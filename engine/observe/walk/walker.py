@@ -35,6 +35,7 @@ from engine.observe.walk.routes import ContainerRoutes
 from engine.observe.walk.suspects import (
     empty_response,
     endless_redirect,
+    failing_if_logged,
     fixed_error,
     lost_index,
     redirect_loop,
@@ -67,7 +68,8 @@ def walk_site(
     """
     response = system.request(page) if served is None else Response(served, {}, {})
     response = _as_failure(response) if is_down else response
-    response = response if has_history else _failing_if_empty(page, response)
+    empty = None if has_history else _empty_page(page, response, services)
+    response = failing_if_logged(response, (page.site.proxy, *page.callees)) if empty else response
     login = page.login_route(response.result.hops, response.result.status)
     routes = ContainerRoutes(
         page.after(response.result.hops), services, system, has_worked=has_worked
@@ -134,7 +136,7 @@ def walk_site(
         )
     replica = failing_replica(working, system, inquiry)
     state, summary = _behind_firewall(*_verdict(result, what, visits, replica), firewall)
-    return ended(state, summary, firewall.cause or replica or cause)
+    return ended(state, summary, firewall.cause or replica or cause or empty)
 
 
 def entrance(routes: ContainerRoutes, system: System) -> FirewallTest:
@@ -156,13 +158,17 @@ def _as_failure(response: Response) -> Response:
     )
 
 
-def _failing_if_empty(page: PageTarget, response: Response) -> Response:
-    """Count an application's empty front page as a failure. An empty file may be a placeholder."""
-    route = page.after(response.result.hops).route
-    is_generated = route is not None and bool(route.upstreams or route.is_embedded)
-    if response.result.detail != EMPTY_PAGE or not is_generated:
-        return response
-    return response._replace(result=response.result._replace(is_failure=True))
+def _empty_page(
+    page: PageTarget, response: Response, services: Mapping[str, WalkedService]
+) -> Cause | None:
+    """Suspect the application that sends an empty front page. An empty file may be a placeholder."""
+    site, route = page.site, page.after(response.result.hops).route
+    if response.result.detail != EMPTY_PAGE or not (
+        route and (route.upstreams or route.is_embedded)
+    ):
+        return None
+    served = services[site.proxy].served_routes.get(site.name, ()) if site.proxy in services else ()
+    return empty_response((*route.callees, site.proxy)[0], services, served)
 
 
 def _verdict(
@@ -179,7 +185,7 @@ def _verdict(
         return Availability.UNKNOWN, f"responds ({what}), but {failed}"
     if result.why_unchecked:
         return Availability.UNKNOWN, f"was {result.detail}"
-    if result.change or result.is_unusable:
+    if result.change or result.is_unusable or result.detail == EMPTY_PAGE:
         return Availability.UNKNOWN, f"may be broken ({what})"
     if result.is_complete:
         return Availability.UP, f"is up ({what})"
@@ -372,8 +378,6 @@ def _follow_upstreams(
     cause = _best([*causes, routes.wrong_scheme(result.status)]) or inquiry.ask(
         site.proxy, directory, tests_calls=False
     )
-    if cause is None and result.detail == EMPTY_PAGE:
-        return empty_response((*backends, site.proxy)[0], services), False
     return cause or fixed_error(page, result.status, system), False
 
 

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from engine.config.discovery.http_ports import with_http_ports
 from engine.core.codec import Malformed
+from engine.core.redaction import redact_example
 from engine.observe.checks.collector import Collector
 from engine.observe.checks.model import CheckedObject, CheckReport
 from engine.observe.checks.sites.collectors import SiteCollector
@@ -16,10 +17,12 @@ from engine.observe.checks.sites.settings import SiteConfig
 from engine.observe.checks.sites.targets import PageTarget
 from engine.observe.checks.traffic.request_samples import LoggedRequest
 from engine.observe.host import clock
+from engine.observe.host.contained import working_process
 from engine.observe.host.effects import RequestTest
 from engine.observe.host.local import HOST
+from engine.observe.host.processes import name_of
 from engine.observe.host.readings import NotRecordedError, reading
-from engine.observe.platforms.discovered import DiscoveredService
+from engine.observe.platforms.discovered import DiscoveredService, kind_of
 from engine.observe.topology.health import Availability
 from engine.observe.topology.model import SystemMap
 from engine.observe.topology.routing import serves_name
@@ -59,6 +62,7 @@ class InspectedWalks:
         self._discovered, self._services, self._report = discovered, dict(services), report
         self._settings, self._requests, self._collectors = settings, requests, collectors
         self._map, self._requested = report.system_map or SystemMap(), requested
+        self._names = self._system()
 
     def run(self, target: str, *, tests_remote: bool = False) -> Iterator[Walk]:
         """Yield the walks of ``target``, or by default those that find a problem.
@@ -95,7 +99,7 @@ class InspectedWalks:
             yield walk
         for proxy in self._stopped:
             is_broken = not (proxy.config.hosts or self._map.sites)
-            if proxy.service.name not in walked and (proxy.is_needed or is_broken):
+            if proxy.service.name not in walked and (proxy.sign_of_use or proxy.names or is_broken):
                 yield self._stopped_walk(proxy)
         self._requested.update(walked)
         for name in self._services:
@@ -152,7 +156,8 @@ class InspectedWalks:
             return self._mapped(sites[0].name)
         # A server of another protocol may store or execute the lines of a request.
         known = self._http.get(service.name)
-        if not (known and port in known.web_ports) and (service.is_store or not url.scheme):
+        is_store = service.is_store or kind_of(self._program_at(port)[1])[1]
+        if not (known and port in known.web_ports) and (is_store or not url.scheme):
             return [walk_service(service.name, self._services, self._system())]
         address = local_addresses_of(service).get(port, url.address)
         name = "" if ":" in host else host
@@ -167,14 +172,25 @@ class InspectedWalks:
         for service in self._services.values():
             if service.is_running and port in local_addresses_of(service):
                 return service
-        if (holder := self._system().holder("", port)) is None:
+        pid, program = self._program_at(port)
+        if not pid:
             return None
-        name = f"{holder.name}-{holder.pid}"
-        return self._services.setdefault(name, WalkedService(name=name, pids=(holder.pid,)))
+        family = {pid, working_process(pid)}
+        owners = (it.name for it in self._services.values() if family & set(it.pids))
+        name = next(owners, f"{program}-{pid}")
+        return self._services.setdefault(name, WalkedService(name=name, pids=(pid,)))
+
+    def _program_at(self, port: int) -> tuple[int, str]:
+        """Return the process that holds a port, or 0, and the name of the program that answers there."""
+        if (holder := self._system().holder("", port)) is None:
+            return 0, ""
+        # A container's monitor holds the published port.
+        inner = working_process(holder.pid)
+        return holder.pid, holder.name if inner == holder.pid else redact_example(name_of(inner))
 
     def _is_own(self, host: str) -> bool:
         """Check whether a host name or an address leads to this machine."""
-        found = self._system().resolve("", host) or ()
+        found = self._names.resolve("", host) or ()
         return any(map(HOST.has_address, found))
 
     def _direct_walk(self, name: str) -> Walk | None:
@@ -200,20 +216,21 @@ class InspectedWalks:
 
     @cached_property
     def _stopped(self) -> list[StoppedProxy]:
-        return list(stopped_proxies(self._services))
+        served = {name for it in self._map.sites for name in it.host_names}
+        return list(stopped_proxies(self._services, served, self._is_own))
 
     def _stopped_walk(self, proxy: StoppedProxy) -> Walk:
         name = proxy.service.name
         self._services.setdefault(name, proxy.service)
         walk = walk_service(name, self._services, self._system())
-        if not proxy.is_needed:
-            summary = f"{name} is not running, and no other server has its ports"
-            return replace(walk, state=Availability.UNKNOWN, summary=summary)
-        sites = list(dict.fromkeys(at for it in proxy.config.hosts for at in it.names[:1]))
+        sites = proxy.names
         shown = ", ".join(sites[:MAX_NAMED_SITES]) + " and more" * (len(sites) > MAX_NAMED_SITES)
-        return replace(
-            walk, summary=f"{name} is not running, so nothing serves {shown or 'its site'}"
-        )
+        summary = f"{name} is not running, so nothing serves {shown or 'its site'}"
+        if not proxy.sign_of_use:
+            summary += ", but there is no sign of visitors"
+            return replace(walk, state=Availability.UNKNOWN, summary=summary)
+        cause = walk.cause and walk.cause.with_evidence(proxy.sign_of_use)
+        return replace(walk, summary=summary, cause=cause)
 
     def _completed(self, walk: Walk) -> Walk:
         probed = (it.probed for it in self._collectors if isinstance(it, SiteCollector))

@@ -85,12 +85,10 @@ def walk_inputs(
     services: Iterable[WalkedService], report: CheckReport, collectors: Iterable[Collector]
 ) -> tuple[dict[str, WalkedService], list[LoggedRequest]]:
     """Return the services with what the checks know about them, and the visitors' recent requests."""
-    memory, requests = MapMemory(), list[LoggedRequest]()
+    memory, collectors = MapMemory(), list(collectors)
     for collector in collectors:
         if isinstance(collector, MapCollector):
             memory = collector.memory or memory
-        elif isinstance(collector, TrafficCollector):
-            requests = collector.requests("", 0, report.at_ms + 60_000)[0]
     found = list(services)
     if any(it.container_key for it in found):
         records, now_s = read_containers(is_fresh=True), clock.time_s()
@@ -113,7 +111,13 @@ def walk_inputs(
             if (service.is_store and it in sockets) or any(is_same(it, at) for at in called)
         )
         found[index] = replace(service, called_at=tuple(needed))
-    return {it.name: it for it in found}, requests
+    return {it.name: it for it in found}, logged_requests(report, collectors)
+
+
+def logged_requests(report: CheckReport, collectors: Iterable[Collector]) -> list[LoggedRequest]:
+    """Return the visitors' recent requests."""
+    traffic = (it for it in collectors if isinstance(it, TrafficCollector))
+    return [at for it in traffic for at in it.requests("", 0, report.at_ms + 60_000)[0]]
 
 
 def _on_map(service: WalkedService, memory: MapMemory) -> WalkedService:

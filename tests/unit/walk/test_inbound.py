@@ -131,6 +131,37 @@ def test_a_closed_port_is_an_outage_unless_a_tunnel_may_bypass_it(
 
 
 @pytest.mark.usefixtures("visits")
+@pytest.mark.parametrize("admitted", ["ip saddr 10.0.0.5", 'iifname "vpn"'])
+@pytest.mark.parametrize(("named", "is_confirmed"), [([], False), ([OWN], True)])
+def test_an_admitted_balancer_or_vpn_counts_unless_dns_sends_visitors_directly(
+    namespace, admitted, named, is_confirmed
+):
+    load(namespace, ["ip", "-b", "-"], "tuntap add name vpn mode tun\n")
+    install(namespace, chain(f"{admitted} accept; tcp dport 80 drop"))
+    cause = check_visitor_firewall(SITE, namespace.pid, named, (80,), {}).cause
+    assert bool(cause and cause.is_confirmed) is is_confirmed
+
+
+@pytest.mark.usefixtures("visits")
+def test_a_closed_port_is_no_outage_while_visitors_are_served(namespace):
+    install(namespace, chain("tcp dport 80 drop"))
+    found = check_visitor_firewall(SITE, namespace.pid, [OWN], (80,), {}, is_visited=True)
+    assert not found.cause.is_confirmed
+
+
+@pytest.mark.usefixtures("visits")
+def test_a_closed_port_is_no_outage_while_a_local_tunnel_is_connected(namespace):
+    load(namespace, ["ip", "-b", "-"], "link set lo up\n")
+    install(namespace, chain('iifname "web" tcp dport 80 drop'))
+    script = "import socket; s = socket.create_connection(('127.0.0.1', 80)); print(); input()"
+    command = ["nsenter", "-n", "-t", str(namespace.pid), sys.executable, "-uSc", script]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as tunnel:
+        tunnel.stdout.readline()
+        assert not check_visitor_firewall(SITE, namespace.pid, [], (80,), {}).cause.is_confirmed
+        tunnel.communicate(b"\n")
+
+
+@pytest.mark.usefixtures("visits")
 def test_rules_that_cannot_be_read_are_not_open(namespace, monkeypatch):
     install(namespace, chain("accept"))
     monkeypatch.setattr("engine.observe.changes.read.machine.firewall.TOOL_TIMEOUT_S", 0)

@@ -2,6 +2,8 @@
 
 import os
 import socket
+import subprocess
+import sys
 import time
 from contextlib import closing
 
@@ -88,7 +90,7 @@ def inspect(app, installed, monkeypatch):
         (reply(), []),
         (reply(404), []),
         (reply(500), ["down"]),
-        (reply(body=b""), ["down"]),
+        (reply(body=b""), ["unknown"]),
         (b"SSH-2.0-x\r\n", []),
     ],
     ids=["page", "no front page", "error", "empty", "no HTTP"],
@@ -105,6 +107,31 @@ def test_a_port_gets_no_request_without_a_sign_of_http_or_against_the_settings(i
     inspect(f"http://{app.address}", is_http=False, is_store=True)
     inspect(settings=[SiteConfig("*", ())])
     assert app.probed == set()
+
+
+def test_an_empty_front_page_is_normal_if_visitors_use_other_routes(inspect, app):
+    app.pages["/"] = reply(body=b"")
+    assert inspect(served_routes={"": frozenset({"GET /orders"})}) == []
+
+
+def test_a_data_store_without_a_manager_gets_no_request(inspect):
+    script = """import socket
+open("/proc/self/comm", "w").write("redis-server")
+link = socket.create_server(("127.0.0.1", 0)); print(link.getsockname()[1], flush=True); input()
+link.setblocking(False)
+try: print(link.accept()[0].recv(99).decode())
+except BlockingIOError: print()"""
+    options = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
+    with subprocess.Popen([sys.executable, "-Sc", script], **options) as store:
+        [walk] = inspect(f"http://localhost:{store.stdout.readline().strip()}")
+        assert (walk.target, store.communicate("\n")[0]) == (f"redis-server-{store.pid}", "\n")
+
+
+def test_a_port_that_the_map_lacks_belongs_to_the_service_of_its_process(inspect):
+    with closing(Application()) as other:
+        other.pages["/"] = reply()
+        [walk] = inspect(f"http://localhost:{other.server_port}/")
+    assert walk.target == "api"
 
 
 def test_the_url_of_any_local_service_is_requested_without_its_query(inspect, app):
@@ -132,21 +159,34 @@ def test_a_slow_application_has_the_addresses_in_its_settings_tested(inspect, ap
 
 
 @pytest.mark.parametrize(
-    ("site", "is_taken", "states"),
-    [("server_name a.test;", False, ["down"]), ("server_name a.test;", True, []), ("", False, []), ("access_log LOG;", False, ["down"])],
-    ids=["own site", "replaced", "sample site", "visited"],
+    ("site", "log_age_s", "states"),
+    [
+        ("server_name a.test;", 60, ["down"]),
+        ("", 60, ["down"]),
+        ("server_name own.test;", None, ["down"]),
+        ("location / { proxy_pass http://APP; }", None, ["down"]),
+        ("server_name a.test;", None, ["unknown"]),
+        ("server_name own.test; location / { proxy_pass http://APP; }", 10**6, ["unknown"]),
+        ("location / { proxy_pass http://127.0.0.1:1; }", None, []),
+        ("", None, []),
+        ("listen APP; server_name own.test;", 60, []),
+    ],
+    ids=["visited", "visited without a name", "name leads here", "hidden backend", "old name", "long idle", "sample backend", "sample site", "replaced"],
 )  # fmt: skip
-def test_a_disabled_proxy_is_reported_unless_its_port_is_taken(
-    inspect, app, installed, tmp_path, monkeypatch, site, is_taken, states
+def test_a_disabled_proxy_is_an_outage_only_with_a_sign_of_use(
+    inspect, app, installed, tmp_path, monkeypatch, site, log_age_s, states
 ):
-    port = (app.address if is_taken else unused_address()).port
-    (log := tmp_path / "access.log").write_text("a visit")
-    site = site.replace("LOG", str(log))
-    config = read(tmp_path, {MAIN: f"http {{ server {{ listen {port}; {site} }} }}"})
+    if log_age_s is not None:
+        (log := tmp_path / "access.log").write_text("a visit")
+        os.utime(log, (0, time.time() - log_age_s))
+        site += f" access_log {log};"
+    site = f"listen {unused_address().port}; {site.replace('APP', str(app.address))}"
+    config = read(tmp_path, {MAIN: f"http {{ server {{ {site} }} }}"})
     monkeypatch.setattr(stopped_proxies, "read_config", lambda *_: config)
+    monkeypatch.setattr(LocalSystem, "resolve", lambda *it: ("127.0.0.1",) * (it[2] != "a.test"))
     installed.append(WalkedService(name="nginx", is_running=False, was_stopped=True))
     assert [it.state for it in inspect()] == states
-    if "a.test" in site and states:
+    if "a.test" in site:
         assert [it.cause.check for it in inspect("https://a.test/")] == ["walk.stopped"]
 
 
@@ -209,18 +249,27 @@ def test_a_loop_that_changes_the_scheme_or_the_port_may_end_at_another_server(ap
 
 
 @pytest.mark.parametrize(
-    ("kind", "has_history", "state"),
-    [(RouteKind.UPSTREAM, False, "down"), (RouteKind.UPSTREAM, True, "unknown"), (RouteKind.FILES, False, "unknown")],
-)  # fmt: skip
-def test_an_empty_page_of_an_application_is_an_outage_in_an_inspection(
-    app, kind, has_history, state
+    ("kind", "logged", "served", "expected"),
+    [
+        (RouteKind.UPSTREAM, "ValueError: no template", "GET /", ("down", True)),
+        (RouteKind.UPSTREAM, "", "GET /", ("unknown", True)),
+        (RouteKind.UPSTREAM, "", "GET /orders", ("unknown", False)),
+        (RouteKind.FILES, "", "GET /", ("unknown", False)),
+    ],
+)
+def test_an_empty_page_is_an_outage_only_with_a_logged_error(
+    app, tmp_path, kind, logged, served, expected
 ):
-    app.pages["/"] = reply(body=b"")
-    route = Route("/", kind, (app.address,) * (kind is RouteKind.UPSTREAM))
+    (log := tmp_path / "shop.log").touch()
+    app.pages["/"] = lambda _: log.write_text(f"{logged}\n") and reply(body=b"")
+    route = Route("/", kind, (app.address,) * (kind is RouteKind.UPSTREAM), ("shop",))
     page = PageTarget(Site("a.test", "proxy", (), app.address, routes=(route,)), "/", route)
-    services = {"proxy": WalkedService(name="proxy", pids=OWN)}
-    walk = walk_site(page, services, LocalSystem(services, 60), has_history=has_history)
-    assert walk.state == state
+    services = {
+        "proxy": WalkedService(name="proxy", pids=OWN, served_routes={"a.test": {served}}),
+        "shop": WalkedService(name="shop", pids=OWN, log_files=(str(log),)),
+    }
+    walk = walk_site(page, services, LocalSystem(services, 60), has_history=False)
+    assert (walk.state, walk.cause is not None) == expected
 
 
 @pytest.mark.parametrize(

@@ -47,7 +47,8 @@ EXPIRED = Check(
     condition="The finding is critical if a certificate in the chain has expired. A port's default "
     "certificate, which users may never receive, causes at most a warning. If such a "
     "default certificate is self-signed, the finding is only informational. In `inspect`, a "
-    "certificate that all sites of a proxy present is always critical.",
+    "certificate that all sites of a proxy present is critical even then, but any is a warning if "
+    "visitors are still served or the site's name leads to a CDN.",
     unit="seconds since expiry",
     fault=FaultKind.REFUSED,
     cause="certificate-expired",

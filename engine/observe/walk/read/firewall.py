@@ -3,6 +3,7 @@
 import re
 import shlex
 from collections.abc import Collection
+from contextlib import suppress
 from ipaddress import IPv6Address, ip_address
 
 from engine.core.procfs.tcp import TcpState
@@ -18,6 +19,7 @@ from engine.observe.host.files import is_same_file
 from engine.observe.host.identity import own_pid, own_uid
 from engine.observe.host.processes import local_addresses, network_of, proc_path
 from engine.observe.host.procfs import read_tcp_sockets
+from engine.observe.host.readings import NotRecordedError, reading
 from engine.observe.walk.firewall import (
     Address,
     BlockingRule,
@@ -72,11 +74,18 @@ def blocking_rule(
 
 
 def inbound_passage(
-    proxy_pid: int, host: str, port: int, proxy_ports: Collection[int], known: TableCache
+    proxy_pid: int,
+    host: str,
+    port: int,
+    proxy_ports: Collection[int],
+    known: TableCache,
+    *,
+    is_direct: bool = True,
 ) -> InboundResult:
     """Return what happens to a visitor's connection to ``host``, in the network of a proxy.
 
     If the machine forwards the same port to the proxy's container, its rules count too.
+    Without ``is_direct``, visitors may also come from a private network or through a tunnel.
 
     Raises:
         OSError: The rules cannot be listed.
@@ -97,7 +106,13 @@ def inbound_passage(
             lambda it: _route_field(_output(at, "ip", "route", "get", str(it)), "dev"),
         )
         same = (it for it in map(ip_address, own) if container and it.version == address.version)
-        found = judge_inbound(tables, _inbound(at, next(same, address), port), receivers)
+        packet = _inbound(at, next(same, address), port)
+        found = judge_inbound(tables, packet, receivers)
+        if found.passage is Passage.BLOCKED and not is_direct:
+            for interface in (packet.interface, *_tunnels(at)):
+                other = packet._replace(interface=interface, may_be_private=True)
+                if judge_inbound(tables, other, receivers).passage is not Passage.BLOCKED:
+                    found = found._replace(passage=Passage.LIMITED)
         if found.passage is Passage.OPEN and (
             unread := [it.name for it in tables if not it.family]
         ):
@@ -112,6 +127,18 @@ def inbound_passage(
     ):
         return outer
     return inner
+
+
+def _tunnels(pid: int) -> list[str]:
+    """Return the interfaces without a link layer, which are those of a VPN."""
+    with suppress(NotRecordedError):
+        return _read_tunnels(pid)
+    return []
+
+
+@reading("walk.tunnels", is_optional=True)
+def _read_tunnels(pid: int) -> list[str]:
+    return re.findall(r"(?m)^\d+: ([^:@\s]+).* link/none", _output(pid, "ip", "-o", "link", "show"))
 
 
 def _printed(pid: int, rule: BlockingRule) -> BlockingRule:

@@ -4,13 +4,15 @@ import re
 from collections.abc import Collection, Sequence
 from ipaddress import ip_address
 
-from engine.core.procfs.tcp import TcpState
+from engine.core.procfs.tcp import TcpSocket, TcpState
 from engine.core.redaction import redact_example
 from engine.observe.checks.datastores.read.processes import MAX_TCP_ROWS
 from engine.observe.host import kernel
 from engine.observe.host.files import status_or_none
+from engine.observe.host.identity import own_pid
 from engine.observe.host.processes import all_pids, open_files, proc_path, socket_inodes
 from engine.observe.host.procfs import read_process_stat, read_tcp_sockets
+from engine.observe.host.readings import reading
 from engine.observe.topology.proxy.model import Address
 from engine.observe.walk.model import Process
 
@@ -58,6 +60,19 @@ def connections_to(network_pid: int, ports: Collection[int]) -> set[tuple[int, i
         ends = ((local, remote), (remote, local)) if local.host == remote.host else ()
         found.update((server.port, client.port) for server, client in ends if server.port in ports)
     return found
+
+
+@reading("walk.local_client", is_optional=True)
+def local_client(network_pid: int, port: int) -> Process | None:
+    """Return another process that has a connection to ``port`` within its own network."""
+    rows = read_tcp_sockets(network_pid, states={TcpState.ESTABLISHED}, max_rows=MAX_TCP_ROWS)
+    inodes = {it.inode for it in rows if it.remote.port == port and _is_local(it)}
+    pids = (it for it in all_pids() if it != own_pid()) if inodes else ()
+    return next((_process(it) for it in pids if inodes & socket_inodes(it)), None)
+
+
+def _is_local(row: TcpSocket) -> bool:
+    return row.local.host == row.remote.host or ip_address(row.remote.host).is_loopback
 
 
 def awaited_lock(pids: Sequence[int]) -> tuple[str, Process] | None:

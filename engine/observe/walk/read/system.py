@@ -7,6 +7,7 @@ import threading
 from collections.abc import Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import suppress
+from contextvars import copy_context
 from functools import cached_property
 from itertools import islice
 from pathlib import Path
@@ -500,7 +501,8 @@ class LocalSystem:
         named = self.resolve("", "".join(site.host_names[:1]) or "localhost") or ()
         proxy = self._services.get(site.proxy)
         ports = {it.port for it in proxy.listeners} if proxy else set[int]()
-        return check_visitor_firewall(site, self._pid(site.proxy), named, ports, self._tables)
+        pid, is_visited = self._pid(site.proxy), bool(proxy and site.name in proxy.served_routes)
+        return check_visitor_firewall(site, pid, named, ports, self._tables, is_visited=is_visited)
 
     @cached_property
     def _processes(self) -> dict[str, Sequence[ProcessState]]:
@@ -573,7 +575,7 @@ def _look_up(host: str) -> tuple[str, ...] | None:
         except OSError:
             answers.append(())
 
-    (thread := threading.Thread(target=ask, daemon=True)).start()
+    (thread := threading.Thread(target=copy_context().run, args=(ask,), daemon=True)).start()
     thread.join(LOOKUP_S)
     return next(iter(answers), None)
 

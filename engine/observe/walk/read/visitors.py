@@ -1,20 +1,35 @@
 """Tests the firewall between the visitors and a site, for each IP version that they use."""
 
 from collections.abc import Collection, Sequence
+from contextlib import suppress
 from ipaddress import ip_address
 
 from engine.observe.changes.read.machine.firewall import has_program, would_load_nftables
+from engine.observe.checks.mapping.read.settings import read_hosts_file
+from engine.observe.host.identity import own_pid
 from engine.observe.host.processes import local_addresses
+from engine.observe.host.readings import NotRecordedError
 from engine.observe.topology.model import Site
-from engine.observe.walk.inbound import describe_inbound, unread_firewall
+from engine.observe.walk.firewall import is_public_address
+from engine.observe.walk.inbound import bypassed, describe_inbound, unread_firewall
 from engine.observe.walk.model import FirewallTest
 from engine.observe.walk.read.firewall import TableCache, inbound_passage
+from engine.observe.walk.read.holders import local_client
 
 
 def check_visitor_firewall(
-    site: Site, pid: int, named: Sequence[str], proxy_ports: Collection[int], known: TableCache
+    site: Site,
+    pid: int,
+    named: Sequence[str],
+    proxy_ports: Collection[int],
+    known: TableCache,
+    *,
+    is_visited: bool = False,
 ) -> FirewallTest:
-    """Test the rules before the proxy ``pid``. ``named`` has the addresses of the site's host name."""
+    """Test the rules before the proxy ``pid``. ``named`` has the addresses of the site's host name.
+
+    ``is_visited`` is whether the access log shows that visitors are still served.
+    """
     own = [it for it in local_addresses(pid) if not ip_address(it).is_link_local]
     if site.address is None or not own:
         return FirewallTest()
@@ -26,13 +41,26 @@ def check_visitor_firewall(
         ":" in it: it
         for it in direct or [site.address.host if site.address.host in own else own[0]]
     }
+    reached = [it for it in named if it in own or it in local_addresses("self")]
+    # Visitors do not read this machine's hosts file.
+    is_direct = any(map(is_public_address, reached)) and not _is_listed(site)
     try:
         results = {
-            it: inbound_passage(pid, it, site.address.port, proxy_ports, known)
+            it: inbound_passage(pid, it, site.address.port, proxy_ports, known, is_direct=is_direct)
             for it in hosts.values()
         }
     except (OSError, ValueError) as error:
         return unread_firewall(str(error))
-    reached = [it for it in named if it in own or it in local_addresses("self")]
     is_elsewhere = not reached and not all(ip_address(it).is_loopback for it in named)
-    return describe_inbound(site, results, reached, is_elsewhere=is_elsewhere)
+    found = describe_inbound(site, results, reached, is_elsewhere=is_elsewhere)
+    if is_visited:
+        return bypassed(found, "Visitors' requests still succeed")
+    if found.cause and found.cause.is_confirmed and not is_direct:
+        with suppress(NotRecordedError):
+            if client := local_client(pid, site.address.port):
+                return bypassed(found, f"{client.name} is connected to the port from this server")
+    return found
+
+
+def _is_listed(site: Site) -> bool:
+    return "".join(site.host_names[:1]) in read_hosts_file(own_pid())

@@ -1,0 +1,52 @@
+"""An inspection waits for a silent name server only once."""
+
+import socket
+import threading
+
+import pytest
+
+from engine.observe.host import names
+from engine.observe.host.local import HOST, remembering_silence
+
+
+@pytest.fixture
+def server(monkeypatch):
+    """A name server's socket, behind a C library that waits until the test releases it."""
+    released = threading.Event()
+    with socket.socket(type=socket.SOCK_DGRAM) as link:
+        link.bind(("127.0.0.1", 0))
+        link.settimeout(60)
+        monkeypatch.setattr(names, "DNS_PORT", link.getsockname()[1])
+        monkeypatch.setattr(names.ProcessResolver, "servers", ["127.0.0.1"])
+        monkeypatch.setattr(names.ProcessResolver, "obstacle", lambda *_: "")
+        monkeypatch.setattr(names, "SLOW_S", 0.01)
+        monkeypatch.setattr(names, "_library_lookup", lambda _: released.wait(60) and ("::1",))
+        yield link, released
+        released.set()
+
+
+def test_a_silent_server_is_tested_once(server, monkeypatch):
+    monkeypatch.setattr(names, "SERVER_TEST_S", 0.05)
+    link, _ = server
+    with remembering_silence():
+        for name in ("first.test", "second.test"):
+            with pytest.raises(socket.gaierror) as raised:
+                HOST.look_up(name)
+            assert raised.value.errno == socket.EAI_AGAIN
+    link.sendto(b"end", link.getsockname())
+    queries = b"".join(iter(lambda: link.recv(512), b"end"))
+    assert (b"first" in queries, b"second" in queries) == (True, False)
+
+
+def test_a_slow_name_is_awaited_if_the_server_answers_others(server, monkeypatch):
+    monkeypatch.setattr(names, "SERVER_TEST_S", 60)
+    link, released = server
+
+    def answer():
+        query, client = link.recvfrom(512)
+        link.sendto(query, client)
+        threading.Timer(0.5, released.set).start()
+
+    threading.Thread(target=answer, daemon=True).start()
+    with remembering_silence():
+        assert HOST.look_up("slow.test") == ("::1",)
