@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from engine.observe.checks.sites.targets import PageTarget, backend_targets
 from engine.observe.topology.proxy.model import Address
 from engine.observe.walk.addresses import is_local
+from engine.observe.walk.container_links import LinkProblem
 from engine.observe.walk.inquiry import MAX_ADDRESSES, Inquiry, Symptom
 from engine.observe.walk.model import Cause, System, Walk, WalkedService
 from engine.observe.walk.routes import ContainerRoutes
@@ -53,7 +54,9 @@ def _on_site(
     for other in backend_targets(site)[:MAX_ADDRESSES]:
         if other.upstreams not in (page.upstreams, gates) and other.callees != page.callees:
             yield suspected(_unreachable(other.caller, other.upstreams, inquiry))
-    yield from _behind(page.callees, services, inquiry)
+    # A route leads to the owner of a network, although a guest in it may be the server.
+    servers = (it.name for at in page.upstreams for it in inquiry.listening_at(at, page.caller))
+    yield from _behind((*servers, *page.callees), services, inquiry)
 
 
 def _unreachable(caller: str, group: Sequence[Address], inquiry: Inquiry) -> Cause | None:
@@ -67,19 +70,27 @@ def _behind(
     names: Iterable[str], services: Mapping[str, WalkedService], inquiry: Inquiry
 ) -> Iterator[Cause | None]:
     """Test each service, and each of its links to the other services of this machine."""
-    pending = [it for it in names if it in services]
+    pending, links = [it for it in dict.fromkeys(names) if it in services], inquiry.containers.links
     for name in pending:
         service = services[name]
         yield inquiry.ask(name)
-        calls = service.calls[: 4 * MAX_ADDRESSES] if service.is_running else ()
-        for address in calls:
-            if not (is_local(address) or inquiry.containers.links.link(name, address).target):
+        is_cut_off = not service.is_running or bool(
+            service.record and links.lost_network_of(service.record)
+        )
+        for address in service.calls[: 4 * MAX_ADDRESSES]:
+            link = links.link(name, address)
+            if not (link.target or (is_local(address) and not is_cut_off)):
                 continue
+            callees = [it for it in inquiry.listening_at(address, name) if it.is_running]
+            # A connection from a broken caller shows nothing about its callee.
+            if not is_cut_off:
+                cause = _unreachable(name, [address], inquiry)
+            elif link.problem is LinkProblem.NOT_RUNNING:
+                cause = inquiry.containers.why_unreachable(name, address)
+            else:
+                cause = None
             # An address at which no service is known may be an unused setting.
-            cause = _unreachable(name, [address], inquiry)
-            if cause and cause.services[:1] not in ((), (name,)):
+            if cause and (link.target or cause.services[:1] not in ((), (name,))):
                 yield cause if cause.is_new else suspected(cause)
-            callees = [it.name for it in inquiry.listening_at(address, name) if it.is_running]
-            pending += [it for it in callees if it not in pending][
-                : max(0, MAX_SERVICES - len(pending))
-            ]
+            new = [it.name for it in callees if it.name not in pending]
+            pending += new[: max(0, MAX_SERVICES - len(pending))]

@@ -1,5 +1,6 @@
 """A single inspection tests applications without a proxy, stopped proxies and each hop of a path."""
 
+import errno
 import os
 import socket
 import subprocess
@@ -17,14 +18,19 @@ from engine.observe.checks.sites.read.probes import probe_page
 from engine.observe.checks.sites.settings import SiteConfig
 from engine.observe.checks.sites.targets import PageTarget
 from engine.observe.platforms.discovered import DiscoveredService
+from engine.observe.topology.health import Availability
 from engine.observe.topology.model import Route, Site, SystemMap
-from engine.observe.topology.proxy.container_records import ContainerRecord, NetworkLink
+from engine.observe.topology.proxy.container_records import (
+    ContainerRecord,
+    ContainerState,
+    NetworkLink,
+)
 from engine.observe.topology.proxy.model import Address, RouteKind
 from engine.observe.walk import listeners
 from engine.observe.walk.container_services import with_records
 from engine.observe.walk.further_faults import with_further_faults
 from engine.observe.walk.inquiry import Inquiry, Symptom
-from engine.observe.walk.model import WalkedService
+from engine.observe.walk.model import Walk, WalkedService
 from engine.observe.walk.read import stopped_proxies
 from engine.observe.walk.read.platforms import Platforms, WalkPlatform
 from engine.observe.walk.read.system import LocalSystem
@@ -295,3 +301,37 @@ def test_a_container_in_the_former_network_of_another_is_the_cause(owner_id, is_
     inquiry = Inquiry(services, System(services, 1), Symptom(is_failing=True))
     cause = inquiry.containers.why_unreachable("proxy", Address("10.0.0.2", 81))
     assert (cause and (cause.services[0], cause.check)) == expected
+
+
+@pytest.mark.parametrize("web_state", [ContainerState.RUNNING, ContainerState.STOPPED])
+def test_a_broken_container_neither_blames_a_healthy_callee_nor_hides_a_stopped_one(web_state):
+    class System(LocalSystem):
+        def shares_network(self, pid, other_pid):
+            return False
+
+        def listeners_in(self, pid):
+            return [Address("::", 81)]
+
+        def connect(self, caller, address):
+            return errno.ENETUNREACH
+
+        def firewall(self, caller, address):
+            return None
+
+    def record(name, number, **fields):
+        networks = {"back": NetworkLink(f"10.0.0.{number}")}
+        return ContainerRecord(name=name, id=name, project="p", networks=networks, **fields)
+
+    calls = (Address("10.0.0.3", 81), Address("10.0.0.4", 81))
+    records = (
+        record("vpn", 2),
+        record("cache", 3),
+        record("db", 4, state=ContainerState.STOPPED),
+        ContainerRecord(name="web", id="web", project="p", network_owner="vpn", state=web_state),
+    )
+    named = (WalkedService(name=it.name, container_key=it.name) for it in records)
+    services = {it.name: with_records(it, records, 0) for it in named}
+    services["web"] = replace(services["web"], calls=calls)
+    walk = Walk("web", Availability.DOWN, "", is_site=False)
+    walk = with_further_faults(walk, None, services, System(services, 1))
+    assert [it.services[0] for it in walk.further] == ["web", "db"]
