@@ -46,7 +46,7 @@ from engine.observe.checks.synthetic.heartbeats import MISSED
 from engine.observe.checks.synthetic.read.certificates import CertificateCollector
 from engine.observe.checks.work import JOB_FAILED, WORK_CHECK_IDS
 from engine.observe.host.clock import HostClock
-from engine.observe.host.local import remembering_silence
+from engine.observe.host.local import HOST, remembering_silence
 from engine.observe.host.processes import all_pids, arguments_of, name_of, parent_of
 from engine.observe.platforms.discovered import (
     DiscoveredService,
@@ -230,7 +230,10 @@ def _weighed(report: CheckReport, collectors: Sequence[Collector], now_ms: int) 
         return system.resolve("", name) or ()
 
     sites = _sites_of(report)
-    found = (weighed_expiry(it, chains, sites, requests, resolve, now_ms) for it in report.findings)
+    found = (
+        weighed_expiry(it, chains, sites, requests, resolve, HOST.has_address, now_ms)
+        for it in report.findings
+    )
     return replace(report, findings=tuple(found))
 
 

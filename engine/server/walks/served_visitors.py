@@ -1,4 +1,4 @@
-"""Weighs the faults that seem to shut out all visitors against the requests that still succeed."""
+"""Weighs the faults that seem to shut out all visitors against the requests that succeed. No I/O."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
@@ -8,7 +8,6 @@ from engine.observe.checks.model import CheckFinding, FindingSeverity
 from engine.observe.checks.synthetic.certificates import EXPIRED, ServedChain
 from engine.observe.checks.traffic.clients import is_cdn
 from engine.observe.checks.traffic.request_samples import LoggedRequest
-from engine.observe.host.local import HOST
 from engine.observe.topology.model import Site
 from engine.observe.walk.model import WalkedService
 from engine.observe.walk.visits import served_routes
@@ -37,9 +36,13 @@ def weighed_expiry(
     sites: Sequence[Site],
     requests: Sequence[LoggedRequest],
     resolve: Callable[[str], Sequence[str]],
+    is_own: Callable[[str], bool],
     now_ms: int,
 ) -> CheckFinding:
-    """Make an expired certificate a warning if a CDN or a load balancer may hide it from visitors."""
+    """Make an expired certificate a warning if a CDN or a load balancer may hide it from visitors.
+
+    ``resolve`` looks up a host name, and ``is_own`` checks whether this machine has an address.
+    """
     if finding.check != EXPIRED.id or finding.severity is not FindingSeverity.CRITICAL:
         return finding
     own = [
@@ -63,7 +66,7 @@ def weighed_expiry(
     elif addresses and all(map(is_cdn, addresses)):
         sign = f"The site's name leads to a CDN ({addresses[0]}), which may not verify it."
     # Behind a cloud's NAT, the name leads to a foreign address too, but needs a trusted certificate.
-    elif addresses and leaf.issuer == leaf.subject and not any(map(HOST.has_address, addresses)):
+    elif addresses and leaf.issuer == leaf.subject and not any(map(is_own, addresses)):
         sign = (
             f"The site's name leads to another machine ({addresses[0]}), which may not verify it."
         )

@@ -37,7 +37,8 @@ def severity(ages_s=(), address=OWN, issuer="CA", sites=(SECURE,), is_discovered
     )
     requests = [LoggedRequest("proxy", "", it) for it in samples]
     [finding] = certificate_findings(chains, NOW_MS)
-    return weighed_expiry(finding, chains, sites, requests, lambda _: [address], NOW_MS).severity
+    resolve, is_own = lambda _: [address], lambda it: it == OWN
+    return weighed_expiry(finding, chains, sites, requests, resolve, is_own, NOW_MS).severity
 
 
 @pytest.mark.parametrize(
