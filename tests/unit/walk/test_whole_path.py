@@ -1,7 +1,10 @@
 """A single inspection tests applications without a proxy, stopped proxies and each hop of a path."""
 
+import errno
 import os
 import socket
+import subprocess
+import sys
 import time
 from contextlib import closing
 
@@ -15,14 +18,19 @@ from engine.observe.checks.sites.read.probes import probe_page
 from engine.observe.checks.sites.settings import SiteConfig
 from engine.observe.checks.sites.targets import PageTarget
 from engine.observe.platforms.discovered import DiscoveredService
+from engine.observe.topology.health import Availability
 from engine.observe.topology.model import Route, Site, SystemMap
-from engine.observe.topology.proxy.container_records import ContainerRecord, NetworkLink
+from engine.observe.topology.proxy.container_records import (
+    ContainerRecord,
+    ContainerState,
+    NetworkLink,
+)
 from engine.observe.topology.proxy.model import Address, RouteKind
 from engine.observe.walk import listeners
 from engine.observe.walk.container_services import with_records
 from engine.observe.walk.further_faults import with_further_faults
 from engine.observe.walk.inquiry import Inquiry, Symptom
-from engine.observe.walk.model import WalkedService
+from engine.observe.walk.model import Walk, WalkedService
 from engine.observe.walk.read import stopped_proxies
 from engine.observe.walk.read.platforms import Platforms, WalkPlatform
 from engine.observe.walk.read.system import LocalSystem
@@ -88,7 +96,7 @@ def inspect(app, installed, monkeypatch):
         (reply(), []),
         (reply(404), []),
         (reply(500), ["down"]),
-        (reply(body=b""), ["down"]),
+        (reply(body=b""), ["unknown"]),
         (b"SSH-2.0-x\r\n", []),
     ],
     ids=["page", "no front page", "error", "empty", "no HTTP"],
@@ -105,6 +113,31 @@ def test_a_port_gets_no_request_without_a_sign_of_http_or_against_the_settings(i
     inspect(f"http://{app.address}", is_http=False, is_store=True)
     inspect(settings=[SiteConfig("*", ())])
     assert app.probed == set()
+
+
+def test_an_empty_front_page_is_normal_if_visitors_use_other_routes(inspect, app):
+    app.pages["/"] = reply(body=b"")
+    assert inspect(served_routes={"": frozenset({"GET /orders"})}) == []
+
+
+def test_a_data_store_without_a_manager_gets_no_request(inspect):
+    script = """import socket
+open("/proc/self/comm", "w").write("redis-server")
+link = socket.create_server(("127.0.0.1", 0)); print(link.getsockname()[1], flush=True); input()
+link.setblocking(False)
+try: print(link.accept()[0].recv(99).decode())
+except BlockingIOError: print()"""
+    options = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
+    with subprocess.Popen([sys.executable, "-Sc", script], **options) as store:
+        [walk] = inspect(f"http://localhost:{store.stdout.readline().strip()}")
+        assert (walk.target, store.communicate("\n")[0]) == (f"redis-server-{store.pid}", "\n")
+
+
+def test_a_port_that_the_map_lacks_belongs_to_the_service_of_its_process(inspect):
+    with closing(Application()) as other:
+        other.pages["/"] = reply()
+        [walk] = inspect(f"http://localhost:{other.server_port}/")
+    assert walk.target == "api"
 
 
 def test_the_url_of_any_local_service_is_requested_without_its_query(inspect, app):
@@ -132,21 +165,34 @@ def test_a_slow_application_has_the_addresses_in_its_settings_tested(inspect, ap
 
 
 @pytest.mark.parametrize(
-    ("site", "is_taken", "states"),
-    [("server_name a.test;", False, ["down"]), ("server_name a.test;", True, []), ("", False, []), ("access_log LOG;", False, ["down"])],
-    ids=["own site", "replaced", "sample site", "visited"],
+    ("site", "log_age_s", "states"),
+    [
+        ("server_name a.test;", 60, ["down"]),
+        ("", 60, ["down"]),
+        ("server_name own.test;", None, ["down"]),
+        ("location / { proxy_pass http://APP; }", None, ["down"]),
+        ("server_name a.test;", None, ["unknown"]),
+        ("server_name own.test; location / { proxy_pass http://APP; }", 10**6, ["unknown"]),
+        ("location / { proxy_pass http://127.0.0.1:1; }", None, []),
+        ("", None, []),
+        ("listen APP; server_name own.test;", 60, []),
+    ],
+    ids=["visited", "visited without a name", "name leads here", "hidden backend", "old name", "long idle", "sample backend", "sample site", "replaced"],
 )  # fmt: skip
-def test_a_disabled_proxy_is_reported_unless_its_port_is_taken(
-    inspect, app, installed, tmp_path, monkeypatch, site, is_taken, states
+def test_a_disabled_proxy_is_an_outage_only_with_a_sign_of_use(
+    inspect, app, installed, tmp_path, monkeypatch, site, log_age_s, states
 ):
-    port = (app.address if is_taken else unused_address()).port
-    (log := tmp_path / "access.log").write_text("a visit")
-    site = site.replace("LOG", str(log))
-    config = read(tmp_path, {MAIN: f"http {{ server {{ listen {port}; {site} }} }}"})
+    if log_age_s is not None:
+        (log := tmp_path / "access.log").write_text("a visit")
+        os.utime(log, (0, time.time() - log_age_s))
+        site += f" access_log {log};"
+    site = f"listen {unused_address().port}; {site.replace('APP', str(app.address))}"
+    config = read(tmp_path, {MAIN: f"http {{ server {{ {site} }} }}"})
     monkeypatch.setattr(stopped_proxies, "read_config", lambda *_: config)
+    monkeypatch.setattr(LocalSystem, "resolve", lambda *it: ("127.0.0.1",) * (it[2] != "a.test"))
     installed.append(WalkedService(name="nginx", is_running=False, was_stopped=True))
     assert [it.state for it in inspect()] == states
-    if "a.test" in site and states:
+    if "a.test" in site:
         assert [it.cause.check for it in inspect("https://a.test/")] == ["walk.stopped"]
 
 
@@ -209,18 +255,27 @@ def test_a_loop_that_changes_the_scheme_or_the_port_may_end_at_another_server(ap
 
 
 @pytest.mark.parametrize(
-    ("kind", "has_history", "state"),
-    [(RouteKind.UPSTREAM, False, "down"), (RouteKind.UPSTREAM, True, "unknown"), (RouteKind.FILES, False, "unknown")],
-)  # fmt: skip
-def test_an_empty_page_of_an_application_is_an_outage_in_an_inspection(
-    app, kind, has_history, state
+    ("kind", "logged", "served", "expected"),
+    [
+        (RouteKind.UPSTREAM, "ValueError: no template", "GET /", ("down", True)),
+        (RouteKind.UPSTREAM, "", "GET /", ("unknown", True)),
+        (RouteKind.UPSTREAM, "", "GET /orders", ("unknown", False)),
+        (RouteKind.FILES, "", "GET /", ("unknown", False)),
+    ],
+)
+def test_an_empty_page_is_an_outage_only_with_a_logged_error(
+    app, tmp_path, kind, logged, served, expected
 ):
-    app.pages["/"] = reply(body=b"")
-    route = Route("/", kind, (app.address,) * (kind is RouteKind.UPSTREAM))
+    (log := tmp_path / "shop.log").touch()
+    app.pages["/"] = lambda _: log.write_text(f"{logged}\n") and reply(body=b"")
+    route = Route("/", kind, (app.address,) * (kind is RouteKind.UPSTREAM), ("shop",))
     page = PageTarget(Site("a.test", "proxy", (), app.address, routes=(route,)), "/", route)
-    services = {"proxy": WalkedService(name="proxy", pids=OWN)}
-    walk = walk_site(page, services, LocalSystem(services, 60), has_history=has_history)
-    assert walk.state == state
+    services = {
+        "proxy": WalkedService(name="proxy", pids=OWN, served_routes={"a.test": {served}}),
+        "shop": WalkedService(name="shop", pids=OWN, log_files=(str(log),)),
+    }
+    walk = walk_site(page, services, LocalSystem(services, 60), has_history=False)
+    assert (walk.state, walk.cause is not None) == expected
 
 
 @pytest.mark.parametrize(
@@ -246,3 +301,37 @@ def test_a_container_in_the_former_network_of_another_is_the_cause(owner_id, is_
     inquiry = Inquiry(services, System(services, 1), Symptom(is_failing=True))
     cause = inquiry.containers.why_unreachable("proxy", Address("10.0.0.2", 81))
     assert (cause and (cause.services[0], cause.check)) == expected
+
+
+@pytest.mark.parametrize("web_state", [ContainerState.RUNNING, ContainerState.STOPPED])
+def test_a_broken_container_neither_blames_a_healthy_callee_nor_hides_a_stopped_one(web_state):
+    class System(LocalSystem):
+        def shares_network(self, pid, other_pid):
+            return False
+
+        def listeners_in(self, pid):
+            return [Address("::", 81)]
+
+        def connect(self, caller, address):
+            return errno.ENETUNREACH
+
+        def firewall(self, caller, address):
+            return None
+
+    def record(name, number, **fields):
+        networks = {"back": NetworkLink(f"10.0.0.{number}")}
+        return ContainerRecord(name=name, id=name, project="p", networks=networks, **fields)
+
+    calls = (Address("10.0.0.3", 81), Address("10.0.0.4", 81))
+    records = (
+        record("vpn", 2),
+        record("cache", 3),
+        record("db", 4, state=ContainerState.STOPPED),
+        ContainerRecord(name="web", id="web", project="p", network_owner="vpn", state=web_state),
+    )
+    named = (WalkedService(name=it.name, container_key=it.name) for it in records)
+    services = {it.name: with_records(it, records, 0) for it in named}
+    services["web"] = replace(services["web"], calls=calls)
+    walk = Walk("web", Availability.DOWN, "", is_site=False)
+    walk = with_further_faults(walk, None, services, System(services, 1))
+    assert [it.services[0] for it in walk.further] == ["web", "db"]
