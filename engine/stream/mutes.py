@@ -50,6 +50,12 @@ def subject_of(target: str) -> str:
     return " of ".join(filter(None, target.partition(":")[2].split("/")[:-1]))
 
 
+def is_maintenance(row: MuteRow) -> bool:
+    """Check whether a mute is the maintenance window of an external dependency."""
+    is_marked = row.reason.partition(":")[0] == MAINTENANCE_REASON
+    return row.kind == EXTERNAL_KIND and is_marked and row.until_ms > 0
+
+
 def describe_mute(row: MuteRow, zone: tzinfo | None = None) -> str:
     """Return why and for how long a target is muted, such as ``muted by ana until it recovers``."""
     if row.origin != MuteOrigin.OPERATOR:
@@ -57,6 +63,9 @@ def describe_mute(row: MuteRow, zone: tzinfo | None = None) -> str:
         return f"{why}, muted until it recovers"
     end = datetime.fromtimestamp(row.until_ms / 1_000, UTC).astimezone(zone)
     until = f"{end:%b %d %H:%M %Z}" if row.until_ms else "it recovers"
+    if is_maintenance(row):
+        why = row.reason.removeprefix(MAINTENANCE_REASON)
+        return f"maintenance window of {row.operator} until {until}{why}"
     return f"muted by {row.operator} until {until}{f': {row.reason}' if row.reason else ''}"
 
 

@@ -619,11 +619,13 @@ class SiteRow(StreamRow, frozen=True):
 
 
 class ExternalRow(StreamRow, frozen=True):
-    """The health of one external dependency, as a fresh connection and its callers' sockets show it."""
+    """The health of one external dependency, as a fresh connection and its callers' sockets and logs show it."""
 
     name: str
     health: Health
     detail: str
+    kind: str = ""
+    """Such as ``postgres``, ``http`` or ``dns``. Empty if it is not known."""
 
 
 class WorkRow(StreamRow, frozen=True):

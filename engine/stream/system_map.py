@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from engine.core.types import MuteKind, MuteOrigin
+from engine.stream.mutes import MAINTENANCE_REASON, external_target, is_maintenance
 from engine.stream.service_status import (
     PROBES_FAIL,
     REQUESTS_FAIL,
@@ -42,9 +43,11 @@ class MapStatus(NamedTuple):
 
     @property
     def mute_label(self) -> str:
-        """``muted``, ``known problem`` or an empty string."""
+        """``muted``, ``maintenance``, ``known problem`` or an empty string."""
         if self.mute is None:
             return ""
+        if is_maintenance(self.mute):
+            return MAINTENANCE_REASON
         return "muted" if self.mute.origin == MuteOrigin.OPERATOR else "known problem"
 
     @property
@@ -70,7 +73,8 @@ def status_of(state: ScreenState, kind: str, name: str) -> MapStatus:
     if kind == "site" and name in state.sites:
         return site_status(state, state.sites[name])
     if kind == "external" and name in state.externals:
-        return MapStatus(state.externals[name].health, state.externals[name].detail)
+        external = state.externals[name]
+        return MapStatus(external.health, external.detail, state.mutes.get(external_target(name)))
     if kind != "service" or (row := state.services.get(name)) is None:
         return MapStatus(Health.UNKNOWN)
     mute = state.mutes.get(MuteKind.SERVICE.target(name))

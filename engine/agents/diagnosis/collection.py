@@ -82,6 +82,7 @@ from engine.observe.checks.datastores.queues import stalled_worker
 from engine.observe.checks.sites.history import INTERVAL_MS
 from engine.observe.fleet.manifest import Manifest
 from engine.observe.telemetry.check_results import TrackedFinding
+from engine.observe.telemetry.external_causes import external_of
 from engine.observe.telemetry.probe_failures import TIMEOUT, status_reason
 from engine.observe.telemetry.sliding_window import SlidingWindow
 
@@ -264,6 +265,7 @@ def _service_evidence(
         and not is_killed
         and not window.changes.rules_out_change(service, now_ms - RECENT_WORK_MS),
         logged_cause=line.cause if line is not None else "",
+        logged_external=external_of(line.template) if line is not None else "",
         internal_errors=sum(it.internal_errors for it in steps if it.target == service),
         fails_without_timeout=has_failing_replica(window, service, now_ms)
         or any(

@@ -35,6 +35,8 @@ class ServiceEvidence(msgspec.Struct, frozen=True, kw_only=True):
     """Whether it exited with an error so recently that a change which explains it may be unreported."""
     logged_cause: str = ""
     """The id of the known cause that it logs."""
+    logged_external: str = ""
+    """The external dependency that the line with that cause names."""
     internal_errors: int = 0
     """The number of its recent responses with HTTP status 500."""
     fails_without_timeout: bool = False

@@ -50,7 +50,6 @@ from engine.observe.checks.traffic.load import MIN_HEAVY_REQUESTS
 from engine.observe.checks.traffic.saturation import SATURATION
 from engine.observe.checks.work import JOB_CHECK_IDS, WORK_CHECK_IDS, WORKER_BLOCKED
 from engine.observe.telemetry.check_results import TrackedFinding
-from engine.observe.telemetry.logs import DEPENDENCY_CAUSES
 
 
 class Effect(Enum):
@@ -136,8 +135,10 @@ def _follows_change(subject: Candidate, change: Candidate, _evidence: Evidence) 
 def _is_unneeded_dependency(subject: Candidate, _other: Candidate, evidence: Evidence) -> bool:
     """Check for a failing dependency that neither the sockets nor the log of its caller point to."""
     finding = _finding(subject)
-    is_logged = evidence.service(finding.service).logged_cause in DEPENDENCY_CAUSES
-    return finding.is_of_dependency and not (is_needed(finding) or is_logged)
+    caller = evidence.service(finding.service)
+    return finding.is_of_dependency and not is_needed(
+        finding, caller.logged_cause, caller.logged_external
+    )
 
 
 def _is_small_surge(subject: Candidate, _other: Candidate, _evidence: Evidence) -> bool:

@@ -1,8 +1,35 @@
-"""What the findings about a service's external dependencies mean for that service. No I/O."""
+"""What the findings and a service's log show about that service's external dependencies. No I/O."""
 
-from engine.observe.checks.mapping.externals import BUSY, STALE_POOL, Proof
+from typing import NamedTuple
+
+from engine.agents.symptoms.logged_causes import (
+    CAUSE_VALID_MS,
+    MIN_REPEATS,
+    find_cause_line,
+    is_store,
+    unrecovered_causes,
+)
+from engine.core.types import ServiceName
+from engine.observe.checks.mapping.externals import BUSY, CERTIFICATE, RESOLVER, STALE_POOL, Proof
 from engine.observe.telemetry.check_results import TrackedFinding
-from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.external_causes import EXTERNAL_PHRASES, external_of, stores_blamed_by
+from engine.observe.telemetry.logs import DEPENDENCY_CAUSES
+from engine.observe.telemetry.sliding_window import LogCount, SlidingWindow
+
+_CAUSES_BY_CHECK = {
+    CERTIFICATE.id: ("certificate-expired", "certificate-out-of-time", "certificate-untrusted"),
+    STALE_POOL.id: ("database-read-only",),
+}
+"""The logged causes that a finding explains, if the line names no host. By default those of any failed call."""
+
+
+class LoggedFault(NamedTuple):
+    """The fault of an external dependency that one of its callers logs."""
+
+    caller: ServiceName
+    cause: str
+    is_outage: bool
+    """Whether users' requests to the caller fail."""
 
 
 def dependency_faults(window: SlidingWindow, service: str, now_ms: int) -> list[TrackedFinding]:
@@ -13,14 +40,30 @@ def dependency_faults(window: SlidingWindow, service: str, now_ms: int) -> list[
     ]
 
 
-def is_needed(finding: TrackedFinding) -> bool:
-    """Check whether the caller is shown to be affected by the fault of its dependency."""
-    return not finding.value or bool(finding.value & Proof.IS_NEEDED)
+def is_needed(finding: TrackedFinding, cause: str = "", named: str = "") -> bool:
+    """Check whether the caller is shown to be affected by the fault of its dependency.
+
+    ``cause`` is the known cause that the caller logs, and ``named`` the dependency in that line.
+    """
+    if not finding.value or finding.value & Proof.IS_NEEDED:
+        return True
+    if named and named != finding.recorded.object.name and finding.check.id != RESOLVER.id:
+        return False
+    explained = _CAUSES_BY_CHECK.get(finding.check.id, DEPENDENCY_CAUSES)
+    return cause in explained or (bool(named) and finding.check.id not in _CAUSES_BY_CHECK)
+
+
+def affects_caller(finding: TrackedFinding, window: SlidingWindow, now_ms: int) -> bool:
+    """Check whether the sockets or the log of the caller point to the fault of its dependency."""
+    line = find_cause_line(window, finding.service, now_ms)
+    return is_needed(finding, *((line.cause, external_of(line.template)) if line else ()))
 
 
 def has_stale_pool(window: SlidingWindow, service: str, now_ms: int) -> bool:
-    """Check whether old connections are the only fault between ``service`` and its dependencies."""
-    return {it.check.id for it in dependency_faults(window, service, now_ms)} == {STALE_POOL.id}
+    """Check whether old connections are the only fault between ``service`` and its dependencies, and affect it."""
+    faults = dependency_faults(window, service, now_ms)
+    is_only = {it.check.id for it in faults} == {STALE_POOL.id}
+    return is_only and any(affects_caller(it, window, now_ms) for it in faults)
 
 
 def failed_fresh_test(window: SlidingWindow, service: str, now_ms: int) -> TrackedFinding | None:
@@ -28,3 +71,53 @@ def failed_fresh_test(window: SlidingWindow, service: str, now_ms: int) -> Track
     faults = dependency_faults(window, service, now_ms)
     failed = (it for it in faults if it.check.id not in (STALE_POOL.id, BUSY.id))
     return max(failed, key=is_needed, default=None)
+
+
+def _has_failing_requests(window: SlidingWindow, service: str, now_ms: int) -> bool:
+    """Check whether users' requests to ``service`` fail, even if that is muted."""
+    own = (it for it in window.checks.current(now_ms) if it.service == service)
+    return any(it.is_critical and it.shows_failed_requests for it in own)
+
+
+def logged_faults(window: SlidingWindow, service: ServiceName, now_ms: int) -> dict[str, str]:
+    """Return the cause that ``service`` logs about each external dependency, by the dependency's name.
+
+    A test without a login cannot see these. One line is enough while the service's requests fail.
+    """
+    if not window.checks.externals_of(service):
+        return {}
+    needed = 1 if _has_failing_requests(window, service, now_ms) else MIN_REPEATS
+    # The errors of a stale pool come from a server that the name no longer has.
+    faults = dependency_faults(window, service, now_ms)
+    stale = {it.recorded.object.name for it in faults if it.check.id == STALE_POOL.id}
+    found: dict[str, str] = {}
+    for line in unrecovered_causes(CAUSE_VALID_MS, window, service, now_ms):
+        name = _blamed_by(line, window, service) if line.count >= needed else ""
+        if name and name not in stale:
+            found.setdefault(name, line.cause)
+    return found
+
+
+def blamed_externals(window: SlidingWindow, now_ms: int) -> dict[str, LoggedFault]:
+    """Return the worst logged fault of each external dependency, by its name."""
+    found: dict[str, LoggedFault] = {}
+    for service in (ServiceName(it.name) for it in window.manifest.service):
+        for name, cause in logged_faults(window, service, now_ms).items():
+            if name not in found or not found[name].is_outage:
+                is_outage = _has_failing_requests(window, service, now_ms)
+                found[name] = LoggedFault(service, cause, is_outage)
+    return found
+
+
+def _blamed_by(line: LogCount, window: SlidingWindow, service: ServiceName) -> str:
+    """Return the dependency that a line names or, for a store's own error, the only such store."""
+    if line.cause not in EXTERNAL_PHRASES:
+        return ""
+    if named := external_of(line.template):
+        return named
+    fits = stores_blamed_by(line.cause, line.template)
+    callees = [it.callee for it in window.manifest.call if it.caller == service]
+    stores = [it.name for it in window.checks.externals_of(service) if it.kind in fits]
+    specs = (window.manifest.spec(it) for it in callees if is_store(window, it))
+    has_own = any(it is not None and it.kind in (*fits, "datastore", "http") for it in specs)
+    return stores[0] if len(stores) == 1 and not has_own else ""

@@ -16,6 +16,7 @@ from engine.core.stats.bayes import log_bayes_factor
 from engine.core.types import ServiceName
 from engine.observe.checks.host.disks import FULL
 from engine.observe.platforms.discovered import kind_of
+from engine.observe.telemetry.external_causes import external_of
 from engine.observe.telemetry.known_causes import CAUSES, is_servers_connection_limit
 from engine.observe.telemetry.series import CounterInterval
 from engine.observe.telemetry.sliding_window import Link, LogCount, SlidingWindow
@@ -128,13 +129,25 @@ def _has_failed(probe: CounterInterval) -> bool:
     return probe.counts.errors > 0
 
 
+def unrecovered_causes(
+    span_ms: int, window: SlidingWindow, service: ServiceName, now_ms: int
+) -> list[LogCount]:
+    """Return the recent lines with a known cause, except those of an outage that has ended.
+
+    After a route's recovery, a cause must be logged once more. Its earlier lines then count as repeats.
+    """
+    from_ms = max(now_ms - span_ms, window.checks.site_recovered_ms.get(service, 0))
+    lines = window.logs(service, from_ms, now_ms)
+    served_ms = window.checks.requests_recovered_ms.get(service, 0) - LOG_DELAY_MS
+    later = window.logs(service, served_ms, now_ms) if served_ms > from_ms else lines
+    lasting = {it.cause for it in later if it.cause}
+    return [it for it in lines if it.cause in lasting and it.level in HIGH_SEVERITY_LEVELS]
+
+
 def _recent_cause_line(
     span_ms: int, window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> LogCount | None:
-    # What was logged before a site recovered does not explain its next outage.
-    recovered_ms = window.checks.site_recovered_ms.get(service, 0)
-    log_counts = window.logs(service, max(now_ms - span_ms, recovered_ms), now_ms)
-    lately = [it for it in log_counts if it.cause and it.level in HIGH_SEVERITY_LEVELS]
+    lately = unrecovered_causes(span_ms, window, service, now_ms)
     lately = [it for it in lately if not _is_misleading(it, window, service, now_ms)]
     if not lately:
         return None
@@ -151,7 +164,7 @@ def _recent_cause_line(
     if any(it.cause == DEPENDENCY_FAILURE for it in lately) and _has_failing_dependency(
         window, service, now_ms
     ):
-        lately = [it for it in lately if it.cause != DEPENDENCY_FAILURE]
+        lately = [it for it in lately if it.cause != DEPENDENCY_FAILURE or external_of(it.template)]
     if any(it.cause in ACCESS_DENIED_CAUSES for it in lately) and _refuses_a_caller(
         window, service, now_ms
     ):

@@ -13,7 +13,7 @@ from engine.cli.common.submit import submit_and_wait
 from engine.core.paths import DataPaths
 from engine.core.types import MAX_TEXT, MuteEnded, MuteKind, MuteStarted
 from engine.stream.local_instances import EngineLocator
-from engine.stream.mutes import EXTERNAL_KIND, MAINTENANCE_REASON
+from engine.stream.mutes import MAINTENANCE_REASON, is_maintenance
 from engine.stream.remote import RemoteEngine
 from engine.stream.state import MuteRow, ScreenState
 
@@ -46,9 +46,7 @@ class ExternalWindows:
     async def active(self) -> dict[str, MuteRow]:
         """Return the active windows, by target."""
         return {
-            target: it
-            for target, it in (await self._state()).mutes.items()
-            if it.kind == EXTERNAL_KIND and it.reason.startswith(MAINTENANCE_REASON)
+            target: it for target, it in (await self._state()).mutes.items() if is_maintenance(it)
         }
 
     async def end(self, rows: Sequence[MuteRow]) -> None:

@@ -44,7 +44,7 @@ from engine.observe.fleet.manifest import Manifest, ServiceSpec
 from engine.observe.telemetry.network_results import NetworkResults
 from engine.observe.telemetry.request_counts import RequestCounts, RequestStep
 from engine.observe.topology.health import ExternalHealth, SiteHealth, WorkHealth, WorkKind
-from engine.observe.topology.model import Site
+from engine.observe.topology.model import ExternalDependency, Site
 
 REPORT_STALE_MS = 20_000
 """Age at which a report no longer describes the present. An overloaded machine reports late."""
@@ -169,6 +169,8 @@ class CheckResults:
         """By node, the services that no manager can restart."""
         self.site_recovered_ms: dict[str, int] = {}
         """By service, when an outage of one of its sites last ended."""
+        self.requests_recovered_ms: dict[str, int] = {}
+        """By service, when the last of its failing routes was served again."""
         self.muted: frozenset[Digest] = frozenset()
         """The muted findings that belong to no open incident."""
         self.space_freed_ms = 0
@@ -190,6 +192,7 @@ class CheckResults:
         if is_repeated or (known is None and len(self._reports) >= MAX_NODES):
             return []
         self._reports[node] = (at_ms, report)
+        self._note_recovered_requests(known[1] if known else report, report, at_ms)
         if report.system_map is not None:
             self.sites = {name: it for name, it in self.sites.items() if it.node != node}
             self.sites |= {it.name: it for it in report.system_map.sites}
@@ -228,6 +231,14 @@ class CheckResults:
         if self.network.update(self._reports, manifest, at_ms):
             self._track_network(at_ms, manifest)
         return self.requests.add(node, report.traffic, at_ms)
+
+    def _note_recovered_requests(self, before: CheckReport, now: CheckReport, at_ms: int) -> None:
+        failed = {it.service for it in before.failed if it.name != UNPROBED_ROUTES}
+        # A report without totals is from a collector that could not run.
+        ended = failed - {it.service for it in now.failed} if now.traffic else set[str]()
+        recent = self.requests_recovered_ms.items()
+        kept = {service: ms for service, ms in recent if at_ms - ms < UNVERIFIED_MS}
+        self.requests_recovered_ms = kept | dict.fromkeys(ended, at_ms)
 
     def _track_network(self, at_ms: int, manifest: Manifest) -> None:
         """Replace the findings about hosts and paths. One ends only when its node reports again."""
@@ -368,6 +379,14 @@ class CheckResults:
         unknown = {it.name: ExternalHealth(it.name) for own in maps for it in own.externals}
         worst = externals.worst_health(health for it in current for health in it.externals)
         return unknown | {it.name: it for it in worst}
+
+    def externals_of(self, service: str) -> list[ExternalDependency]:
+        """Return the external dependencies that ``service`` calls, by the last maps."""
+        found: list[ExternalDependency] = []
+        for system_map in filter(None, (it.system_map for _, it in self._reports.values())):
+            called = {it.callee for it in system_map.connections if it.caller == service}
+            found += (it for it in system_map.externals if it.name in called)
+        return found
 
     def work_of(self, service: str, now_ms: int) -> list[WorkHealth]:
         """Return the current progress of a worker and of its queues, by this agent's clock."""

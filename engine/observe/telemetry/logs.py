@@ -17,6 +17,7 @@ import msgspec
 
 from engine.core.truncate import truncate_log_line, unwrap_upstream_error
 from engine.observe.telemetry.encodings import HEAD_BYTES, Utf8Transcoder
+from engine.observe.telemetry.external_causes import EXTERNAL_PHRASES, external_in, with_external
 from engine.observe.telemetry.known_causes import CAUSES, CauseMatch, dependency_in, match_cause
 from engine.observe.telemetry.log_fields import with_source
 from engine.observe.telemetry.samples import LogObservation
@@ -110,15 +111,16 @@ def match_line_cause(text: str, fleet: ServiceNames) -> CauseMatch | None:
     return sign if fleet.match_host(dependency_in(text)) is None else None
 
 
-def _cause_template(text: str, sign: CauseMatch) -> str:
+def _cause_template(text: str, sign: CauseMatch, fleet: ServiceNames) -> str:
     """Return the template of a line with a known cause, keeping the blamed host unmasked."""
     template = mask_around(text, sign.words)
+    external = external_in(text, fleet.externals) if sign.cause in EXTERNAL_PHRASES else ""
     # With its host, a routine error about each of many hosts would be a new line.
     is_named = sign.cause in DEPENDENCY_CAUSES and not CAUSES[sign.cause].may_be_routine
-    host = dependency_in(text) if is_named else ""
+    host = dependency_in(text) if is_named and not external else ""
     if host and host not in template.lower():
         template = _ADDRESS.sub(lambda _: host, template, count=1)
-    return template[:MAX_TEMPLATE_CHARACTERS]
+    return with_external(template[:MAX_TEMPLATE_CHARACTERS], external)
 
 
 class LineAssembler:
@@ -171,6 +173,8 @@ class TemplateCounter:
         self._counts: dict[tuple[str, str], int] = {}
         self._causes: dict[str, str] = {}
         self._masked: dict[tuple[bool, str], tuple[str, str]] = {}
+        self._externals = self._fleet.externals
+        """The external dependencies with which the lines in ``_masked`` were read."""
 
     def count(self, line: bytes) -> None:
         """Parse and count one JSON line. An unparsable line only increments ``unreadable``."""
@@ -232,11 +236,14 @@ class TemplateCounter:
             text = normalize_numbers(
                 text
             )  # In warnings and errors, numbers such as 503 or 137 may identify the cause.
+        if self._externals is not self._fleet.externals:
+            self._externals = self._fleet.externals
+            self._masked.clear()
         known = self._masked.get((is_uneasy, text))
         if known is None:
             sign = match_line_cause(text, self._fleet) if is_uneasy else None
             if sign is not None:
-                known = _cause_template(text, sign), sign.cause
+                known = _cause_template(text, sign, self._fleet), sign.cause
             else:
                 known = (mask_failure if is_uneasy else mask)(text), ""
             if len(self._masked) >= MAX_MASKED:

@@ -12,6 +12,7 @@ from typing import Protocol
 from engine.core.net.host_names import domain_of, host_in, internal_host_label, is_address
 from engine.core.types import ServiceName
 from engine.observe.telemetry.environments import EnvironmentFilter
+from engine.observe.topology.model import ExternalDependency
 
 MAX_CACHED = 2_048
 """Maximum number of cached lookups. At the limit the cache is cleared."""
@@ -80,6 +81,10 @@ class ServiceNames:
         self._cached: dict[str, ServiceName | None] = {}
         self._hosts: dict[str, ServiceName | None] = {}
         self._domains: dict[str, None] = {}
+        self._own_hosts: set[str] = set()
+        """The hosts at which the settings or the traces have shown a service."""
+        self.externals: Mapping[str, set[str]] = {}
+        """The names of the external dependencies on the maps, by host name and by IP address."""
         self._namespaces: dict[ServiceName, str] = {}
         self.environments = EnvironmentFilter()
         for alias, name in sorted(others):
@@ -111,13 +116,35 @@ class ServiceNames:
         Afterwards ``NAME.domain`` matches the service ``NAME``. If ``service`` is given, this
         happens only if the host's first label is that service's name.
         """
+        is_own = bool(service) and self.match(host.partition(".")[0]) == service
+        if is_own and host not in self._own_hosts and len(self._own_hosts) < MAX_CACHED:
+            self._own_hosts.add(host)
+            self._hosts.clear()
         domain = domain_of(host)
         is_known = not domain or bool(internal_host_label(host, self._domains))
         if is_known or len(self._domains) >= MAX_DOMAINS:
             return
-        if not service or self.match(host.partition(".")[0]) == service:
+        if is_own or not service:
             self._domains[domain] = None
             self._hosts.clear()
+
+    def set_externals(self, externals: Iterable[ExternalDependency]) -> None:
+        """Replace the external dependencies, whose hosts are not taken for services."""
+        by_host: dict[str, set[str]] = {}
+        for it in externals:
+            named = it.name.rpartition(":")[0].strip("[]").lower()
+            for host in {named, *(at.host for at in it.addresses)} - {""}:
+                by_host.setdefault(host, set()).add(it.name)
+        if by_host != self.externals:
+            self.externals = by_host
+            self._hosts.clear()
+
+    def _service_label(self, host: str) -> str:
+        """Return the first label of a host at which a service may run, or ""."""
+        is_external = host.lower().removesuffix(".") in self.externals
+        if is_external and host not in self._own_hosts:
+            return ""
+        return internal_host_label(host, self._domains)
 
     def set_namespace(self, service: str, namespace: str) -> None:
         """Record the Kubernetes namespace in which ``service`` runs."""
@@ -143,6 +170,7 @@ class ServiceNames:
 
         ``pricing.shop.svc.cluster.local`` matches ``pricing``. An IP address matches nothing.
         ``pricing.example.com`` matches only if another service is known in ``example.com``.
+        The first label of an external dependency matches nothing, whatever its domain.
         """
         if len(host) > MAX_CHARACTERS:
             return None
@@ -150,7 +178,7 @@ class ServiceNames:
             return self._hosts[host]
         except KeyError:
             _make_room(self._hosts)
-            first = internal_host_label(host, self._domains)
+            first = self._service_label(host)
             found = None if is_address(host) else self.match(host) or self.match(first)
             self._hosts[host] = found
             return found
@@ -171,7 +199,7 @@ class ServiceNames:
         found = self.match_host(text)
         if found is not None:
             return found
-        run = internal_host_label(text, self._domains).lower()
+        run = self._service_label(text).lower()
         names = (self.match(form.sub("", run)) for form in _INSTANCE_SUFFIXES if form.search(run))
         return next((name for name in names if name is not None), None) or self._of_project(run)
 

@@ -11,10 +11,12 @@ from engine.core.quantities import format_time_span, pluralize
 from engine.core.truncate import first_clause
 from engine.core.types import ChangeInitiator, ChangeKind, ChangeVerdict, CitationKind, FaultKind
 from engine.observe.checks import wording
+from engine.observe.checks.mapping.externals import EXTERNAL, STALE_POOL
 from engine.observe.checks.work import JOB_CHECK_IDS, WORK_CHECK_IDS
 from engine.observe.fleet.findings import FINDING_EXPLANATIONS, OrchestratorFindingKind
 from engine.observe.fleet.manifest import EXTERNAL_CALLER
 from engine.observe.telemetry.check_results import TRAFFIC_PREFIX
+from engine.observe.telemetry.external_causes import EXTERNAL_PHRASES, external_of
 from engine.observe.telemetry.known_causes import CAUSES, is_servers_connection_limit
 from engine.outputs.summary.actions import actor_name
 from engine.outputs.summary.builder import is_about_database
@@ -48,6 +50,7 @@ from engine.outputs.summary.phrases import (
     DATABASE_LOGIN_PHRASE,
     FAULT_PHRASES,
     LEAK_PHRASES,
+    describe_external_fault,
     in_tense,
     join_with_and,
     resolution_name,
@@ -128,6 +131,15 @@ def logged_cause_id(cause: SuspectedCause) -> str:
     return "" if cause.kind in _SPECIFIC_FAULT_KINDS and cause.finding is None else cause.cause_id
 
 
+def external_at_fault(cause: SuspectedCause) -> str:
+    """Return the external dependency in which ``cause`` lies, or "". A stale pool is its caller's fault."""
+    if (shown := cause.finding or cause.walked) is not None:
+        is_external = shown.object.kind == EXTERNAL and shown.check != STALE_POOL.id
+        return shown.object.name if is_external else ""
+    is_logged = logged_cause_id(cause) in EXTERNAL_PHRASES and not cause.change_kind
+    return external_of(cause.line) if is_logged else ""
+
+
 def broke(cause: SuspectedCause, *, over: bool, release: str = "") -> str:
     """Describe a cause, such as ``payments cannot log in to its database``.
 
@@ -158,6 +170,8 @@ def _describe_fault(cause: SuspectedCause, *, over: bool, release: str = "") -> 
         return f"an operator requested the undo of a change of {cause.name}"
     if cause.finding_kind == CitationKind.STOP:
         return f"{cause.name} was stopped and not started again"
+    if external := external_at_fault(cause):
+        return f"{external} {describe_external_fault(cause.cause_id, cause.name, over=over)}"
     leak = LEAK_PHRASES.get(cause.resource) if cause.kind is FaultKind.LEAK else None
     phrase = CAUSE_PHRASES.get(logged_cause_id(cause), leak or FAULT_PHRASES[cause.kind])
     phrase = _database_phrase(cause) or phrase

@@ -23,6 +23,7 @@ from engine.core.types import (
     SignalKind,
 )
 from engine.observe.fleet.finding_refs import is_visitors
+from engine.observe.telemetry.external_causes import EXTERNAL_PHRASES
 from engine.outputs.summary.guarded_phrases import guarded_action_phrase
 from engine.outputs.summary.model import AnomalyTexts
 
@@ -116,6 +117,11 @@ Other lifecycle events are not attributed to an actor.
 def in_tense(phrase: str, *, over: bool) -> str:
     """Return ``phrase`` in the past tense if ``over`` is set, otherwise in the present tense."""
     return _TENSE_CHOICE.sub(lambda found: found[2 if over else 1], phrase)
+
+
+def describe_external_fault(cause_id: str, caller: str, *, over: bool) -> str:
+    """Describe what an external dependency does to ``caller``, as a predicate without its subject."""
+    return in_tense(EXTERNAL_PHRASES[cause_id], over=over).format(caller)
 
 
 def resolution_name(how: str) -> str:

@@ -60,7 +60,7 @@ from engine.server.telemetry.log_sources import LogSources
 if TYPE_CHECKING:
     from engine.observe.telemetry.adapters.raw_request import RawIngestRequest
     from engine.observe.telemetry.relay import IngestRelay
-    from engine.observe.topology.model import Site
+    from engine.observe.topology.model import Site, SystemMap
 
 DRAIN_INTERVAL_S = 0.25
 BUSY_AFTER_RECORDS_MS = 90_000
@@ -141,7 +141,7 @@ class LiveTelemetrySources:
         for queue in (self._sent, self._relayed, self._sent_with_shared_token):
             queue.on_offer = self._keep_draining
         self._served = ServedServices()
-        self._sites: dict[str, tuple[Site, ...]] = {}
+        self._maps: dict[str, SystemMap] = {}
         self._numbers = ProcessSampler()
         self._configured_levels = {(bound.service, str(bound.kind)) for bound in settings.limit}
         """The levels for which the settings name a metric, which takes precedence over process statistics."""
@@ -288,10 +288,10 @@ class LiveTelemetrySources:
     def _known_sites(self, started_ns: int) -> list[Site] | None:
         """Return the sites on the maps, or None while the first map may still be on its way."""
         settings, waited_s = self._settings, (self._clock.monotonic_ns() - started_ns) / 1e9
-        is_due = not self._sites and waited_s < FIRST_MAP_WAIT_S and settings.checks.map
+        is_due = not self._maps and waited_s < FIRST_MAP_WAIT_S and settings.checks.map
         if is_due and has_machine_checks(settings, self._paths):
             return None
-        return [it for own in self._sites.values() for it in own]
+        return [it for own in self._maps.values() for it in own.sites]
 
     async def _listen(self) -> None:
         """Open this process's telemetry ingest port and, in the engine, the port that feeds all agents.
@@ -387,7 +387,9 @@ class LiveTelemetrySources:
         if isinstance(seen, ChecksObservation):
             self._served.see(seen.report, seen.at_ms)
             if seen.report.system_map is not None:
-                self._sites[seen.report.node] = seen.report.system_map.sites
+                self._maps[seen.report.node] = seen.report.system_map
+                maps = self._maps.values()
+                self._ingest.names.set_externals(it for own in maps for it in own.externals)
         self.see(seen)
 
     def _see_status(self, seen: Observation) -> None:

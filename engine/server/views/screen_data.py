@@ -2,10 +2,12 @@
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 from msgspec.structs import replace
 
+from engine.agents.symptoms.external_faults import blamed_externals
 from engine.config.loader import EngineSettings
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.state import IncidentLifecycleState
@@ -130,6 +132,7 @@ class ScreenData:
         state = self._map.in_state(
             *(state, self._state_machine.manifest, reports, self._projection.findings),
             has_checks=settings is not None and self.has_checks(settings),
+            logged=partial(blamed_externals, self._window, state.at_ms),
         )
         self._trends.see(state)
         if not 0 <= state.at_ms - self._slow_rows[0] < REFRESH_MS:

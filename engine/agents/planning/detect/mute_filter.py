@@ -11,9 +11,8 @@ from engine.agents.diagnosis.scope import causes_of, initial_services, joined_se
 from engine.agents.planning.detect import detection
 from engine.agents.symptoms.call_graph import callees_of, with_dependencies
 from engine.agents.symptoms.change_suspects import sharing_suspected_release
-from engine.agents.symptoms.external_faults import is_needed
+from engine.agents.symptoms.external_faults import affects_caller, logged_faults
 from engine.agents.symptoms.finding_anomalies import signal_of
-from engine.agents.symptoms.logged_causes import find_cause_line
 from engine.agents.symptoms.mute_targets import finding_target, findings_behind, symptom_targets
 from engine.agents.symptoms.recovery import ALARM_PERMILLE
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
@@ -21,7 +20,6 @@ from engine.consensus.state_machine.check_findings import active_findings
 from engine.core.types import MuteKind, MuteOrigin, ServiceName, SignalId, SignalKind
 from engine.observe.fleet.finding_refs import is_visitors
 from engine.observe.telemetry.check_results import TrackedFinding
-from engine.observe.telemetry.logs import DEPENDENCY_CAUSES
 from engine.observe.telemetry.probe_failures import PROBE
 from engine.observe.telemetry.samples import USERS
 from engine.observe.telemetry.sliding_window import SlidingWindow
@@ -294,6 +292,11 @@ class MuteFilter:
         """Yield each service that fails because of a muted dependency, or may, with that mute."""
         window, now_ms = self._window, self._now_ms
         untested = window.checks.undecided_waits(now_ms)
+        for service in (ServiceName(it.name) for it in window.manifest.service):
+            # A provider that works on its service may accept connections, and answer with errors.
+            blamed = logged_faults(window, service, now_ms).keys()
+            if blamed and blamed <= self._externals:
+                yield service, external_target(min(blamed))
         for finding in window.checks.current(now_ms):
             service, name = finding.service, finding.recorded.object.name
             if not finding.is_critical:
@@ -301,8 +304,7 @@ class MuteFilter:
             if finding.is_of_dependency and name in self._externals:
                 if finding.check.restart_helps:
                     continue  # The provider's work is over, and the caller has not recovered.
-                line = find_cause_line(window, service, now_ms)
-                if is_needed(finding) or (line is not None and line.cause in DEPENDENCY_CAUSES):
+                if affects_caller(finding, window, now_ms):
                     yield service, external_target(name)
             elif finding.is_traffic and service in untested and now_ms - finding.onset_ms < TEST_MS:
                 muted = sorted(callees_of(service, window) & self._externals)

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from engine.agents.planning.detect import detection
 from engine.agents.planning.detect.mute_filter import MuteFilter, cited_findings
 from engine.agents.planning.stopwatch import Now
+from engine.agents.symptoms.external_faults import blamed_externals
 from engine.agents.symptoms.known_problems import (
     KnownProblemsConfig,
     has_completed,
@@ -198,7 +199,8 @@ class MuteReporter:
             health = window.checks.external_health(now_ms).get(named[1])
             if health is None:
                 return window.checks.is_reporting(now_ms)
-            return health.state is Availability.UP
+            is_blamed = health.name in blamed_externals(window, now_ms)
+            return health.state is Availability.UP and not is_blamed
         check, _, rest = name.partition("/")
         service = name if kind == MuteKind.SERVICE else rest.partition("/")[0]
         if service and window.manifest.spec(service) is None:

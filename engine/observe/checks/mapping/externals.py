@@ -40,6 +40,10 @@ MIN_WAIT_MS = 5_000
 """How long old connections must be in trouble before a working fresh one proves anything."""
 MIN_LOOKUPS = 3
 """So many lookups in a row must lack an address before it counts as a former one."""
+ROTATION_LOOKUPS = 10
+"""An address that is back within so many lookups takes turns with others. A later return is a failback."""
+ROUTINE_WAITS, ROUTINE_MS = 3, 3_600_000
+"""A caller that is seen waiting this often without an incident, at most an hour apart, waits routinely."""
 MAX_ADDRESSES = 64
 ANSWERED_MS = 60_000
 _PERMISSION = "root, or the user of the service"
@@ -186,6 +190,10 @@ class CallHistory:
     """For each address that the name has had, the number of lookups in a row that lacked it."""
     rotates: bool = False
     """Whether a missing address has come back, so that a missing one proves nothing."""
+    calm_waits: int = 0
+    """How often the caller was seen waiting while no incident was open, as for a long poll or a slow API."""
+    calm_wait_ms: int = 0
+    has_incident: bool = False
 
     def is_due(self, call: Call, now_ms: int, *, deep: bool) -> bool:
         """Note the state of the old connections, and check whether the rate allows another test."""
@@ -195,6 +203,11 @@ class CallHistory:
         is_urgent = deep or call.is_in_trouble or is_failing or has_moved
         self.urgent_since_ms = (self.urgent_since_ms or now_ms) if is_urgent else 0
         self.trouble_since_ms = (self.trouble_since_ms or now_ms) if call.is_in_trouble else 0
+        self.has_incident = deep
+        if now_ms - self.calm_wait_ms > ROUTINE_MS:
+            self.calm_waits = 0
+        if call.is_awaited and not deep:
+            self.calm_waits, self.calm_wait_ms = self.calm_waits + 1, now_ms
         interval_ms = QUIET_MS if is_used else UNUSED_MS
         if is_used and is_urgent:
             is_new = now_ms - max(self.urgent_since_ms, self.trouble_since_ms) < URGENT_FOR_MS
@@ -207,7 +220,8 @@ class CallHistory:
         if test.works:
             self.passed.add(test.outcome)
         if test.addresses:
-            self.rotates |= any(self.absences.get(it) for it in test.addresses)
+            missed = (self.absences.get(it, 0) for it in test.addresses)
+            self.rotates |= any(0 < it < ROTATION_LOOKUPS for it in missed)
             gone = [(it, n + 1) for it, n in self.absences.items() if it not in test.addresses]
             self.absences = dict([*((it, 0) for it in test.addresses), *gone][:MAX_ADDRESSES])
 
@@ -251,6 +265,8 @@ def judge(call: Call, history: CallHistory, now_ms: int, *, once: bool) -> Verdi
     if former := _former_peer(call, history, test, once=once):
         problem = f"lead to {former}, which that name no longer has"
         finding = _stale_pool(call, problem, former)
+        if not call.is_in_trouble:  # The former address may still work, as after a planned move.
+            finding = msgspec.structs.replace(finding, value=Proof.HAS_WORKED.value)
         guess = msgspec.structs.replace(
             finding, severity=FindingSeverity.WARNING, value=Proof.UNPROVEN.value
         )
@@ -265,7 +281,11 @@ def judge(call: Call, history: CallHistory, now_ms: int, *, once: bool) -> Verdi
         return Verdict(working, _stale_pool(call, problem, lost.peer))
     if not call.is_awaited or any(it.is_connecting for it in call.sockets):
         return Verdict(doubtful)
-    return _busy(call)
+    busy = _busy(call)
+    if busy.finding is None or history.calm_waits < ROUTINE_WAITS:
+        return busy
+    suspected = msgspec.structs.replace(busy.finding, value=Proof.HAS_WORKED.value)
+    return Verdict(doubtful, suspected if history.has_incident else None)
 
 
 def _former_peer(call: Call, history: CallHistory, test: FreshTest, *, once: bool) -> str:
@@ -325,7 +345,8 @@ def _failed(call: Call, history: CallHistory, test: FreshTest, *, once: bool) ->
         start = () if setting.is_tls else ("-starttls", setting.kind)
         command = ("openssl", "s_client", *start, "-connect", str(address))
         # The caller may have authorities of its own, or may verify nothing.
-        is_used = bool(setting.own_authority) or (has_greeted and setting.kind == HTTP)
+        verifies = bool(setting.verifies) or setting.kind == HTTP
+        is_used = bool(setting.own_authority) or (has_greeted and verifies)
     fact = f"The {_subject(call)} {problem} ({test.why})."
     advice = "The fault is at the provider or in the network."
     if check is CERTIFICATE:

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from engine.agents.diagnosis.scope import causes_of, initial_services
 from engine.agents.planning.detect.mute_filter import MuteFilter
+from engine.agents.symptoms.external_faults import blamed_externals
 from engine.agents.symptoms.mute_targets import finding_target, warning_target
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.lifecycle import ProcessLifecycleState
@@ -15,6 +16,7 @@ from engine.observe.telemetry.sliding_window import SlidingWindow
 from engine.observe.topology.health import Availability
 from engine.outputs.notify.engine_status import ActiveWarning, EngineStatusReport
 from engine.outputs.summary.names import label
+from engine.outputs.summary.phrases import describe_external_fault
 from engine.stream.findings import KNOWN_PROBLEM_CHECK, FindingObject, ShownFinding
 from engine.stream.mutes import NEVER_WORKED, external_target, kind_and_name, subject_of
 from engine.stream.state import MuteRow, MuteTargetRow
@@ -46,6 +48,7 @@ class MuteView:
         self._filter = MuteFilter(state_machine, window, now_ms, probe_host, started_ms=started_ms)
         self._health = window.checks.site_health(now_ms)
         self._externals = window.checks.external_health(now_ms)
+        self._blamed = blamed_externals(window, now_ms)
         self._findings = {it.digest.hex(): it for it in window.checks.uncleared(now_ms)}
         self._causes: dict[str, frozenset[str]] = {
             it.key: causes_of(it) for it in state_machine.open_incidents
@@ -161,6 +164,8 @@ class MuteView:
             yield _target_row(MuteKind.SITE.target(site.name), problem)
         for name, external in self._externals.items():
             problem = external.detail if external.state is Availability.DOWN else ""
+            if not problem and (fault := self._blamed.get(name)) is not None:
+                problem = describe_external_fault(fault.cause, fault.caller, over=False)
             yield _target_row(external_target(name), problem)
         troubled = {
             name: f"incident #{it.key.rpartition('#')[2]}"

@@ -51,6 +51,7 @@ from engine.outputs.summary.formatting import (
     affected_sites,
     broke,
     capitalize_first,
+    external_at_fault,
     headline,
     logged_cause_id,
     name_sites,
@@ -416,7 +417,8 @@ def _fault_key(summary: IncidentSummary) -> str:
         best = summary.suspects[0]
         check = best.finding.check if best.finding is not None else ""
         stop = ExitKind.STOPPED if best.exit_kind is ExitKind.STOPPED else ""
-        return " ".join(filter(None, (best.service, best.kind, logged_cause_id(best), check, stop)))
+        parts = (best.service, best.kind, logged_cause_id(best), check, stop)
+        return " ".join(filter(None, (*parts, external_at_fault(best))))
     if summary.declared_by:
         return summary.incident  # A declaration is never a repeat.
     return " ".join(sorted(it.name for it in summary.alerts)) or summary.subject

@@ -1,10 +1,11 @@
 """Builds the UI rows of the map, its sites and its external dependencies. No I/O."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import islice
 
 from msgspec.structs import replace
 
+from engine.agents.symptoms.external_faults import LoggedFault
 from engine.observe.checks.model import CheckFinding, CheckReport
 from engine.observe.checks.sites.catalogue import SITE_DOWN
 from engine.observe.checks.sites.history import KNOWN_PROBLEM_INTERVAL_MS, MAX_GAP_MS
@@ -17,6 +18,7 @@ from engine.observe.topology.model import DISCOVERY_SUBJECT, Service, Site, Syst
 from engine.observe.topology.nodes import combined
 from engine.observe.topology.tree import branches, omission_lines, tree_of
 from engine.outputs.summary.findings import failing_sites
+from engine.outputs.summary.phrases import describe_external_fault
 from engine.reports.incidents.views.work import work_rows
 from engine.stream.findings import FindingsByIncident
 from engine.stream.service_status import with_service_status
@@ -68,10 +70,12 @@ class MapView:
         findings: FindingsByIncident,
         *,
         has_checks: bool = True,
+        logged: Callable[[], Mapping[str, LoggedFault]] = dict[str, LoggedFault],
     ) -> ScreenState:
         """Return ``state`` with the map, and with each service's final status, which depends on the map.
 
         ``has_checks`` is False if no check reports are expected from the engine's machine.
+        ``logged`` returns the faults of external dependencies that their callers log.
         """
         if not 0 <= state.at_ms - self._built_ms < REFRESH_MS:
             self._built_ms = state.at_ms
@@ -79,7 +83,7 @@ class MapView:
             known = {it: reports[it] for it in ("", *nodes) if it in reports}
             current = self._current(known, state.at_ms)
             self._update_map(manifest, known)
-            self._update_health(current, _incidents_by_site(state, findings))
+            self._update_health(current, _incidents_by_site(state, findings), logged())
             rows = sorted(work_rows(known, current), key=lambda it: it.is_packaged)
             if (work := {it.key: it for it in rows[:MAX_ROWS]}) != self._work:
                 self._work = work
@@ -124,12 +128,15 @@ class MapView:
             self._map, self._outer = _map_row(whole), {(it.node, it.name) for it in whole.sites}
 
     def _update_health(
-        self, current: Mapping[str, CheckReport], incidents: Mapping[str, str]
+        self,
+        current: Mapping[str, CheckReport],
+        incidents: Mapping[str, str],
+        logged: Mapping[str, LoggedFault],
     ) -> None:
         maps = [(it, current.get(node)) for node, it in self._maps.items()]
         rows = (row for it in maps for row in _site_rows(*it, incidents))
         sites = _worst_by_name(it for it in rows if (it.node, it.name) in self._outer)
-        externals = _worst_by_name(row for it in maps for row in _external_rows(*it))
+        externals = _worst_by_name(row for it in maps for row in _external_rows(*it, logged))
         if (sites, externals) != (self._sites, self._externals):
             self._sites, self._externals = sites, externals
 
@@ -204,11 +211,19 @@ def _worst_by_name[Row: (SiteRow, ExternalRow)](rows: Iterable[Row]) -> dict[str
     return dict(islice(found.items(), MAX_ROWS))
 
 
-def _external_rows(system_map: SystemMap, report: CheckReport | None) -> Iterator[ExternalRow]:
+def _external_rows(
+    system_map: SystemMap, report: CheckReport | None, logged: Mapping[str, LoggedFault]
+) -> Iterator[ExternalRow]:
     known = {it.name: it for it in report.externals} if report else {}
-    for name in (it.name for it in system_map.externals):
+    for external in system_map.externals:
+        name = external.name
         health = known.get(name) or ExternalHealth(name, detail="not checked" if report else _STALE)
-        yield ExternalRow(name, _HEALTH[health.state], health.detail)
+        state, detail = _HEALTH[health.state], health.detail
+        # The test has no login and sends no request, so what a caller really gets outranks its success.
+        if state is not Health.BROKEN and (fault := logged.get(name)) is not None:
+            state = Health.BROKEN if fault.is_outage else Health.WARN
+            detail = describe_external_fault(fault.cause, fault.caller, over=False)
+        yield ExternalRow(name, state, detail, external.kind)
 
 
 def _site_rows(

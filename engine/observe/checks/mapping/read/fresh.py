@@ -60,7 +60,9 @@ def _attempt(pid: int, setting: ServerSetting) -> FreshTest:
     if not is_address(host):
         found = HOST.resolver_of(pid, user).resolve(host, LOOKUP_S)
         if not (addresses := found.addresses):
-            is_final = found.is_certain and not found.is_unanswered and found.error
+            if not found.error:
+                return FreshTest(Outcome.UNTESTED, "the answer of the name server is truncated")
+            is_final = found.is_certain and not found.is_unanswered
             return FreshTest(Outcome.NO_SUCH_NAME if is_final else Outcome.NO_LOOKUP, found.error)
     result = FreshTest(Outcome.UNTESTED, "its address is a special one")
     for address in list(filter(_is_ordinary, addresses))[:MAX_ADDRESSES]:
@@ -148,7 +150,9 @@ def _secured(link: socket.socket, pid: int, setting: ServerSetting) -> ssl.SSLSo
     trusted = tuple(
         (it, found.st_ctime_ns) for it in visible if (found := files.status_or_none(it))
     )
-    context = _tls_context(trusted, checks_name=setting.verifies != "ca")
+    # A client with an authority of its own often accepts any name, unless its settings demand more.
+    checks_name = setting.verifies == "full" or not (setting.verifies or setting.own_authority)
+    context = _tls_context(trusted, checks_name=checks_name)
     return context.wrap_socket(link, server_hostname=setting.address.host)
 
 
