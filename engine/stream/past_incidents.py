@@ -78,6 +78,8 @@ class PastIncident(StreamRow, frozen=True):
     """The services of all actions in ``repair``, and the names that they share with other instances."""
     is_unnamed_alert: bool = False
     """Whether ``title`` only says that an alert has fired, because the ledger lacks its name."""
+    external: str = ""
+    """The external dependency of ``service`` in which the cause lies, as ``HOST:PORT``."""
 
     @property
     def label(self) -> str:
@@ -139,7 +141,7 @@ class PastIncidentFilter(msgspec.Struct, frozen=True):
         if not self.words:
             return True
         searchable_text = "\n".join(
-            (it.key, it.title, it.status, it.kind, it.repair, *it.services, *it.words)
+            (it.key, it.title, it.status, it.kind, it.repair, it.external, *it.services, *it.words)
         ).casefold()
         return all(word.casefold() in searchable_text for word in self.words)
 

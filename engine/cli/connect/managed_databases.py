@@ -11,41 +11,45 @@ from engine.observe.checks.datastores.settings import (
     PRODUCT_NAMES,
     DatastoreConfig,
     StoreType,
-    split_address,
 )
+from engine.observe.checks.mapping.accounts import (
+    ACCOUNT_GUIDE,
+    SQL_KINDS,
+    lacks_account,
+    what_is_off,
+)
+from engine.observe.fleet.manifest import KINDS
 from engine.observe.topology.model import SystemMap
 
 MAX_DATABASES = 4
 
 
 def managed_database_lines(
-    system_map: SystemMap, configured: Mapping[str, DatastoreConfig]
+    system_map: SystemMap, configured: Mapping[str, DatastoreConfig], *, with_steps: bool = True
 ) -> Iterator[str]:
-    """Yield the steps for each external SQL database that the settings give no access to.
+    """Yield what is off for each external store without an account, and the steps for the first SQL ones.
 
     No account is created here, because only an application's password could do that.
     """
-    addresses = (it.address for it in configured.values() if not it.address.startswith("/"))
-    covered = {split_address(it)[0] for it in addresses if it}
-    kinds = {it.value: it for it in StoreType if profile_of(it).is_sql}
-    databases = [it for it in system_map.externals if it.kind in kinds]
-    for database in databases[:MAX_DATABASES]:
-        kind, host = kinds[database.kind], database.name.rpartition(":")[0].strip("[]")
-        if host in covered:
+    stores = [
+        it for it in system_map.externals if lacks_account(it.name, it.kind, configured.values())
+    ]
+    explained = [it for it in stores if with_steps and it.kind in SQL_KINDS][:MAX_DATABASES]
+    for database in stores:
+        kind, host = StoreType(database.kind), database.name.rpartition(":")[0].strip("[]")
+        loss = f"{database.name} ({PRODUCT_NAMES[kind]}) has no monitoring account, so {what_is_off(kind)}."
+        if database not in explained:
+            yield f"{loss} To add one, see {ACCOUNT_GUIDE}."
             continue
         name = internal_name(f"{kind}-{host}" if is_address(host) else host)
         callers = sorted(it.caller for it in system_map.connections if it.callee == database.name)
-        yield (
-            f"{database.name} ({PRODUCT_NAMES[kind]}) has no monitoring account, so it is only tested "
-            "from outside. Its locks, its connection limit and a read-only state are not seen, and no "
-            "fix can end a blocking session. To turn that on, run this as its administrator:"
-        )
+        yield f"{loss} To turn that on, run this as its administrator:"
         yield from (f"  {it}" for it in profile_of(kind).remote_statements("<password>"))
         yield f"Then add {name} to the calls of {', '.join(callers)}, add this to the settings, and run `{COMMAND} fleet set FILE`:"
         settings = (
             "[[service]]",
             f"name = {toml(name)}",
-            f"kind = {toml(kind.value)}",
+            f"kind = {toml(kind.value if kind in KINDS else 'datastore')}",
             "stateful = true",
             f"health = {toml(f'tcp://{database.name}')}",
             f"[checks.datastore.{name}]",

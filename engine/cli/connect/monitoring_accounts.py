@@ -79,13 +79,16 @@ def offer_monitoring_accounts(
         for it, name in configured_names(services, settings.resources, manifest)
         if it.pid and not it.job
     ]
-    if getattr(args, "no_accounts", False):
+    wants_accounts = not getattr(args, "no_accounts", False)
+    for line in managed_database_lines(
+        system_map or SystemMap(), configured, with_steps=wants_accounts
+    ):
+        _print(line)
+    if not wants_accounts:
         for target in (it for it in targets if it.name in wanted):
             if server := find_server(target, targets):
                 _report_administrator_login(target.name, server.type, paths)
         return
-    for line in managed_database_lines(system_map or SystemMap(), configured):
-        _print(line)
     observed = wanted if is_node else _only_observed(manifest, rules)
     decided = {name: it.end_sessions for name, it in configured.items()}
     observed = {

@@ -29,13 +29,14 @@ from engine.observe.checks.datastores.database import FIX_PERMISSION
 from engine.observe.telemetry.samples import USERS
 from engine.outputs.notify.engine_status import FAILING_CHANNEL, FAILING_HANDOVER
 from engine.reports.incidents.postmortem.escaping import plain
+from engine.reports.incidents.views.gaps import account_gap_id
 from engine.server.actuator.actuator_status import wait_for_actuator
 from engine.server.delivery.check_socket import read_report
 from engine.server.views.notifier_client import NOTIFIER_SILENT, notify_settings_of
 from engine.stream.labels import source_label, status_label
 from engine.stream.local_instances import EngineLocator, live_instances
 from engine.stream.state import CHECK_SOURCE_PREFIX, Health, ScreenState, ServiceRow, SourceRow
-from engine.stream.system_map import SERVICE_WORDS, site_status, sites_in_order
+from engine.stream.system_map import SERVICE_WORDS, site_status, sites_in_order, status_of
 
 ACTUATOR_WAIT_S = 5.0
 """Time that the actuator gets to enter an epoch that has just begun."""
@@ -104,6 +105,7 @@ def examine_instance(root: Path) -> Iterator[DoctorFinding]:
         yield DoctorFinding("unknown service", DoctorStatus.WARN, row.text, row.command)
     yield from site_findings(state)
     yield from (_service(row) for row in state.services.values())
+    yield from external_findings(state)
     yield from outage_findings(state, now_ms)
     paths = DataPaths(root)
     yield from ledger_faults(state)
@@ -132,6 +134,19 @@ def site_findings(state: ScreenState) -> Iterator[DoctorFinding]:
             yield DoctorFinding("site", DoctorStatus.WARN, detail, f"{COMMAND} status")
         else:
             yield DoctorFinding("site", STATUSES[site.health], detail)
+
+
+def external_findings(state: ScreenState) -> Iterator[DoctorFinding]:
+    """Yield the state of each external dependency, and what is off for a store without an account."""
+    for name, row in sorted(state.externals.items()):
+        detail = f"{plain(name):<28} {plain(status_of(state, 'external', name).text)}"
+        if row.health in (Health.BROKEN, Health.WARN):
+            yield DoctorFinding("dependency", DoctorStatus.WARN, detail, f"{COMMAND} status")
+        else:
+            status = DoctorStatus.OK if row.health is Health.OK else DoctorStatus.OPTIONAL
+            yield DoctorFinding("dependency", status, detail)
+        if gap := state.gaps.get(account_gap_id(name)):
+            yield DoctorFinding("account", DoctorStatus.OPTIONAL, plain(gap.summary), gap.remedy)
 
 
 def outage_findings(state: ScreenState, now_ms: int) -> Iterator[DoctorFinding]:

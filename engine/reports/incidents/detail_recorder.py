@@ -35,6 +35,7 @@ class DetailRecorder:
         self._gaps: dict[str, GapRow] | None = None
         self._services_ms = 0
         self._map: MapRow | None = None
+        self._externals: object = None
         self._map_states: tuple[object, object] = ({}, set())
         self._sites_ms = 0
 
@@ -65,9 +66,11 @@ class DetailRecorder:
             # An external dependency is unknown between any two of its connections.
             {(name, it.health is Health.BROKEN) for name, it in state.externals.items()},
         )
-        is_due = has_incident and not 0 <= state.at_ms - self._sites_ms < SITES_INTERVAL_MS
+        externals = {name: (it.health, it.detail) for name, it in state.externals.items()}
+        is_outdated = has_incident or externals != self._externals
+        is_due = is_outdated and not 0 <= state.at_ms - self._sites_ms < SITES_INTERVAL_MS
         if states != self._map_states or (is_due and any(states)):
-            self._map_states, self._sites_ms = states, state.at_ms
+            self._map_states, self._sites_ms, self._externals = states, state.at_ms, externals
             self._history.keep_detail(
                 DetailKind.MAP_HEALTH, "", state.at_ms, (state.sites, state.externals)
             )

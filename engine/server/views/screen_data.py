@@ -203,8 +203,9 @@ def _configured(settings: EngineSettings | None) -> ConfiguredMonitoring | None:
     if settings is None:
         return None
     logs = logged_services(settings)
+    stores = settings.checks.datastore.values()
     return ConfiguredMonitoring(
-        settings.probe is not None, settings.resources, settings.health, logs
+        settings.probe is not None, settings.resources, settings.health, logs, stores
     )
 
 

@@ -20,6 +20,11 @@ from engine.outputs.summary.formatting import (
     service_names,
 )
 from engine.reports.assistant.ask.answer import CitedAnswer, Part, Statement
+from engine.reports.assistant.ask.dependencies import (
+    DependencyQuestion,
+    describe_side,
+    describe_states,
+)
 from engine.reports.assistant.ask.evidence_ids import incident_id, runbook_id, service_state_id
 from engine.reports.assistant.ask.first_line import (
     CHANGE_FAULTS,
@@ -63,7 +68,7 @@ from engine.reports.incidents.postmortem.wording import describe_status, join_wi
 from engine.reports.incidents.runbooks.entry import SearchMatch
 from engine.stream.changes import ShownChange
 from engine.stream.past_incidents import PastIncident
-from engine.stream.state import WarningRow
+from engine.stream.state import Health, WarningRow
 
 MAX_REASONS = 4
 MAX_OUTLIERS = 5
@@ -141,6 +146,7 @@ class AnswerFacts(msgspec.Struct, frozen=True):
     """The words of the question that selected ``incidents``, or that no incident has."""
     is_ambiguous: bool = False
     """Whether the question is about one incident, and all of ``incidents`` fit."""
+    dependencies: DependencyQuestion = DependencyQuestion()
 
 
 def number_of(key: str) -> str:
@@ -307,6 +313,7 @@ class _AnswerBuilder:
             yield Statement(FROZEN)
         if self._known.has_halted and self._is_fresh and not question.since_ms:
             yield Statement(HALTED)
+        yield from self._of_dependencies()
         is_about_now = (
             question.aim is QuestionIntent.STATE and self._is_fresh and not question.since_ms
         )
@@ -330,8 +337,21 @@ class _AnswerBuilder:
         if not is_about_now and self._is_fresh:
             yield from self._seen_now()
         is_open = postmortem is not None and not postmortem.ended_ms
+        is_open |= any(it.health is not Health.OK for it in self._known.dependencies.externals)
         if not self._known.odd and self._is_fresh and not (is_open or self._known.has_halted):
             yield Statement("The current telemetry shows nothing unusual.")
+
+    def _of_dependencies(self) -> Iterator[Statement]:
+        """Yield whose fault the incident is, and the state of the dependencies in the question."""
+        asked, question = self._known.dependencies, self._known.question
+        is_of_now = question.is_of_now and not question.incident
+        if asked.asks_whose:
+            rows = [it for it in self._known.incidents if not (is_of_now and it.closed_ms)]
+            yield from (Statement(describe_side(it), (it.number,)) for it in rows[:MAX_CANDIDATES])
+        if asked.externals and is_of_now and self._is_fresh:
+            yield from map(Statement, describe_states(asked.externals))
+        elif asked.externals and is_of_now:
+            yield Statement("The current state of the external dependencies is not known.")
 
     def _frozen_or_not(self) -> str:
         if self._is_fresh:

@@ -158,7 +158,7 @@ _WORDS = {
         "passiert geschehen los going-on went-on gone red rot brennt defekt defect mess crisis spike overloaded "
         "full voll unwell throwing 500 500s 502 503 504 unerreichbar ging geht funktionier* streikt spinnt lahm"
     ),
-    Concept.HEALTHY: "ok okay fine well good clear alright healthy up running working works work green alright gut gesund läuft grün ordnung normal stable stabil",
+    Concept.HEALTHY: "ok okay fine well good clear alright healthy up reachable available running working works work green alright gut gesund läuft grün ordnung normal stable stabil",
     Concept.WHEN: "when since-when what-time wann seit-wann uhrzeit begin* began start started beginn angefangen begonnen fing time date",
     Concept.WHO: "operator operators responder responders who whom wer wen wem anybody anyone somebody someone jemand",
     Concept.WHY: (

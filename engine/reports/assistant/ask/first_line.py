@@ -328,7 +328,7 @@ def answer_incident_count(
 def answer_counts_by_service(question: ParsedQuestion, rows: Iterable[PastIncident]) -> str:
     """List the services by the number of incidents they caused, highest first."""
     when = f" {question.when}" if question.when else ""
-    counted = Counter(it.service for it in rows if it.service).most_common()
+    counted = Counter(it.external or it.service for it in rows if it.service).most_common()
     if not counted:
         return f"{NOT_RECORDED} the cause of any incident{when}: the agents found none."
     named = [f"{name} {often}" for name, often in counted[:MAX_SERVICES]]

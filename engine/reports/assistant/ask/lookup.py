@@ -14,10 +14,12 @@ from engine.core.installation import COMMAND
 from engine.core.paths import STATE_HISTORY_FILE_NAME, DataPaths
 from engine.core.redaction import redact
 from engine.observe.fleet.manifest import Manifest
+from engine.observe.telemetry.external_causes import EXTERNAL_PHRASES
 from engine.outputs.summary.change_text import without_texts
 from engine.outputs.summary.what_changed import LOOKBACK_MS
 from engine.reports.assistant.ask.builtin_answer import AnswerFacts
 from engine.reports.assistant.ask.concepts import normalize_word
+from engine.reports.assistant.ask.dependencies import read_question
 from engine.reports.assistant.ask.evidence_ids import EvidenceRef, latest_occurrence_ms, runbook_id
 from engine.reports.assistant.ask.first_line import why_unanswerable
 from engine.reports.assistant.ask.outliers import (
@@ -26,6 +28,7 @@ from engine.reports.assistant.ask.outliers import (
     find_outliers,
 )
 from engine.reports.assistant.ask.question import (
+    MAX_CHARACTERS,
     ParsedQuestion,
     QuestionIntent,
     incident_keywords,
@@ -51,6 +54,7 @@ from engine.reports.assistant.ask.user_availability import (
 from engine.reports.incidents.change_history import LATEST_MS, has_change_log, logged_changes
 from engine.reports.incidents.postmortem.history import IncidentHistory
 from engine.reports.incidents.postmortem.model import Postmortem
+from engine.reports.incidents.recorded_details import DetailKind, read_details
 from engine.reports.incidents.runbooks.directory import list_runbook_files, read_runbook
 from engine.reports.incidents.runbooks.entry import SearchEntrySource, SearchMatch
 from engine.reports.incidents.runbooks.instance_search import data_dir_of_ledger, runbook_directory
@@ -65,7 +69,7 @@ from engine.reports.incidents.state_history import (
 from engine.stream.changes import ShownChange
 from engine.stream.labels import author_label, event_label
 from engine.stream.past_incidents import PastIncident
-from engine.stream.state import ScreenState
+from engine.stream.state import ExternalRow, ScreenState, SiteRow
 
 AROUND_MS = 3_000
 """Search window for a state snapshot, because not every second has one."""
@@ -113,7 +117,9 @@ class EvidenceLookup:
         releases = releases_in(read_process_changes(self._state_history_path))
         states = self._last()
         fleet = with_links(self.fleet, states[-1].links.values() if states else ())
-        question = parse_question(text, fleet, now, known_keywords, releases, self._groups())
+        asked = read_question(text, self._externals(), fleet)
+        question = parse_question(asked.text, fleet, now, known_keywords, releases, self._groups())
+        question = replace(question, text=text[:MAX_CHARACTERS])
         services = tuple(it.name for it in self.fleet.service)
         now_ms = round(1_000 * now.timestamp())
         if why_unanswerable(question, services):
@@ -131,9 +137,16 @@ class EvidenceLookup:
             else None
         )
         words = {row.key: searchable_words(row) for row in described}
-        selected = select_incidents(
-            question, matching_incidents(question, rows, until_ms, impacting_keys), words, until_ms
-        )
+        matching = matching_incidents(question, rows, until_ms, impacting_keys)
+        if asked.externals and not (asked.asks_whose or question.incident):
+            names = {it.name for it in asked.externals}
+            # A line about a full or read-only store need not name its host.
+            matching = [
+                it
+                for it in matching
+                if it.external in names or (not it.external and it.cause_id in EXTERNAL_PHRASES)
+            ]
+        selected = select_incidents(question, matching, words, until_ms)
         found = selected.incidents
         if question.incident and not found:
             newest = ", ".join(row.key for row in rows[:5]) or "none"
@@ -164,7 +177,14 @@ class EvidenceLookup:
             changes=self._changes(question, now_ms, for_people=False),
             terms=selected.terms,
             is_ambiguous=selected.is_ambiguous,
+            dependencies=asked,
         )
+
+    def _externals(self) -> Mapping[str, ExternalRow]:
+        """Return the last stored state of the external dependencies."""
+        kind = tuple[dict[str, SiteRow], dict[str, ExternalRow]]
+        stored = read_details(self._state_history_path, DetailKind.MAP_HEALTH, kind, limit=1)
+        return stored[-1][2][1] if stored else {}
 
     def _changes(
         self, question: ParsedQuestion, now_ms: int, *, for_people: bool

@@ -668,7 +668,8 @@ def precedents(
     """
     if row is None or question.aim is QuestionIntent.BEFORE:
         return tuple(before)
-    return tuple(it for it in before if (it.kind, it.cause_id) == (row.kind, row.cause_id))
+    cause = (row.kind, row.cause_id, row.external)
+    return tuple(it for it in before if (it.kind, it.cause_id, it.external) == cause)
 
 
 def _matches_question(

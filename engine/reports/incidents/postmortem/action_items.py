@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator, Sequence
 
 from engine.agents.diagnosis.citations import citation_of
+from engine.agents.symptoms.logged_causes import DEPENDENCY_FAILURE
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.fix_effect import FixEffect, fix_effect
 from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState, IncidentStatus
@@ -63,6 +64,7 @@ def derive_action_items(
     *,
     is_sure: bool = True,
     cause_id: str = "",
+    external: str = "",
     meanwhile: Sequence[str] = (),
     is_frozen: bool = False,
     confirmed: SuspectedCause | None = None,
@@ -78,6 +80,7 @@ def derive_action_items(
         byzantine_agents: The agents that are proven Byzantine and have no new key yet.
         is_sure: Whether the top suspect is certain enough to be treated as the cause.
         cause_id: The ID of a known cause found in the service's log, such as ``certificate-expired``.
+        external: The external dependency in which the cause lies.
         meanwhile: Descriptions of concurrent incidents.
         is_frozen: Whether a freeze of automation is blocking the fix.
         confirmed: The confirmed cause, which takes the place of the diagnosis.
@@ -98,11 +101,8 @@ def derive_action_items(
     if is_requested_undo:
         alike = ()
     elif suspect is not None and is_sure:
-        known, name = CAUSES.get(cause_id), label(state_machine, suspect.service)
-        exactly = f"{name}: {known.remedy}." if known is not None else ""
-        if exactly and incident.status.is_closed:
-            # Somebody may already have done this without recording it.
-            exactly = f"{exactly} If that is already done, prevent a recurrence."
+        name = label(state_machine, suspect.service)
+        exactly = _known_follow_up(incident, name, cause_id, external)
         yield ActionItem(text=exactly or _follow_up(incident, suspect.kind, confirmed).format(name))
     elif suspect is None and meanwhile:
         others = join_with_and(meanwhile)
@@ -205,6 +205,23 @@ def _after_escalation(
         tried = any(map(completed_actions, incident.attempts))
         why = "have no more fixes to try" if tried else "applied no fix"
         yield ActionItem(text=f"Fix the incident manually: the agents {why}.")
+
+
+def _known_follow_up(
+    incident: IncidentLifecycleState, name: str, cause_id: str, external: str
+) -> str:
+    """Return the follow-up on a known cause or a failed external dependency of the service ``name``, or ""."""
+    known = CAUSES.get(cause_id)
+    if external and (known is None or cause_id == DEPENDENCY_FAILURE):
+        return (
+            f"Ask the provider of {external} why it failed, and find out how {name} can keep "
+            "working without it."
+        )
+    if known is None:
+        return ""
+    # Somebody may already have done this without recording it.
+    later = " If that is already done, prevent a recurrence." if incident.status.is_closed else ""
+    return f"{name}: {known.remedy}.{later}"
 
 
 def _follow_up(

@@ -26,6 +26,7 @@ from engine.outputs.summary.exits import with_recorded_exit
 from engine.outputs.summary.formatting import (
     broke,
     describe_problem,
+    external_at_fault,
     logged_cause_id,
     request_name,
     summary_text,
@@ -108,7 +109,8 @@ def build_postmortem(
         cause = _confirmed(cause, summary.cause)
     meanwhile = tuple(islice(_concurrent_causes(gathered), MAX_CONCURRENT))
     tries = tuple(_fix_attempts(gathered, incident, summary))
-    alike = tuple(_similar_incidents(gathered, cause.suspect))
+    external = external_at_fault(summary.suspects[0]) if summary.suspects else ""
+    alike = tuple(_similar_incidents(gathered, cause.suspect, external))
     from_ms, until_ms = min(neighbours[0], began_ms), max(neighbours[1], gathered.closed_ms)
     charted = [
         it for it in seen if from_ms <= it.at_ms and (not neighbours[1] or it.at_ms <= until_ms)
@@ -123,6 +125,7 @@ def build_postmortem(
         sorted(it for it in gathered.state_machine.proven if it not in replaced),
         is_sure=cause.is_sure,
         cause_id=cause.suspect.cause_id if cause.suspect else "",
+        external=external,
         meanwhile=meanwhile,
         is_frozen=summary.is_frozen,
         confirmed=summary.cause if cause.is_confirmed else None,
@@ -440,7 +443,7 @@ def _suspect(hypothesis: Hypothesis, gathered: IncidentCollector) -> PostmortemS
 
 
 def _similar_incidents(
-    gathered: IncidentCollector, suspect: PostmortemSuspect | None
+    gathered: IncidentCollector, suspect: PostmortemSuspect | None, external: str
 ) -> list[EarlierIncident]:
     """Return the earlier incidents with the same suspect, oldest first."""
     if suspect is None or (suspect.kind is FaultKind.ERRORS and not suspect.cause_id):
@@ -457,8 +460,16 @@ def _similar_incidents(
         )
         for it in gathered.known
         if (it.service, it.fault) == (suspect.service, suspect.kind)
+        and _external_of(gathered, it.incident) == external
     ]
     return found[-MAX_SIMILAR:]
+
+
+def _external_of(gathered: IncidentCollector, key: str) -> str:
+    """Return the external dependency that an earlier incident blamed, or "" if none is known."""
+    other = gathered.state_machine.incidents.get(IncidentKey(key))
+    suspects = suspects_of(other, gathered.state_machine) if other is not None else ()
+    return next(map(external_at_fault, suspects), "")
 
 
 # --- Fix attempts ---------------------------------------------------------------------------------

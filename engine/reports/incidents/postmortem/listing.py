@@ -12,6 +12,7 @@ from engine.outputs.summary.builder import SummaryContext, build_summary
 from engine.outputs.summary.formatting import (
     describe_actions,
     describe_problem,
+    external_at_fault,
     is_about_unnamed_alert,
     logged_cause_id,
 )
@@ -84,6 +85,7 @@ def row_of(
             :MAX_WORDS
         ],
         cause_id=logged_cause_id(summary.suspects[0]) if summary.suspects else "",
+        external=external_at_fault(summary.suspects[0]) if summary.suspects else "",
         noted=noted,
         is_sure=summary.cause is not None,
         cause_status=summary.cause_status,

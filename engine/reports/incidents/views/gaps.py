@@ -8,6 +8,8 @@ from typing import NamedTuple
 from engine.core.installation import COMMAND
 from engine.core.lifecycle import ContainerHealth
 from engine.observe.checks.datastores.connections import CONNECTIONS
+from engine.observe.checks.datastores.settings import DatastoreConfig
+from engine.observe.checks.mapping.accounts import ACCOUNT_GUIDE, lacks_account, what_is_off
 from engine.observe.checks.model import CheckReport
 from engine.observe.fleet.manifest import ServiceSpec
 from engine.observe.telemetry.sliding_window import SlidingWindow
@@ -35,6 +37,7 @@ class ConfiguredMonitoring(NamedTuple):
     resources: Collection[str]
     health: Collection[str]
     logs: Collection[str]
+    stores: Collection[DatastoreConfig] = ()
 
 
 def gap_rows(
@@ -52,6 +55,7 @@ def gap_rows(
         *_silent_sources(state),
         *_unavailable_checks(reports),
         *(_service_gaps(state, settings, window, reports) if settings and has_started else ()),
+        *(_missing_accounts(state, settings) if settings is not None else ()),
         *_unseen_changes(window),
         *_unparsed_logs(state),
     ]
@@ -169,6 +173,19 @@ def _grouped(
         key = it.name if re.fullmatch(r"[\w-]+", it.name, re.ASCII) else quoted
         remedy = f"Add to the settings: {setting(key, quoted)}"
         yield GapRow(f"{kind} {it.name}", it.name, summary.format(it.name), remedy)
+
+
+def _missing_accounts(state: ScreenState, settings: ConfiguredMonitoring) -> Iterator[GapRow]:
+    for it in state.externals.values():
+        if lacks_account(it.name, it.kind, settings.stores):
+            summary = f"{it.name} has no monitoring account, so {what_is_off(it.kind)}"
+            remedy = f"To add one, see {ACCOUNT_GUIDE}"
+            yield GapRow(account_gap_id(it.name), "", summary, remedy)
+
+
+def account_gap_id(external: str) -> str:
+    """Return the id of the gap about the missing monitoring account of an external store."""
+    return f"account {external}"
 
 
 def _unseen_changes(window: SlidingWindow) -> Iterator[GapRow]:

@@ -1,8 +1,10 @@
 """A finding about a dependency needs proof, and its tests keep their rate."""
 
 import pytest
+from msgspec.structs import replace
 
 from engine.cli.connect.managed_databases import managed_database_lines
+from engine.config.loader import read_settings
 from engine.observe.checks.datastores.settings import DatastoreConfig
 from engine.observe.checks.mapping.externals import (
     Call,
@@ -67,12 +69,37 @@ def test_a_failure_counts_only_if_the_test_has_passed_before(
         (5432, [OLD, NEW, NEW, NEW], True),
         (5432, [OLD, NEW, OLD, NEW, NEW, NEW], False),
         (443, [OLD, NEW, NEW, NEW], False),
+        (5432, [OLD, *[NEW] * 20, *[OLD] * 20, NEW, NEW, NEW], True),
     ],
 )
 def test_a_name_with_rotating_addresses_leaves_no_stale_pool(port, answers, is_stale):
     connected = call(port, sockets=(TcpSocket(1, 40_000, f"{OLD}:{port}"),))
     verdict = judge(connected, history(*map(works, answers)), 9, once=False)
     assert (verdict.finding is not None) == is_stale
+
+
+def test_a_moved_name_alone_does_not_show_that_the_caller_is_affected():
+    connected = call(sockets=(TcpSocket(1, 40_000, f"{OLD}:5432"),))
+    finding = judge(connected, history(*map(works, (OLD, NEW, NEW, NEW))), 9, once=False).finding
+    assert not finding.value & Proof.IS_NEEDED
+
+
+@pytest.mark.parametrize(
+    ("calm_s", "deep", "expected"),
+    [(0, True, ("down", True)), (120, True, ("unknown", False)), (120, False, ("unknown", None))],
+)
+def test_a_wait_that_is_usual_without_an_incident_proves_nothing(calm_s, deep, expected):
+    waiting, known = call(443, is_awaited=True), CallHistory()
+    for second in range(30, calm_s + 91, 30):
+        known.is_due(waiting, 1_000 * second, deep=deep and second > calm_s)
+        known.add(works(), 1_000 * second)
+    health, finding, _ = judge(waiting, known, 1_000 * second, once=False)
+    assert (health.state, finding and bool(finding.value & Proof.IS_NEEDED)) == expected
+
+
+def test_a_rejected_certificate_of_a_database_counts_if_its_caller_verifies_it():
+    verified = replace(call(), setting=replace(call().setting, verifies="full"))
+    assert judge(verified, history(works(), UNTRUSTED), 9, once=False).health.state == "down"
 
 
 def test_a_test_from_before_the_loss_proves_no_stale_pool():
@@ -138,3 +165,20 @@ def test_connect_gives_the_steps_for_a_managed_database_until_it_has_an_account(
     assert 'address = "d.test:3306"' in text
     assert "localhost" not in text
     assert not list(managed_database_lines(found, {"db": DatastoreConfig(address="d.test")}))
+
+
+@pytest.mark.parametrize("kind", ["mysql", "postgres"])
+def test_the_settings_that_connect_prints_are_valid(kind, tmp_path):
+    found = SystemMap(externals=(ExternalDependency("d.test:3306", kind=kind),))
+    text = "\n".join(managed_database_lines(found, {}))
+    (file := tmp_path / "settings.toml").write_text(text[text.index("[[service]]") :])
+    assert not list(managed_database_lines(found, read_settings(file)[0].checks.datastore))
+
+
+def test_connect_says_what_is_off_for_each_store_also_without_the_steps():
+    stores = (
+        ExternalDependency("d.test:5432", kind="postgres"),
+        ExternalDependency("r.test:6379", kind="redis"),
+    )
+    lines = managed_database_lines(SystemMap(externals=stores), {}, with_steps=False)
+    assert [it.split()[0] for it in lines] == [it.name for it in stores]

@@ -1,0 +1,27 @@
+"""Finds the external data stores that have no monitoring account. No I/O."""
+
+from collections.abc import Iterable
+
+from engine.observe.checks.datastores.profile import profile_of
+from engine.observe.checks.datastores.settings import DatastoreConfig, StoreType, split_address
+
+ACCOUNT_GUIDE = "docs/how-to/datastores.md"
+SQL_KINDS = frozenset(it.value for it in StoreType if profile_of(it).is_sql)
+
+
+def lacks_account(name: str, kind: str, configured: Iterable[DatastoreConfig]) -> bool:
+    """Check whether the dependency ``name`` is a supported store that no settings table names.
+
+    A table with ``enabled = false`` counts, so that an operator can decline the checks.
+    """
+    host, _, port = name.rpartition(":")
+    addresses = (it.address for it in configured if it.address and not it.address.startswith("/"))
+    covering = {(host.strip("[]"), int(port)), (host.strip("[]"), 0)} if port.isdecimal() else set()
+    return kind in tuple(StoreType) and covering.isdisjoint(map(split_address, addresses))
+
+
+def what_is_off(kind: str) -> str:
+    """Return what is lost without a monitoring account in a kind of store."""
+    if kind in SQL_KINDS:
+        return "its locks, slow queries and connection use are not seen, and no fix can end a blocking session"
+    return "its memory, clients and queues are not seen"
