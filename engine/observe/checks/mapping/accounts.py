@@ -10,10 +10,7 @@ SQL_KINDS = frozenset(it.value for it in StoreType if profile_of(it).is_sql)
 
 
 def lacks_account(name: str, kind: str, configured: Iterable[DatastoreConfig]) -> bool:
-    """Check whether the dependency ``name`` is a supported store that no settings table names.
-
-    A table with ``enabled = false`` counts, so that an operator can decline the checks.
-    """
+    """Check whether the dependency ``name`` is a supported store that no settings table names."""
     host, _, port = name.rpartition(":")
     addresses = (it.address for it in configured if it.address and not it.address.startswith("/"))
     covering = {(host.strip("[]"), int(port)), (host.strip("[]"), 0)} if port.isdecimal() else set()
