@@ -45,8 +45,12 @@ def is_needed(finding: TrackedFinding, cause: str = "", named: str = "") -> bool
 
     ``cause`` is the known cause that the caller logs, and ``named`` the dependency in that line.
     """
-    if not finding.value or finding.value & Proof.IS_NEEDED:
-        return True
+    is_proven = not finding.value or bool(finding.value & Proof.IS_NEEDED)
+    return is_proven or explains_line(finding, cause, named)
+
+
+def explains_line(finding: TrackedFinding, cause: str, named: str) -> bool:
+    """Check whether the fault of a dependency leads to a line with this cause and this dependency."""
     if named and named != finding.recorded.object.name and finding.check.id != RESOLVER.id:
         return False
     explained = _CAUSES_BY_CHECK.get(finding.check.id, DEPENDENCY_CAUSES)

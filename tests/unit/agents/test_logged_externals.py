@@ -37,6 +37,7 @@ from engine.reports.assistant.ask.dependencies import read_question
 from engine.reports.assistant.ask.lookup import EvidenceLookup
 from engine.reports.incidents.recorded_details import DetailKind
 from engine.reports.incidents.state_history import StateHistory
+from engine.reports.incidents.views.current_failures import current_failures
 from engine.reports.incidents.views.gaps import ConfiguredMonitoring, gap_rows
 from engine.reports.incidents.views.mutes import MuteView
 from engine.reports.incidents.views.situation import _fault_key
@@ -202,6 +203,17 @@ def test_a_log_confirms_only_the_finding_that_it_points_to(
     server.fail_with(error)
     assert (server.summary.cause_status == "confirmed") is is_confirmed
     assert bool(server.actions) is (is_confirmed and check is STALE_POOL)
+
+
+@pytest.mark.parametrize(("name", "is_explained"), [(API, True), (DATABASE, False)])
+def test_the_error_of_the_blamed_dependency_is_no_new_failure(server, name, is_explained):
+    server.find_at(CERTIFICATE, name, Proof.IS_NEEDED)
+    server.fail_with("")
+    opened_ms = server.now_ms
+    server.fail_with(EXPIRED)
+    state = (server.incidents[0], server.state_machine, server.windows[0], server.summary)
+    failures = current_failures(*state, opened_ms, server.now_ms, None)
+    assert [it.is_explained for it in failures if it.text.startswith(API)] == [is_explained]
 
 
 def test_the_same_fault_of_another_dependency_is_no_repeat():

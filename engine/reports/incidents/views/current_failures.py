@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 from engine.agents.diagnosis.mechanisms import candidate_of
 from engine.agents.diagnosis.scope import causes_of, initial_services, joined_services, scope_of
+from engine.agents.symptoms.external_faults import dependency_faults, explains_line
 from engine.agents.symptoms.finding_anomalies import signal_of
 from engine.agents.symptoms.logged_causes import find_cause_line, logs_cause_repeatedly
 from engine.agents.symptoms.mute_targets import finding_target
@@ -23,6 +24,7 @@ from engine.observe.checks.traffic.log_fields import ABANDONED
 from engine.observe.checks.traffic_readings import FailedRequests
 from engine.observe.checks.work import JOB_CHECK_IDS
 from engine.observe.fleet.finding_refs import finding_digest, machine_subject, object_name
+from engine.observe.telemetry.external_causes import external_of
 from engine.observe.telemetry.probe_failures import (
     NOT_FIXED_BY_RESTART,
     PROBE,
@@ -34,7 +36,7 @@ from engine.outputs.notify.engine_status import Failure
 from engine.outputs.summary.findings import ledger_findings
 from engine.outputs.summary.impact import ImpactTracker
 from engine.outputs.summary.model import IncidentSummary
-from engine.outputs.summary.phrases import CAUSE_PHRASES, in_tense
+from engine.outputs.summary.phrases import CAUSE_PHRASES, describe_external_fault, in_tense
 
 FIRST_PROBE_MS = 10_000
 """The probe that the engine sends when an incident opens has its result within this time."""
@@ -78,9 +80,7 @@ def current_failures(
             )
         )
     if not incident.status.is_automatic:
-        found += _logged_causes(
-            window, _diagnosed_causes(incident, summary), services, opened_ms, now_ms
-        )
+        found += _logged_causes(window, incident, summary, services, opened_ms, now_ms)
         found += (
             Failure(
                 text,
@@ -275,7 +275,8 @@ def _diagnosed_causes(incident: IncidentLifecycleState, summary: IncidentSummary
 
 def _logged_causes(
     window: SlidingWindow,
-    diagnosed: set[str],
+    incident: IncidentLifecycleState,
+    summary: IncidentSummary,
     services: frozenset[ServiceName],
     opened_ms: int,
     now_ms: int,
@@ -284,6 +285,9 @@ def _logged_causes(
 
     An error is new if a service began to log it after the incident opened.
     """
+    diagnosed = _diagnosed_causes(incident, summary)
+    shown = (it.finding or it.walked for it in summary.suspects[:1])
+    blamed = {(it.check, it.object.name) for it in shown if it is not None}
     for service in sorted(services):
         line = find_cause_line(window, service, now_ms)
         if line is None or line.cause in diagnosed or line.cause not in CAUSE_PHRASES:
@@ -291,5 +295,12 @@ def _logged_causes(
         is_old = any(it.cause == line.cause for it in window.logs(service, 0, opened_ms))
         if not is_old and logs_cause_repeatedly(window, service, now_ms):
             text = in_tense(CAUSE_PHRASES[line.cause], over=False).format(service)
+            if named := external_of(line.template):
+                text = f"{named} {describe_external_fault(line.cause, service, over=False)}"
             is_effect = line.cause == "workers-used-up" and _waits(window, service, now_ms)
+            is_effect |= any(
+                (it.check.id, it.recorded.object.name) in blamed
+                and explains_line(it, line.cause, named)
+                for it in dependency_faults(window, service, now_ms)
+            )
             yield Failure(text, service, is_confirmed=True, is_explained=is_effect)
