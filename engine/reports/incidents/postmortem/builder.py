@@ -109,8 +109,7 @@ def build_postmortem(
         cause = _confirmed(cause, summary.cause)
     meanwhile = tuple(islice(_concurrent_causes(gathered), MAX_CONCURRENT))
     tries = tuple(_fix_attempts(gathered, incident, summary))
-    external = external_at_fault(summary.suspects[0]) if summary.suspects else ""
-    alike = tuple(_similar_incidents(gathered, cause.suspect, external))
+    alike = tuple(_similar_incidents(gathered, cause.suspect, incident))
     from_ms, until_ms = min(neighbours[0], began_ms), max(neighbours[1], gathered.closed_ms)
     charted = [
         it for it in seen if from_ms <= it.at_ms and (not neighbours[1] or it.at_ms <= until_ms)
@@ -125,7 +124,7 @@ def build_postmortem(
         sorted(it for it in gathered.state_machine.proven if it not in replaced),
         is_sure=cause.is_sure,
         cause_id=cause.suspect.cause_id if cause.suspect else "",
-        external=external,
+        external=external_at_fault(summary.suspects[0]) if summary.suspects else "",
         meanwhile=meanwhile,
         is_frozen=summary.is_frozen,
         confirmed=summary.cause if cause.is_confirmed else None,
@@ -443,11 +442,12 @@ def _suspect(hypothesis: Hypothesis, gathered: IncidentCollector) -> PostmortemS
 
 
 def _similar_incidents(
-    gathered: IncidentCollector, suspect: PostmortemSuspect | None, external: str
+    gathered: IncidentCollector, suspect: PostmortemSuspect | None, incident: IncidentLifecycleState
 ) -> list[EarlierIncident]:
     """Return the earlier incidents with the same suspect, oldest first."""
     if suspect is None or (suspect.kind is FaultKind.ERRORS and not suspect.cause_id):
         return []  # Unexplained errors may have had another cause each time.
+    external, incidents = _external_fault(gathered, incident), gathered.state_machine.incidents
     found = [
         EarlierIncident(
             key=it.incident,
@@ -460,16 +460,18 @@ def _similar_incidents(
         )
         for it in gathered.known
         if (it.service, it.fault) == (suspect.service, suspect.kind)
-        and _external_of(gathered, it.incident) == external
+        and _external_fault(gathered, incidents.get(IncidentKey(it.incident))) == external
     ]
     return found[-MAX_SIMILAR:]
 
 
-def _external_of(gathered: IncidentCollector, key: str) -> str:
-    """Return the external dependency that an earlier incident blamed, or "" if none is known."""
-    other = gathered.state_machine.incidents.get(IncidentKey(key))
-    suspects = suspects_of(other, gathered.state_machine) if other is not None else ()
-    return next(map(external_at_fault, suspects), "")
+def _external_fault(
+    gathered: IncidentCollector, incident: IncidentLifecycleState | None
+) -> tuple[str, str] | None:
+    """Return the external dependency that an incident blames and the id of its cause, or None."""
+    suspects = suspects_of(incident, gathered.state_machine) if incident is not None else ()
+    best = next(iter(suspects), None)
+    return (name, best.cause_id) if best and (name := external_at_fault(best)) else None
 
 
 # --- Fix attempts ---------------------------------------------------------------------------------
