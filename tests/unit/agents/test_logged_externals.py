@@ -15,7 +15,9 @@ from engine.core.types import (
     FaultKind,
     Hypothesis,
     HypothesisEvidence,
+    IncidentCorroborated,
     IncidentDiagnosed,
+    IncidentOpened,
     MuteStarted,
     SignalId,
     SignalKind,
@@ -45,9 +47,20 @@ from engine.reports.incidents.views.system_map import MapView
 from engine.stream.mutes import describe_mute, external_target
 from engine.stream.state import ScreenState
 from engine.stream.system_map import status_of
-from tests.cluster_harness import CHECKOUT, DIAGNOSIS, MANIFEST, OPERATOR, PAYMENTS, ClusterHarness
+from tests.cluster_harness import (
+    AGENTS,
+    ANOMALY,
+    CHECKOUT,
+    DIAGNOSIS,
+    MANIFEST,
+    OPERATOR,
+    PAYMENTS,
+    ClusterHarness,
+    restart,
+)
 from tests.unit.agents.checked_site import CHECKS, ERRORS, FLEET, PROXY, WEB, Site
 from tests.unit.incidents.postmortem.incident_ledgers import write_ledger
+from tests.unit.incidents.postmortem.test_postmortem import postmortem_of
 
 API, DATABASE, CACHE = "wiki.pay.test:443", "pg.provider.test:5432", "kv.provider.test:6379"
 EXTERNALS = (
@@ -244,6 +257,12 @@ def test_doctor_lists_each_dependency_and_each_store_without_an_account(server):
     assert {*found} == {("account", DATABASE), *(("dependency", it.name) for it in EXTERNALS)}
 
 
+def diagnosed(key, line, cause):
+    cited = Citation(CitationKind.LOG, cause)
+    logged = HypothesisEvidence(SignalId(PAYMENTS, SignalKind.LOGS), 3_000, line, cited)
+    return IncidentDiagnosed(key, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 970, (logged,)),), ())
+
+
 @pytest.fixture
 def history(server, tmp_path, monkeypatch):
     for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):
@@ -252,10 +271,7 @@ def history(server, tmp_path, monkeypatch):
     harness = ClusterHarness()
     harness.open()
     line = server.summary.suspects[0].line
-    cited = Citation(CitationKind.LOG, "dependency-fails")
-    logged = HypothesisEvidence(SignalId(PAYMENTS, SignalKind.LOGS), 3_000, line, cited)
-    suspect = Hypothesis(PAYMENTS, FaultKind.ERRORS, 970, (logged,))
-    harness.submit(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (suspect,), ()))
+    harness.submit(DIAGNOSIS, diagnosed(CHECKOUT, line, "dependency-fails"))
     ledger, state = write_ledger(harness, tmp_path), server.screen
     with closing(StateHistory(ledger.with_name(STATE_HISTORY_FILE_NAME))) as states:
         states.see(state, 1_000_000 * state.at_ms)
@@ -290,3 +306,20 @@ def test_the_database_is_the_external_one_only_if_the_fleet_has_none(server):
 def test_the_history_and_the_postmortem_name_the_dependency(history):
     assert history.row("1").external == API
     assert f"provider of {API}" in history.postmortem("1").tasks[0].text
+
+
+@pytest.mark.parametrize(
+    ("name", "cause", "is_alike"),
+    [(API, "rate-limited", True), (API, "dependency-fails", False), (CACHE, "rate-limited", False)],
+)
+def test_a_postmortem_counts_only_the_same_fault_of_a_dependency(tmp_path, name, cause, is_alike):
+    harness = ClusterHarness()
+    harness.open()
+    harness.submit(DIAGNOSIS, diagnosed(CHECKOUT, f"failed (at {API})", "rate-limited"))
+    harness.run_to_acted(restart())
+    harness.recover()
+    key = harness.state_machine.next_key("checkout")
+    harness.submit(AGENTS[0], IncidentOpened(key, (ANOMALY,)))
+    harness.submit(AGENTS[1], IncidentCorroborated(key, (ANOMALY,)))
+    harness.submit(AGENTS[1], diagnosed(key, f"failed (at {name})", cause))
+    assert bool(postmortem_of(harness, tmp_path, key).alike) is is_alike
