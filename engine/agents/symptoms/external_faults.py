@@ -6,15 +6,14 @@ from engine.agents.symptoms.logged_causes import (
     CAUSE_VALID_MS,
     MIN_REPEATS,
     find_cause_line,
-    is_store,
     unrecovered_causes,
 )
 from engine.core.types import ServiceName
 from engine.observe.checks.mapping.externals import BUSY, CERTIFICATE, RESOLVER, STALE_POOL, Proof
 from engine.observe.telemetry.check_results import TrackedFinding
-from engine.observe.telemetry.external_causes import EXTERNAL_PHRASES, external_of, stores_blamed_by
+from engine.observe.telemetry.external_causes import EXTERNAL_PHRASES, external_of
 from engine.observe.telemetry.logs import DEPENDENCY_CAUSES
-from engine.observe.telemetry.sliding_window import LogCount, SlidingWindow
+from engine.observe.telemetry.sliding_window import SlidingWindow
 
 _CAUSES_BY_CHECK = {
     CERTIFICATE.id: ("certificate-expired", "certificate-out-of-time", "certificate-untrusted"),
@@ -88,16 +87,17 @@ def logged_faults(window: SlidingWindow, service: ServiceName, now_ms: int) -> d
 
     A test without a login cannot see these. One line is enough while the service's requests fail.
     """
-    if not window.checks.externals_of(service):
+    lines = unrecovered_causes(CAUSE_VALID_MS, window, service, now_ms)
+    if not lines:
         return {}
     needed = 1 if _has_failing_requests(window, service, now_ms) else MIN_REPEATS
     # The errors of a stale pool come from a server that the name no longer has.
     faults = dependency_faults(window, service, now_ms)
     stale = {it.recorded.object.name for it in faults if it.check.id == STALE_POOL.id}
     found: dict[str, str] = {}
-    for line in unrecovered_causes(CAUSE_VALID_MS, window, service, now_ms):
-        name = _blamed_by(line, window, service) if line.count >= needed else ""
-        if name and name not in stale:
+    for line in lines:
+        name = external_of(line.template) if line.cause in EXTERNAL_PHRASES else ""
+        if name and line.count >= needed and name not in stale:
             found.setdefault(name, line.cause)
     return found
 
@@ -111,17 +111,3 @@ def blamed_externals(window: SlidingWindow, now_ms: int) -> dict[str, LoggedFaul
                 is_outage = _has_failing_requests(window, service, now_ms)
                 found[name] = LoggedFault(service, cause, is_outage)
     return found
-
-
-def _blamed_by(line: LogCount, window: SlidingWindow, service: ServiceName) -> str:
-    """Return the dependency that a line names or, for a store's own error, the only such store."""
-    if line.cause not in EXTERNAL_PHRASES:
-        return ""
-    if named := external_of(line.template):
-        return named
-    fits = stores_blamed_by(line.cause, line.template)
-    callees = [it.callee for it in window.manifest.call if it.caller == service]
-    stores = [it.name for it in window.checks.externals_of(service) if it.kind in fits]
-    specs = (window.manifest.spec(it) for it in callees if is_store(window, it))
-    has_own = any(it is not None and it.kind in (*fits, "datastore", "http") for it in specs)
-    return stores[0] if len(stores) == 1 and not has_own else ""

@@ -44,7 +44,7 @@ from engine.observe.fleet.manifest import Manifest, ServiceSpec
 from engine.observe.telemetry.network_results import NetworkResults
 from engine.observe.telemetry.request_counts import RequestCounts, RequestStep
 from engine.observe.topology.health import ExternalHealth, SiteHealth, WorkHealth, WorkKind
-from engine.observe.topology.model import ExternalDependency, Site
+from engine.observe.topology.model import Site
 
 REPORT_STALE_MS = 20_000
 """Age at which a report no longer describes the present. An overloaded machine reports late."""
@@ -379,14 +379,6 @@ class CheckResults:
         unknown = {it.name: ExternalHealth(it.name) for own in maps for it in own.externals}
         worst = externals.worst_health(health for it in current for health in it.externals)
         return unknown | {it.name: it for it in worst}
-
-    def externals_of(self, service: str) -> list[ExternalDependency]:
-        """Return the external dependencies that ``service`` calls, by the last maps."""
-        found: list[ExternalDependency] = []
-        for system_map in filter(None, (it.system_map for _, it in self._reports.values())):
-            called = {it.callee for it in system_map.connections if it.caller == service}
-            found += (it for it in system_map.externals if it.name in called)
-        return found
 
     def work_of(self, service: str, now_ms: int) -> list[WorkHealth]:
         """Return the current progress of a worker and of its queues, by this agent's clock."""

@@ -4,11 +4,13 @@ The ledger keeps only a line's template, so the template ends with the name of t
 """
 
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Iterable, Mapping
+from typing import NamedTuple
 
 from engine.observe.telemetry.error_codes import MAX_CHARACTERS, CodeKind, has_code
 from engine.observe.telemetry.known_causes import dependency_in
 from engine.observe.telemetry.log_patterns import LOG_PATTERNS
+from engine.observe.topology.model import ExternalDependency, Provenance, SystemMap
 
 EXTERNAL_PHRASES = {
     "dependency-fails": "[returns|returned] errors to {}",
@@ -33,17 +35,61 @@ _CALLED = re.compile(r" \(at (\S{1,260}:\d{1,5})\)$")
 _WORD = re.compile(r"[\w.-]+")
 
 
-def external_in(text: str, externals: Mapping[str, Collection[str]]) -> str:
-    """Return the only external dependency that a log line names, or "". ``externals`` has them by host."""
-    words = {it.strip(".") for it in _WORD.findall(text[:MAX_CHARACTERS].lower())}
-    # A host without a dot, such as "db", is also an ordinary word.
-    hosts = {it for it in words if "." in it}
-    if (blamed := dependency_in(text)) in externals or "." in blamed:
-        hosts = {blamed}
-    names = {name for it in hosts for name in externals.get(it, ())}
-    if len(names) > 1:
-        names = {it for it in names if it.rpartition(":")[2] in words}
-    return names.pop() if len(names) == 1 else ""
+class KnownExternals(NamedTuple):
+    """The external dependencies that a log line can blame."""
+
+    by_host: Mapping[str, set[str]] = {}
+    """Their names, by host name and by IP address."""
+    configured: Mapping[str, list[ExternalDependency]] = {}
+    """By service, those that its settings name."""
+    own_stores: frozenset[str] = frozenset()
+    """The kinds of the fleet's own stateful services, whose errors look the same."""
+
+    @classmethod
+    def of(cls, maps: Iterable[SystemMap], own_stores: Iterable[str] = ()) -> KnownExternals:
+        """Index the external dependencies on the maps of all machines."""
+        by_host: dict[str, set[str]] = {}
+        configured: dict[str, list[ExternalDependency]] = {}
+        for system_map in maps:
+            externals = {it.name: it for it in system_map.externals}
+            for name, external in externals.items():
+                named = name.rpartition(":")[0].strip("[]").lower()
+                for host in {named, *(it.host for it in external.addresses)} - {""}:
+                    by_host.setdefault(host, set()).add(name)
+            for it in system_map.connections:
+                if it.callee in externals and Provenance.CONFIGURED in it.known_by:
+                    configured.setdefault(it.caller, []).append(externals[it.callee])
+        return cls(by_host, configured, frozenset(own_stores))
+
+    def blamed_by(self, text: str, cause: str, caller: str) -> str:
+        """Return the only dependency that a line names or, for a store's error, the only such store."""
+        if cause not in EXTERNAL_PHRASES:
+            return ""
+        text = text[:MAX_CHARACTERS].lower()
+        words = {it.strip(".") for it in _WORD.findall(text)}
+        # A host without a dot, such as "db", is also an ordinary word.
+        hosts = {it for it in words if "." in it and it in self.by_host}
+        if (blamed := dependency_in(text)) in self.by_host or "." in blamed:
+            hosts = {blamed}
+        names = {name for it in hosts for name in self.by_host.get(it, ())}
+        if len(names) > 1:
+            names = {it for it in names if it.rpartition(":")[2] in words}
+        if not hosts:
+            names = self._stores_for(text, cause, caller)
+        return names.pop() if len(names) == 1 else ""
+
+    def _stores_for(self, text: str, cause: str, caller: str) -> set[str]:
+        """Return the stores of ``caller`` that word an error in this way, unless the fleet may have one too."""
+        has_state, kinds = has_code(text, CodeKind.SQLSTATE), set[str]()
+        for kind, patterns in LOG_PATTERNS.all.items():
+            phrases = (
+                it if isinstance(it, str) else it[0] for it in patterns.causes.get(cause, ())
+            )
+            if (has_state and patterns.errors) or any(it in text for it in phrases):
+                kinds.add(kind)
+        if any(it in kinds or it not in LOG_PATTERNS.all for it in self.own_stores):
+            return set()
+        return {it.name for it in self.configured.get(caller, ()) if it.kind in kinds}
 
 
 def with_external(template: str, name: str) -> str:
@@ -57,14 +103,3 @@ def external_of(template: str) -> str:
     """Return the dependency with which a template of a known cause ends, or ""."""
     found = _CALLED.search(template)
     return found[1] if found else ""
-
-
-def stores_blamed_by(cause: str, template: str) -> list[str]:
-    """Return the kinds of data store that word an error as in ``template``."""
-    has_state, text = has_code(template, CodeKind.SQLSTATE), template.lower()
-    kinds: list[str] = []
-    for kind, patterns in LOG_PATTERNS.all.items():
-        phrases = (it if isinstance(it, str) else it[0] for it in patterns.causes.get(cause, ()))
-        if (has_state and patterns.errors) or any(it in text for it in phrases):
-            kinds.append(kind)
-    return kinds

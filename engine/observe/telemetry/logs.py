@@ -17,7 +17,7 @@ import msgspec
 
 from engine.core.truncate import truncate_log_line, unwrap_upstream_error
 from engine.observe.telemetry.encodings import HEAD_BYTES, Utf8Transcoder
-from engine.observe.telemetry.external_causes import EXTERNAL_PHRASES, external_in, with_external
+from engine.observe.telemetry.external_causes import with_external
 from engine.observe.telemetry.known_causes import CAUSES, CauseMatch, dependency_in, match_cause
 from engine.observe.telemetry.log_fields import with_source
 from engine.observe.telemetry.samples import LogObservation
@@ -111,10 +111,9 @@ def match_line_cause(text: str, fleet: ServiceNames) -> CauseMatch | None:
     return sign if fleet.match_host(dependency_in(text)) is None else None
 
 
-def _cause_template(text: str, sign: CauseMatch, fleet: ServiceNames) -> str:
+def _cause_template(text: str, sign: CauseMatch, external: str) -> str:
     """Return the template of a line with a known cause, keeping the blamed host unmasked."""
     template = mask_around(text, sign.words)
-    external = external_in(text, fleet.externals) if sign.cause in EXTERNAL_PHRASES else ""
     # With its host, a routine error about each of many hosts would be a new line.
     is_named = sign.cause in DEPENDENCY_CAUSES and not CAUSES[sign.cause].may_be_routine
     host = dependency_in(text) if is_named and not external else ""
@@ -243,7 +242,8 @@ class TemplateCounter:
         if known is None:
             sign = match_line_cause(text, self._fleet) if is_uneasy else None
             if sign is not None:
-                known = _cause_template(text, sign, self._fleet), sign.cause
+                external = self._externals.blamed_by(text, sign.cause, self._service)
+                known = _cause_template(text, sign, external), sign.cause
             else:
                 known = (mask_failure if is_uneasy else mask)(text), ""
             if len(self._masked) >= MAX_MASKED:

@@ -12,7 +12,7 @@ from typing import Protocol
 from engine.core.net.host_names import domain_of, host_in, internal_host_label, is_address
 from engine.core.types import ServiceName
 from engine.observe.telemetry.environments import EnvironmentFilter
-from engine.observe.topology.model import ExternalDependency
+from engine.observe.telemetry.external_causes import KnownExternals
 
 MAX_CACHED = 2_048
 """Maximum number of cached lookups. At the limit the cache is cleared."""
@@ -83,8 +83,7 @@ class ServiceNames:
         self._domains: dict[str, None] = {}
         self._own_hosts: set[str] = set()
         """The hosts at which the settings or the traces have shown a service."""
-        self.externals: Mapping[str, set[str]] = {}
-        """The names of the external dependencies on the maps, by host name and by IP address."""
+        self.externals = KnownExternals()
         self._namespaces: dict[ServiceName, str] = {}
         self.environments = EnvironmentFilter()
         for alias, name in sorted(others):
@@ -128,20 +127,15 @@ class ServiceNames:
             self._domains[domain] = None
             self._hosts.clear()
 
-    def set_externals(self, externals: Iterable[ExternalDependency]) -> None:
+    def set_externals(self, externals: KnownExternals) -> None:
         """Replace the external dependencies, whose hosts are not taken for services."""
-        by_host: dict[str, set[str]] = {}
-        for it in externals:
-            named = it.name.rpartition(":")[0].strip("[]").lower()
-            for host in {named, *(at.host for at in it.addresses)} - {""}:
-                by_host.setdefault(host, set()).add(it.name)
-        if by_host != self.externals:
-            self.externals = by_host
+        if externals != self.externals:
+            self.externals = externals
             self._hosts.clear()
 
     def _service_label(self, host: str) -> str:
         """Return the first label of a host at which a service may run, or ""."""
-        is_external = host.lower().removesuffix(".") in self.externals
+        is_external = host.lower().removesuffix(".") in self.externals.by_host
         if is_external and host not in self._own_hosts:
             return ""
         return internal_host_label(host, self._domains)

@@ -35,6 +35,7 @@ from engine.observe.telemetry.adapters.prometheus_api import PrometheusQueries
 from engine.observe.telemetry.adapters.prometheus_discovered import DiscoveredMetrics
 from engine.observe.telemetry.adapters.synthetic_probe import SyntheticProbe, entry_service
 from engine.observe.telemetry.environments import EnvironmentFilter
+from engine.observe.telemetry.external_causes import KnownExternals
 from engine.observe.telemetry.followed_logs import FollowedLogs
 from engine.observe.telemetry.healthy_once import HealthyOnceUrls
 from engine.observe.telemetry.ingest import MAX_UNKNOWN_SERVICES as MAX_UNKNOWN_SERVICES
@@ -185,6 +186,7 @@ class LiveTelemetrySources:
                 if isinstance(binding, OrchestratorBinding) and binding.cluster_namespace:
                     names.set_namespace(service, binding.cluster_namespace)
         self._fleet_names = names
+        self._own_stores = [it.kind for it in (manifest.service if manifest else ()) if it.stateful]
         self._limits = {
             ((names and names.match(it.service)) or it.service, it.metric): self.register.add(
                 f"limit on {it.metric} of {it.service}", hint=NO_SUCH_METRIC
@@ -388,8 +390,8 @@ class LiveTelemetrySources:
             self._served.see(seen.report, seen.at_ms)
             if seen.report.system_map is not None:
                 self._maps[seen.report.node] = seen.report.system_map
-                maps = self._maps.values()
-                self._ingest.names.set_externals(it for own in maps for it in own.externals)
+                externals = KnownExternals.of(self._maps.values(), self._own_stores)
+                self._ingest.names.set_externals(externals)
         self.see(seen)
 
     def _see_status(self, seen: Observation) -> None:

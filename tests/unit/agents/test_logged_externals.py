@@ -27,11 +27,12 @@ from engine.observe.checks.mapping import externals
 from engine.observe.checks.mapping.externals import CERTIFICATE, STALE_POOL, UNRESPONSIVE, Proof
 from engine.observe.checks.model import CheckedObject
 from engine.observe.fleet.manifest import CallSpec
+from engine.observe.telemetry.external_causes import KnownExternals
 from engine.observe.telemetry.logs import TemplateCounter
 from engine.observe.telemetry.samples import ChecksObservation
 from engine.observe.telemetry.service_names import ServiceNames
 from engine.observe.topology.health import Availability, ExternalHealth
-from engine.observe.topology.model import Connection, ExternalDependency, SystemMap
+from engine.observe.topology.model import Connection, ExternalDependency, Provenance, SystemMap
 from engine.outputs.summary.builder import build_summary
 from engine.outputs.summary.formatting import headline
 from engine.reports.assistant.ask.builtin_answer import build_answer
@@ -69,7 +70,8 @@ EXTERNALS = (
     ExternalDependency(CACHE, kind="redis"),
 )
 MAP = SystemMap(
-    externals=EXTERNALS, connections=tuple(Connection(WEB, it.name, ()) for it in EXTERNALS)
+    externals=EXTERNALS,
+    connections=tuple(Connection(WEB, it.name, (Provenance.CONFIGURED,)) for it in EXTERNALS),
 )
 UP = tuple(ExternalHealth(it.name, Availability.UP) for it in EXTERNALS)
 UNAVAILABLE = "HTTPError: 503 Server Error: Service Unavailable for url: https://wiki.pay.test/v1"
@@ -95,7 +97,7 @@ class Caller(Site):
     def __init__(self):
         services = tuple(it for it in FLEET.service if not it.stateful)
         names = ServiceNames.of(services)
-        names.set_externals(EXTERNALS)
+        names.set_externals(KnownExternals.of([MAP]))
         self._counter = TemplateCounter(names, WEB)
         fleet = replace(FLEET, service=services, call=(CallSpec(PROXY, WEB),))
         super().__init__(CHECKS | {it.id: it for it in externals.CHECKS}, fleet)
@@ -152,7 +154,7 @@ def test_a_host_on_the_map_is_no_service_unless_the_settings_name_it():
         return [it.cause for it in counter.seen(0, WEB)]
 
     assert causes() == [""]
-    names.set_externals(EXTERNALS)
+    names.set_externals(KnownExternals.of([MAP]))
     assert (causes(), names.match_location("https://wiki.pay.test/")) == (
         ["dependency-fails"],
         None,
@@ -195,9 +197,24 @@ def test_errors_that_fail_no_user_only_degrade_a_dependency_while_they_last(serv
     assert server.not_up == {}
 
 
-def test_the_headline_names_the_host_that_the_error_names(server):
-    server.fail_with(UNAUTHORIZED)
-    assert f"{API} rejects the key of web (HTTP 401)" in headline(server.summary)
+@pytest.mark.parametrize(
+    ("error", "expected"),
+    [
+        (UNAUTHORIZED, f"{API} rejects the key of web (HTTP 401)"),
+        (NO_MEMORY, f"{CACHE} has reached its memory limit"),
+    ],
+)
+def test_the_headline_names_the_dependency(server, error, expected):
+    server.fail_with(error)
+    assert expected in headline(server.summary)
+
+
+@pytest.mark.parametrize(
+    ("own_store", "expected"), [("redis", DATABASE), ("postgres", ""), ("datastore", "")]
+)
+def test_an_error_without_a_host_may_be_that_of_the_fleets_own_store(own_store, expected):
+    known = KnownExternals.of([MAP], [own_store])
+    assert known.blamed_by(READ_ONLY, "database-read-only", WEB) == expected
 
 
 @pytest.mark.parametrize(
