@@ -131,8 +131,10 @@ class ProcessResolver:
     @property
     def servers(self) -> list[str]:
         """The addresses of the name servers, in the order in which they are asked."""
-        listed = [it[1] for it in self._rows(_RESOLVER) if it[1:] and it[0] == "nameserver"]
-        return listed[:MAX_SERVERS] or ["127.0.0.1"]
+        return self._named_servers()[:MAX_SERVERS] or ["127.0.0.1"]
+
+    def _named_servers(self) -> list[str]:
+        return [it[1] for it in self._rows(_RESOLVER) if it[1:] and it[0] == "nameserver"]
 
     def is_silent(self, server: str) -> bool:
         """Check whether a name server is remembered as one that answers no query."""
@@ -166,7 +168,7 @@ class ProcessResolver:
                         error = "fails each query"
         if error == _NO_ANSWER and (silent := _silent.get()) is not None:
             silent.add((network_of(self._pid), server))
-        return error
+        return error if self._named_servers() else f"{error}, and {_RESOLVER} names no server"
 
     def obstacle(self, name: str) -> str:
         """Return the problem of the resolver's files that explains a failed lookup, or ""."""

@@ -126,3 +126,11 @@ def test_the_name_of_an_error_number_counts_only_as_a_whole_word(line, number, i
 )
 def test_a_path_that_a_visitor_has_requested_is_no_file(line, paths):
     assert decisive_error([line]).paths == paths
+
+
+def test_a_line_with_a_code_is_an_error_without_saying_so():
+    lines = [
+        "curl: (60) SSL certificate problem: self-signed certificate",
+        "curl failed to verify the legitimacy of the server and therefore could not",
+    ]
+    assert decisive_error(lines).line == lines[0]

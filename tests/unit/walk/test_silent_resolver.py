@@ -1,5 +1,6 @@
 """An inspection waits for a silent name server only once."""
 
+import os
 import socket
 import threading
 
@@ -50,3 +51,12 @@ def test_a_slow_name_is_awaited_if_the_server_answers_others(server, monkeypatch
     threading.Thread(target=answer, daemon=True).start()
     with remembering_silence():
         assert HOST.look_up("slow.test") == ("::1",)
+
+
+@pytest.mark.parametrize(
+    ("text", "is_blamed"), [("nameserver 127.0.0.1\n", False), ("search example.test\n", True)]
+)
+def test_a_file_without_a_server_is_named(server, monkeypatch, text, is_blamed):
+    monkeypatch.setattr(names, "regular_text", lambda _: text)
+    error = names.ProcessResolver(os.getpid(), None).server_error("127.0.0.1", [], 0.01)
+    assert ("/etc/resolv.conf names no server" in error) is is_blamed
