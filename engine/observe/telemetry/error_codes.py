@@ -174,8 +174,9 @@ _DRIVER_CLASS = re.compile(
 )
 """The drivers of Python and Ruby name a class after each condition."""
 _STATE = re.compile(
-    # PDO, pgx, JDBC and ODBC; Node.js and Prisma; Npgsql; a verbose server and Ecto; MySQL's clients.
+    # PDO, pgx, JDBC and ODBC; Node.js and Prisma; logfmt; Npgsql; a verbose server and Ecto; MySQL's clients.
     r"""(?:\bsql ?state\W{1,4}|(?<![a-z] )\bcode[\\"']{0,2}: ?\\?["'`]|\(code """
+    r"|\b(?:query|db|database|postgres\w{0,12})\b.{0,40}?(?<!zip )(?<!postal )\bcode\W{1,4}"
     r"|exception(?: \(\w{10}\))?: (?=\w{5}:)|\b(?:error|fatal):? {1,2}(?=\w{5}(?::| \())"
     r"|\b\d{4} \((?=\w{5}\):))((?:\d[\da-z]|xx)[\da-z]{3})\b"
 )
@@ -208,9 +209,7 @@ _NOT_SERVED = r"^(?!.*\b(?:get|post|put|patch|delete|head|options) \\?[\"']?/)"
 _USUAL_STATUS = r"(4[0-2]\d|50[0-8]|52\d)\b(?![.,:]\d)"
 _BARE_STATUS = rf"{_USUAL_STATUS}(?=$|[^\w\s]| (?:internal|bad|service|gateway|server|error|unauthorized|forbidden|too|from|on|after|when|while)\b)"
 _ANSWERED = r"(?:answer|return|respond|repli|reply|fail)(?:s|ed|ing)?"
-_LABELLED_STATUS = (
-    rf"(?: with)?(?: an?)?(?: (?:http|status|code|error)){{0,3}}(?::? |=){_BARE_STATUS}"
-)
+_LABELLED_STATUS = rf"(?: with)?(?: an?)?(?: (?:http(?:/[\d.]{{1,3}})?|status|code|error)){{0,3}}(?::? |=){_BARE_STATUS}"
 _REASON = r"(?:unauthorized|payment required|forbidden|too many requests|internal server error|bad gateway|service unavailable|gateway time-?out)"
 _WRITTEN_STATUSES = tuple((words, re.compile(form)) for words, form in (
     # Go has no standard message, and neither has ``fetch``: "billing API returned HTTP 503".
@@ -224,7 +223,7 @@ _WRITTEN_STATUSES = tuple((words, re.compile(form)) for words, form in (
     ("://", rf"https?://[^\s\"']{{1,300}}: {_USUAL_STATUS} (?![a-z]+(?<!ou)s\b)[a-z]"),
     ("://", rf"{_NOT_SERVED}(?=.*https?://).*\b{_STATUS} {_REASON}\b"),
     ("from", rf"\b(?:status|http|error)(?: code)?:? {_USUAL_STATUS} (?:returned |received )?from \S"),
-    ("://", rf"(?:^|: |\b(?:got|received|status|http|code|error)(?: an?)? ){_USUAL_STATUS}(?: response| error)?(?: when| while)? (?:from|for|calling) .{{0,20}}://"),
+    ("://", rf"(?:^|: |\b(?:got|received|with|status|http|code|error)(?: an?)? ){_USUAL_STATUS}(?: response| error)?(?: when| while)? (?:from|for|calling) .{{0,20}}://"),
 ))  # fmt: skip
 _ANY_STATUS = re.compile(r"\b[45]\d\d\b")
 _CALLEE = re.compile(r"://|\b(?:api|upstream|provider|unexpected)\b|\bfrom [a-z][\w-]{0,62}\.[a-z]")

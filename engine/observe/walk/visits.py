@@ -11,7 +11,7 @@ from engine.observe.checks.traffic.routes import without_site
 from engine.observe.walk.model import FailedVisits
 
 RECENT_MS, MIN_FAILURES, TOGETHER_MS = 120_000, 3, 2_000
-MIN_SERVED, SERVED_SPAN_MS = 5, 3_600_000
+LAST_PAUSES, PAUSE_FACTOR, SERVED_SPAN_MS = 5, 3, 3_600_000
 
 
 def served_routes(
@@ -19,15 +19,15 @@ def served_routes(
 ) -> frozenset[str]:
     """Return the routes that have served visitors in the last hour, or none if those visits have ceased.
 
-    Visits have ceased if the silence after the last one is longer than each pause between them.
+    Visits have ceased if one of the last pauses is much longer than each earlier one. So a few
+    requests by the person who looks into an outage do not count as visits.
     """
     since_ms = max(since_ms, now_ms - SERVED_SPAN_MS)
     served = [it.sample for it in requests if it.sample.status < 300 and it.sample.at_ms > since_ms]
-    times = sorted(it.at_ms for it in served)
-    if len(times) < MIN_SERVED:
-        return frozenset()
-    pause_ms = max(later - earlier for earlier, later in pairwise(times))
-    if now_ms - times[-1] > pause_ms:
+    times = [*sorted(it.at_ms for it in served), now_ms]
+    pauses = [later - earlier for earlier, later in pairwise(times)]
+    usual, last = pauses[:-LAST_PAUSES], pauses[-LAST_PAUSES:]
+    if not usual or max(last) > PAUSE_FACTOR * max(usual):
         return frozenset()
     return frozenset(without_site(it.route) for it in served)
 

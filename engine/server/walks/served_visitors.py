@@ -59,10 +59,13 @@ def weighed_expiry(
     secure = [it for it in secure if not names.isdisjoint(it.host_names)] or secure
     # Without a site's name, a request may have been for a site with another certificate or none.
     counted = {it.name for it in secure} | ({""} if secure == proxied else set[str]())
-    visits = (it for it in requests if it.service == finding.service and it.site in counted)
+    visits = [it for it in requests if it.service == finding.service and it.site in counted]
+    earlier = (it for it in visits if it.sample.at_ms <= leaf.not_after_ms)
     addresses = [at for it in secure for name in it.host_names[:1] for at in resolve(name)]
     if served_routes(visits, now_ms, leaf.not_after_ms):
         sign = "Visitors' requests still succeed, so their clients or a CDN do not verify it."
+    elif served_routes(earlier, leaf.not_after_ms) and not served_routes(visits, now_ms):
+        return finding  # The visits have ended with the certificate.
     elif addresses and all(map(is_cdn, addresses)):
         sign = f"The site's name leads to a CDN ({addresses[0]}), which may not verify it."
     # Behind a cloud's NAT, the name leads to a foreign address too, but needs a trusted certificate.

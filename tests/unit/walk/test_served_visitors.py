@@ -48,9 +48,10 @@ def severity(ages_s=(), address=OWN, issuer="CA", sites=(SECURE,), is_discovered
         (range(50, 500, 60), WARNING),
         (range(10, 30), CRITICAL),
         ((1, 300), CRITICAL),
+        ((20, 40, *range(300, 500)), CRITICAL),
         ((601, 602, 603, 604, 3_000), CRITICAL),
     ],
-    ids=["busy", "quiet", "ceased", "a scanner", "before the expiry"],
+    ids=["busy", "quiet", "ceased", "a scanner", "tried by hand", "before the expiry"],
 )
 def test_visits_count_until_they_cease(ages_s, expected):
     assert severity(ages_s) is expected
@@ -66,6 +67,10 @@ def test_visits_do_not_count_if_they_may_be_those_of_a_plain_site():
 )  # fmt: skip
 def test_without_visits_the_name_decides(address, issuer, expected):
     assert severity(address=address, issuer=issuer) is expected
+
+
+def test_a_cdn_is_no_excuse_if_the_visits_have_ended_with_the_certificate():
+    assert severity(range(EXPIRED_S + 1, EXPIRED_S + 60), address=CDN) is CRITICAL
 
 
 def test_a_configured_endpoint_stays_critical():

@@ -304,7 +304,8 @@ class TrafficCollector(Collector):
         if not log.is_wire:
             self._mark_probes(log, requests)
         elif log.is_backend_hop and self._sources.is_counted(log):
-            requests = [it for it in requests if not sites.may_be_cached(it)]
+            watched = self._sources.wire.watched
+            requests = [it for it in requests if not sites.may_hide_failure(it, watched)]
         log.attribute(requests, sites)
         readings: Mapping[str, Reading] = log.monitor.add(now_ms, requests, weight)
         self._count_failures(log, requests)

@@ -1,7 +1,7 @@
 """Finds the site and the service of a logged request on the system's map. No I/O."""
 
 import posixpath
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from functools import lru_cache
 
 from msgspec.structs import replace
@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from engine.observe.checks.traffic.log_fields import Request
 from engine.observe.checks.traffic.routes import is_asset, path_of
 from engine.observe.checks.traffic.upstreams import ROUTED, Upstream
+from engine.observe.checks.traffic.wire.hops import has_unseen_replica
 from engine.observe.topology.model import Route, Site, SystemMap
 from engine.observe.topology.proxy.model import RouteKind
 
@@ -22,9 +23,7 @@ class ProxySites:
     def __init__(self, proxy: str, system_map: SystemMap) -> None:
         self._proxy = proxy
         self._sites = {it.name: it for it in system_map.sites if it.proxy == proxy}
-        self._caching = [
-            it for it in self._sites.values() if any(route.is_cached for route in it.routes)
-        ]
+        self._hiding = [it for it in self._sites.values() if any(map(_has_fallback, it.routes))]
         self._names = {name: it.name for it in self._sites.values() for name in it.host_names}
         self._names |= {it: it for it in self._sites}
         self._callees = {name for it in self._sites.values() for name in it.callees}
@@ -80,14 +79,16 @@ class ProxySites:
             elif service and len(self._logged) < MAX_REMEMBERED:
                 self._logged[it.upstream] = service
 
-    def may_be_cached(self, request: Request) -> bool:
-        """Check whether the proxy may answer ``request`` with a stored copy, also if its backend fails."""
-        if not self._caching:
-            return False
+    def may_hide_failure(self, request: Request, watched: Collection[str]) -> bool:
+        """Check whether a stored copy or an unwatched replica may answer if a backend fails ``request``."""
         name = self._names.get(request.host) or request.site
-        sites = [it for it in self._caching if it.name == name or name not in self._sites]
-        return request.method in ("GET", "HEAD", "") and any(
-            route.is_cached for it in sites for route in _routes_for(it, path_of(request.target))
+        # A refused connection has no method, and its path is not known.
+        return any(
+            (route.is_cached and request.method in ("GET", "HEAD", ""))
+            or (len(route.upstreams) > 1 and has_unseen_replica(route, watched))
+            for it in self._hiding
+            if it.name == name or name not in self._sites
+            for route in (_routes_for(it, path_of(request.target)) if request.method else it.routes)
         )
 
     def resolve(self, name: str, found: Upstream) -> Upstream:
@@ -115,6 +116,10 @@ class ProxySites:
             return self._proxy if ":" in route.callees[0] else route.callees[0]
         is_open = route.kind is RouteKind.UPSTREAM and not (route.upstreams and self._callees)
         return "" if route.callees or is_open else self._proxy
+
+
+def _has_fallback(route: Route) -> bool:
+    return route.is_cached or len(route.upstreams) > 1
 
 
 def _routes_for(site: Site, path: str) -> Sequence[Route]:

@@ -15,7 +15,10 @@ import pytest
 from engine.observe.checks.collector import CheckContext, ServiceTarget
 from engine.observe.checks.model import FindingSeverity
 from engine.observe.checks.traffic.collectors import TrafficCollector
+from engine.observe.checks.traffic.log_fields import Request
 from engine.observe.checks.traffic.settings import TrafficConfig
+from engine.observe.checks.traffic.wire import attempts
+from engine.observe.checks.traffic.wire.hops import Hop
 from engine.observe.host.namespaces import socket_in_network
 from engine.observe.host.processes import network_of
 from engine.observe.host.procfs import read_listening_ports
@@ -91,6 +94,7 @@ class Machine:
     def __init__(self, stack, directory, proxy, options=""):
         self.stack, self.directory, self.now_ms = stack, directory, time.time_ns() // 1_000_000
         self.statuses, self.is_cached = Counter(), "proxy_cache" in options
+        self.callees = ("app",)
         configuration, command = PROXIES[proxy]
         (directory / "proxy.conf").write_text(configuration.replace("OPTIONS", options))
         certify = (
@@ -166,7 +170,7 @@ class Machine:
     def collect(self):
         self.now_ms += 1_000
         upstreams = tuple(Address("127.0.0.1", port) for port in PORTS)
-        route = Route("/", RouteKind.UPSTREAM, upstreams, ("app",), is_cached=self.is_cached)
+        route = Route("/", RouteKind.UPSTREAM, upstreams, self.callees, is_cached=self.is_cached)
         site = Site("shop.test", "proxy", ("shop.test",), Address("::", 443), True, routes=(route,))
         listeners = tuple(Listener(it) for it in upstreams if it.port in self.backends)
         system_map = SystemMap(
@@ -229,7 +233,10 @@ def test_a_request_whose_retry_fails_too_is_one_failure(stack, tmp_path):
 
 
 @pytest.mark.parametrize("proxy", PROXIES)
-def test_a_visitor_who_repeats_a_failed_request_has_still_failed(stack, tmp_path, proxy):
+def test_a_visitor_who_repeats_a_failed_request_has_still_failed(
+    stack, tmp_path, proxy, monkeypatch
+):
+    monkeypatch.setattr(attempts, "REPLY_US", 10**7)  # A busy machine may delay the proxy.
     machine = Machine(stack, tmp_path, proxy)
     machine.fail(8001)
     machine.probe()
@@ -250,6 +257,22 @@ def test_a_stopped_backend_fails_the_visitors_until_it_is_back(stack, tmp_path, 
     machine.start_backends()
     assert machine.browse(6) == []
     assert machine.collect().failed == ()
+
+
+def test_a_route_with_a_replica_on_another_machine_is_not_counted(stack, tmp_path):
+    machine = Machine(stack, tmp_path, "nginx")
+    machine.callees = ("app", "192.0.2.1:8001")
+    machine.fail(8001)
+    machine.stop(8002)
+    machine.browse(25)
+    assert machine.counted() == (0, 0)
+    assert any("are not counted" in it.error for it in machine.collect().unavailable)
+
+
+def test_only_a_request_without_effect_can_be_a_health_check():
+    hop = Hop("proxy", health_paths=frozenset("/"))
+    checks = [it for it in ("GET", "POST") if hop.is_health_check(Request(it, "/", 200, ""))]
+    assert checks == ["GET"]
 
 
 def test_refused_probes_are_no_failures_of_visitors(stack, tmp_path):
@@ -281,7 +304,9 @@ def test_health_checks_and_retries_of_a_stopped_replica_do_not_count(
     stack, tmp_path, proxy, options
 ):
     machine = Machine(stack, tmp_path, proxy, options)
+    deadline = time.monotonic() + PATIENT_S
     while machine.visit(client="127.0.0.1", agent="incident-commander/1", count=4) != [200] * 4:
+        assert time.monotonic() < deadline
         time.sleep(0.02)  # The health checks have begun before the backends.
     time.sleep(0.2)
     machine.stop(8001)

@@ -36,6 +36,7 @@ class Hop(NamedTuple):
         """Check whether the proxy has sent ``request`` on its own behalf."""
         return (
             request.target in self.health_paths
+            and request.method in ("GET", "HEAD", "OPTIONS")
             and not request.forwarded_for
             and request.agent.partition("/")[0] in ("", "go-http-client")
         )
@@ -77,10 +78,15 @@ def unseen_sites(proxy: str, system_map: SystemMap, watched: Collection[str]) ->
             yield site
 
 
+def has_unseen_replica(route: Route, watched: Collection[str]) -> bool:
+    """Check whether a route has a backend on a Unix socket, on another machine or without a tap."""
+    return any(at.path for at in route.upstreams) or any(it not in watched for it in route.callees)
+
+
 def _is_unseen(route: Route, watched: Collection[str]) -> bool:
-    is_plain = route.protocol in ("", "http") and not any(at.path for at in route.upstreams)
-    is_seen = is_plain and route.callees and all(name in watched for name in route.callees)
-    return route.is_embedded or bool(route.upstreams and (route.is_cached or not is_seen))
+    is_plain = route.protocol in ("", "http") and bool(route.callees)
+    is_seen = is_plain and not route.is_cached and not has_unseen_replica(route, watched)
+    return route.is_embedded or bool(route.upstreams and not is_seen)
 
 
 def sampling(packets_per_s: Mapping[str, float], before: Mapping[str, int]) -> dict[str, int]:
