@@ -5,7 +5,7 @@ from datetime import UTC, datetime, tzinfo
 from msgspec.structs import replace
 
 from engine.core.codec import digest_of
-from engine.core.types import MuteKind, MuteOrigin
+from engine.core.types import MuteKind, MuteOrigin, MuteStarted
 from engine.stream.service_names import service_label
 from engine.stream.state import MuteRow, MuteTargetRow, ScreenState
 
@@ -50,10 +50,10 @@ def subject_of(target: str) -> str:
     return " of ".join(filter(None, target.partition(":")[2].split("/")[:-1]))
 
 
-def is_maintenance(row: MuteRow) -> bool:
+def is_maintenance(row: MuteRow | MuteStarted) -> bool:
     """Check whether a mute is the maintenance window of an external dependency."""
     is_marked = row.reason.partition(":")[0] == MAINTENANCE_REASON
-    return row.kind == EXTERNAL_KIND and is_marked and row.until_ms > 0
+    return row.target.startswith(_EXTERNAL_PREFIX) and is_marked and row.until_ms > 0
 
 
 def describe_mute(row: MuteRow, zone: tzinfo | None = None) -> str:

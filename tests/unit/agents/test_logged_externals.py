@@ -42,6 +42,7 @@ from engine.reports.incidents.recorded_details import DetailKind
 from engine.reports.incidents.state_history import StateHistory
 from engine.reports.incidents.views.current_failures import current_failures
 from engine.reports.incidents.views.gaps import ConfiguredMonitoring, gap_rows
+from engine.reports.incidents.views.later_text import describe_later
 from engine.reports.incidents.views.mutes import MuteView
 from engine.reports.incidents.views.situation import _fault_key
 from engine.reports.incidents.views.system_map import MapView
@@ -265,6 +266,7 @@ def test_a_maintenance_window_covers_the_errors_of_its_dependency(server, name, 
     assert len(server.incidents) == incidents
     assert status_of(server.screen, "external", name).text.endswith("[maintenance]")
     assert describe_mute(server.screen.mutes[target]).startswith("maintenance window of ")
+    assert describe_later(window).startswith(f"starts a maintenance window of {name} until")
 
 
 def test_doctor_lists_each_dependency_and_each_store_without_an_account(server):

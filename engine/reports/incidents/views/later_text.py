@@ -74,6 +74,7 @@ from engine.core.types import (
 from engine.observe.changes.model import SHORT_ID_CHARS, change_id
 from engine.observe.fleet.manifest import decode_fleet
 from engine.outputs.summary.phrases import resolution_name
+from engine.stream.mutes import MAINTENANCE_REASON, is_maintenance, kind_and_name
 
 MAX_NAMED = 8
 _ROLE_NAMES = {
@@ -303,6 +304,9 @@ def _describe_newest(operation: NewestOperation) -> str:  # noqa: C901 -- one li
                 if operation.until_ms
                 else "it recovers"
             )
+            if is_maintenance(operation):
+                why = operation.reason.removeprefix(MAINTENANCE_REASON)
+                return f"starts a maintenance window of {kind_and_name(operation.target)[1]} until {end}{why}"
             return f"mutes {operation.target} until {end}: {operation.reason}".removesuffix(": ")
         case MuteEnded():
             return f"unmutes {operation.target}"

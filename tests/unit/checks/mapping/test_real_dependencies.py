@@ -17,6 +17,7 @@ from engine.observe.checks.mapping.read.fresh import fresh_test
 from engine.observe.checks.traffic.read.tcp_sockets import read_tcp_sockets
 from engine.observe.checks.traffic_readings import PeerWait, ServiceSockets
 from engine.observe.host.local import HOST
+from engine.observe.host.names import ProcessResolver, Resolution
 from engine.observe.topology.externals import ServerSetting
 from engine.observe.topology.proxy.model import Address
 from tests.replayed import replayed
@@ -167,3 +168,28 @@ def test_a_certificate_counts_only_as_far_as_the_caller_verifies_it(
         address = Address(*listener.getsockname())
         setting = ServerSetting(address, "postgres", verifies=verifies, own_authority=trusted)
         assert fresh_test(os.getpid(), setting).outcome is outcome
+
+
+@pytest.mark.parametrize(
+    ("verifies", "outcome"), [("", Outcome.GREETED), ("full", Outcome.UNTRUSTED)]
+)
+def test_with_an_own_authority_the_name_counts_only_if_the_caller_checks_it(
+    tmp_path, verifies, outcome
+):
+    own = Authority(tmp_path)
+
+    def serve():
+        while listener.fileno() >= 0:
+            with suppress(OSError), listener.accept()[0] as link:
+                own.context.wrap_socket(link, server_side=True).close()
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=serve, daemon=True).start()
+        address, trusted = Address(*listener.getsockname()), str(own.ca_file)
+        setting = ServerSetting(address, is_tls=True, verifies=verifies, own_authority=trusted)
+        assert fresh_test(os.getpid(), setting).outcome is outcome
+
+
+def test_a_truncated_answer_is_no_failed_lookup(monkeypatch):
+    monkeypatch.setattr(ProcessResolver, "resolve", lambda *_: Resolution())
+    assert fresh_test(os.getpid(), ServerSetting(Address(NAME, 1))).outcome is Outcome.UNTESTED
