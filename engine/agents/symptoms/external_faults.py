@@ -5,6 +5,7 @@ from typing import NamedTuple
 from engine.agents.symptoms.logged_causes import (
     CAUSE_VALID_MS,
     MIN_REPEATS,
+    RECENT_MS,
     find_cause_line,
     unrecovered_causes,
 )
@@ -15,6 +16,8 @@ from engine.observe.telemetry.external_causes import EXTERNAL_PHRASES, external_
 from engine.observe.telemetry.logs import DEPENDENCY_CAUSES
 from engine.observe.telemetry.sliding_window import SlidingWindow
 
+MIN_SHARE = 0.05
+"""Fewer lines than this share of the recent failures, or of another error's lines, do not explain them."""
 _CAUSES_BY_CHECK = {
     CERTIFICATE.id: ("certificate-expired", "certificate-out-of-time", "certificate-untrusted"),
     STALE_POOL.id: ("database-read-only",),
@@ -28,7 +31,7 @@ class LoggedFault(NamedTuple):
     caller: ServiceName
     cause: str
     is_outage: bool
-    """Whether users' requests to the caller fail."""
+    """Whether users' requests to the caller fail, and these lines can explain that."""
 
 
 def dependency_faults(window: SlidingWindow, service: str, now_ms: int) -> list[TrackedFinding]:
@@ -82,32 +85,47 @@ def _has_failing_requests(window: SlidingWindow, service: str, now_ms: int) -> b
     return any(it.is_critical and it.shows_failed_requests for it in own)
 
 
-def logged_faults(window: SlidingWindow, service: ServiceName, now_ms: int) -> dict[str, str]:
-    """Return the cause that ``service`` logs about each external dependency, by the dependency's name.
+def logged_faults(
+    window: SlidingWindow, service: ServiceName, now_ms: int
+) -> dict[str, LoggedFault]:
+    """Return the fault that ``service`` logs about each external dependency, by the dependency's name.
 
-    A test without a login cannot see these. One line is enough while the service's requests fail.
+    A test without a login cannot see these. One line is enough if it can explain failing requests.
     """
     lines = unrecovered_causes(CAUSE_VALID_MS, window, service, now_ms)
     if not lines:
         return {}
-    needed = 1 if _has_failing_requests(window, service, now_ms) else MIN_REPEATS
+    is_failing, minimum = _has_failing_requests(window, service, now_ms), 0.0
+    if is_failing:
+        steps = window.checks.requests.since(now_ms - RECENT_MS)
+        failed = sum(it.failed for it in steps if service in (it.service, it.upstream))
+        recent = window.logs(service, now_ms - RECENT_MS, now_ms)
+        errors = (it.count for it in recent if it.level in ("error", "critical"))
+        minimum = MIN_SHARE * max(failed, *errors, 0)
     # The errors of a stale pool come from a server that the name no longer has.
     faults = dependency_faults(window, service, now_ms)
     stale = {it.recorded.object.name for it in faults if it.check.id == STALE_POOL.id}
-    found: dict[str, str] = {}
-    for line in lines:
+    found: dict[str, LoggedFault] = {}
+    for line in sorted(lines, key=lambda it: -it.count):
         name = external_of(line.template) if line.cause in EXTERNAL_PHRASES else ""
-        if name and line.count >= needed and name not in stale:
-            found.setdefault(name, line.cause)
+        is_outage = is_failing and line.count >= minimum
+        if name and (is_outage or line.count >= MIN_REPEATS) and name not in stale:
+            found.setdefault(name, LoggedFault(service, line.cause, is_outage))
     return found
+
+
+def explaining_externals(window: SlidingWindow, service: ServiceName, now_ms: int) -> set[str]:
+    """Return the dependencies that ``service`` blames, without those that cannot explain its failing requests."""
+    faults = logged_faults(window, service, now_ms)
+    is_failing = bool(faults) and _has_failing_requests(window, service, now_ms)
+    return {name for name, it in faults.items() if it.is_outage or not is_failing}
 
 
 def blamed_externals(window: SlidingWindow, now_ms: int) -> dict[str, LoggedFault]:
     """Return the worst logged fault of each external dependency, by its name."""
     found: dict[str, LoggedFault] = {}
     for service in (ServiceName(it.name) for it in window.manifest.service):
-        for name, cause in logged_faults(window, service, now_ms).items():
+        for name, fault in logged_faults(window, service, now_ms).items():
             if name not in found or not found[name].is_outage:
-                is_outage = _has_failing_requests(window, service, now_ms)
-                found[name] = LoggedFault(service, cause, is_outage)
+                found[name] = fault
     return found

@@ -10,6 +10,7 @@ from typing import NamedTuple
 from engine.observe.telemetry.error_codes import MAX_CHARACTERS, CodeKind, has_code
 from engine.observe.telemetry.known_causes import dependency_in
 from engine.observe.telemetry.log_patterns import LOG_PATTERNS
+from engine.observe.topology.externals import HTTP
 from engine.observe.topology.model import ExternalDependency, Provenance, SystemMap
 
 EXTERNAL_PHRASES = {
@@ -44,14 +45,18 @@ class KnownExternals(NamedTuple):
     """By service, those that its settings name."""
     own_stores: frozenset[str] = frozenset()
     """The kinds of the fleet's own stateful services, whose errors look the same."""
+    kinds: Mapping[str, str] = {}
+    """The kind of each dependency, by its name."""
 
     @classmethod
     def of(cls, maps: Iterable[SystemMap], own_stores: Iterable[str] = ()) -> KnownExternals:
         """Index the external dependencies on the maps of all machines."""
         by_host: dict[str, set[str]] = {}
         configured: dict[str, list[ExternalDependency]] = {}
+        kinds: dict[str, str] = {}
         for system_map in maps:
             externals = {it.name: it for it in system_map.externals}
+            kinds |= {name: it.kind for name, it in externals.items()}
             for name, external in externals.items():
                 named = name.rpartition(":")[0].strip("[]").lower()
                 for host in {named, *(it.host for it in external.addresses)} - {""}:
@@ -59,7 +64,7 @@ class KnownExternals(NamedTuple):
             for it in system_map.connections:
                 if it.callee in externals and Provenance.CONFIGURED in it.known_by:
                     configured.setdefault(it.caller, []).append(externals[it.callee])
-        return cls(by_host, configured, frozenset(own_stores))
+        return cls(by_host, configured, frozenset(own_stores), kinds)
 
     def blamed_by(self, text: str, cause: str, caller: str) -> str:
         """Return the only dependency that a line names or, for a store's error, the only such store."""
@@ -74,22 +79,28 @@ class KnownExternals(NamedTuple):
         names = {name for it in hosts for name in self.by_host.get(it, ())}
         if len(names) > 1:
             names = {it for it in names if it.rpartition(":")[2] in words}
-        if not hosts:
-            names = self._stores_for(text, cause, caller)
+        # A store's error may be about an event from another host.
+        if kinds := _store_kinds(text, cause):
+            names = {it for it in names if self.kinds.get(it) != HTTP}
+        if kinds and not names and all(it in self.by_host for it in hosts):
+            names = self._stores_of(caller, kinds)
         return names.pop() if len(names) == 1 else ""
 
-    def _stores_for(self, text: str, cause: str, caller: str) -> set[str]:
-        """Return the stores of ``caller`` that word an error in this way, unless the fleet may have one too."""
-        has_state, kinds = has_code(text, CodeKind.SQLSTATE), set[str]()
-        for kind, patterns in LOG_PATTERNS.all.items():
-            phrases = (
-                it if isinstance(it, str) else it[0] for it in patterns.causes.get(cause, ())
-            )
-            if (has_state and patterns.errors) or any(it in text for it in phrases):
-                kinds.add(kind)
+    def _stores_of(self, caller: str, kinds: set[str]) -> set[str]:
+        """Return the stores of ``caller`` that have one of ``kinds``, unless the fleet may have one too."""
         if any(it in kinds or it not in LOG_PATTERNS.all for it in self.own_stores):
             return set()
         return {it.name for it in self.configured.get(caller, ()) if it.kind in kinds}
+
+
+def _store_kinds(text: str, cause: str) -> set[str]:
+    """Return the kinds of store that word an error in this way."""
+    has_state, kinds = has_code(text, CodeKind.SQLSTATE), set[str]()
+    for kind, patterns in LOG_PATTERNS.all.items():
+        phrases = (it if isinstance(it, str) else it[0] for it in patterns.causes.get(cause, ()))
+        if (has_state and patterns.errors) or any(it in text for it in phrases):
+            kinds.add(kind)
+    return kinds
 
 
 def with_external(template: str, name: str) -> str:

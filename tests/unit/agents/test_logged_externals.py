@@ -269,6 +269,23 @@ def test_a_maintenance_window_covers_the_errors_of_its_dependency(server, name, 
     assert describe_later(window).startswith(f"starts a maintenance window of {name} until")
 
 
+def test_the_routine_errors_of_a_muted_dependency_hide_no_other_outage(server):
+    mute = MuteStarted(server.harness.command(), external_target(API), server.now_ms + 10**6, "")
+    server.harness.submit(OPERATOR, mute)
+    server._counter.add("warning", UNAVAILABLE)
+    server.fail_with("AttributeError: 'NoneType' object has no attribute 'id'")
+    assert (len(server.incidents), server.not_up) == (1, {})
+
+
+def test_the_error_of_a_store_is_not_that_of_an_api_in_the_same_line():
+    line = "sync of https://wiki.pay.test/v1 failed: pq: sorry, too many clients already"
+    blamed = [
+        KnownExternals.of([MAP], it).blamed_by(line, "connections-used-up", WEB)
+        for it in ([], ["postgres"])
+    ]
+    assert blamed == [DATABASE, ""]
+
+
 def test_doctor_lists_each_dependency_and_each_store_without_an_account(server):
     settings = ConfiguredMonitoring(True, (), (), (), [DatastoreConfig(address=CACHE)])
     state = replace(server.screen, gaps=gap_rows(server.screen, settings, server.windows[0], ()))

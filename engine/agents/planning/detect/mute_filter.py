@@ -11,7 +11,7 @@ from engine.agents.diagnosis.scope import causes_of, initial_services, joined_se
 from engine.agents.planning.detect import detection
 from engine.agents.symptoms.call_graph import callees_of, with_dependencies
 from engine.agents.symptoms.change_suspects import sharing_suspected_release
-from engine.agents.symptoms.external_faults import affects_caller, logged_faults
+from engine.agents.symptoms.external_faults import affects_caller, explaining_externals
 from engine.agents.symptoms.finding_anomalies import signal_of
 from engine.agents.symptoms.mute_targets import finding_target, findings_behind, symptom_targets
 from engine.agents.symptoms.recovery import ALARM_PERMILLE
@@ -294,7 +294,7 @@ class MuteFilter:
         untested = window.checks.undecided_waits(now_ms)
         for service in (ServiceName(it.name) for it in window.manifest.service):
             # A provider that works on its service may accept connections, and answer with errors.
-            blamed = logged_faults(window, service, now_ms).keys()
+            blamed = explaining_externals(window, service, now_ms)
             if blamed and blamed <= self._externals:
                 yield service, external_target(min(blamed))
         for finding in window.checks.current(now_ms):

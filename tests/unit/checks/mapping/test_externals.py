@@ -97,6 +97,14 @@ def test_a_wait_that_is_usual_without_an_incident_proves_nothing(calm_s, deep, e
     assert (health.state, finding and bool(finding.value & Proof.IS_NEEDED)) == expected
 
 
+def test_a_lasting_wait_for_a_database_does_not_become_usual():
+    waiting, known = call(is_awaited=True), CallHistory()
+    for second in range(30, 301, 30):
+        known.is_due(waiting, 1_000 * second, deep=False)
+        known.add(works(), 1_000 * second)
+    assert judge(waiting, known, 1_000 * second, once=False).health.state == "down"
+
+
 def test_a_rejected_certificate_of_a_database_counts_if_its_caller_verifies_it():
     verified = replace(call(), setting=replace(call().setting, verifies="full"))
     assert judge(verified, history(works(), UNTRUSTED), 9, once=False).health.state == "down"
