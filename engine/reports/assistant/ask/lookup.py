@@ -182,8 +182,12 @@ class EvidenceLookup:
 
     def _externals(self) -> Mapping[str, ExternalRow]:
         """Return the last stored state of the external dependencies."""
-        kind = tuple[dict[str, SiteRow], dict[str, ExternalRow]]
-        stored = read_details(self._state_history_path, DetailKind.MAP_HEALTH, kind, limit=1)
+        stored = read_details(
+            self._state_history_path,
+            DetailKind.MAP_HEALTH,
+            tuple[dict[str, SiteRow], dict[str, ExternalRow]],
+            limit=1,
+        )
         return stored[-1][2][1] if stored else {}
 
     def _changes(

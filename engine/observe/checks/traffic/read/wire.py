@@ -127,8 +127,8 @@ class WireMeter:
             except OSError as error:
                 self.errors[owner] = error
                 self.watched.discard(service.name)
-            if owner != service.name and (source := self.sources.get(owner)):
-                source.attempts = source.attempts or Attempts()
+            if owner != service.name and (counted := self.sources.get(owner)):
+                counted.attempts = counted.attempts or Attempts()
         self._local_addresses = {*_LOOPBACK, *local_addresses("self")}
         for number in earlier.keys() - self._networks.keys():
             earlier[number].tap.close()
