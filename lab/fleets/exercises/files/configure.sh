@@ -6,3 +6,5 @@ for unit in systemd-tmpfiles-{setup,setup-dev,clean}.service systemd-tmpfiles-cl
   proc-sys-fs-binfmt_misc.automount {getty@tty1,console-getty,getty-static}.service; do
   ln -sf /dev/null "$unit"
 done
+# Without logind, this module would log an error at every login.
+sed -i '/pam_systemd/d' /etc/pam.d/common-session
