@@ -83,6 +83,11 @@ def is_client_error(template: str) -> bool:
     return not names_exception(template) and _CLIENT_ERROR_WORDS.search(template) is not None
 
 
+def is_exception(line: LogCount) -> bool:
+    """Check whether an error line reports an exception. Its template may keep only the known cause."""
+    return line.level in ERROR_LEVELS and (bool(line.cause) or names_exception(line.template))
+
+
 def find_error_spike(window: SlidingWindow, service: ServiceName, now_ms: int) -> LogCount | None:
     """Return the error line that ``service`` has newly begun to log repeatedly, or None.
 

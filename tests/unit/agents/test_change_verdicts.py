@@ -426,6 +426,17 @@ def test_a_passing_probe_is_ignored_only_if_checks_and_visits_broke_with_the_cha
     assert site.agreed(change).verdict is verdict
 
 
+def test_an_error_whose_template_has_only_its_cause_is_an_exception():
+    site = DeployedSite()
+    site.errors[PROXY] = ("request failed", "")
+    site.run(2)
+    site.errors = {}
+    assert verdict_of(site, site.deploy(service=WORKER))[0] is HEALTHY
+    change = site.deploy(service=WORKER, version="3")
+    site.errors[WORKER] = ("… column <text> does not exist", "schema-mismatch")
+    assert verdict_of(site, change) == (UNHEALTHY, Reason.NEW_EXCEPTIONS)
+
+
 def test_a_worker_is_judged_by_its_own_exceptions() -> None:
     site = DeployedSite()
     site.errors[PROXY] = ("request failed", "")

@@ -9,7 +9,7 @@ from engine.agents.planning.changes.container_starts import awaits_route, is_hos
 from engine.agents.planning.changes.other_causes import Surroundings
 from engine.agents.planning.changes.progress import ProgressWatch
 from engine.agents.planning.changes.projects import failing_other_projects
-from engine.agents.symptoms.exception_surges import ERROR_LEVELS, is_client_error
+from engine.agents.symptoms.exception_surges import ERROR_LEVELS, is_client_error, is_exception
 from engine.agents.symptoms.exits import KILLED, last_exit
 from engine.agents.symptoms.finding_anomalies import rests_on_old_requests, signal_of
 from engine.agents.symptoms.site_outages import services_behind, site_may_need
@@ -36,7 +36,7 @@ from engine.observe.telemetry.probe_failures import (
 )
 from engine.observe.telemetry.samples import USERS, HealthCheckResult
 from engine.observe.telemetry.series import CounterInterval
-from engine.observe.telemetry.severity import HIGH_SEVERITY, names_exception
+from engine.observe.telemetry.severity import HIGH_SEVERITY
 from engine.observe.telemetry.sliding_window import CHECK_VALID_MS, Link, SlidingWindow
 
 RECENT_MS = 30_000
@@ -412,8 +412,8 @@ class EvidenceCollector:
             return 0, False
         count, bin_indexes = 0, set[int]()
         for line in self._window.logs(service, readings.started_ms, now_ms):
-            is_exception = line.level in ERROR_LEVELS and names_exception(line.template)
-            if not is_exception or line.template in self._routine or is_client_error(line.template):
+            is_routine = line.template in self._routine or is_client_error(line.template)
+            if is_routine or not is_exception(line):
                 continue
             key = LogKey(service, history.templates.number_of_typed(line.template), HIGH_SEVERITY)
             seen = [it.index for it in history.logs[key].bins] if key in history.logs else []
@@ -451,7 +451,7 @@ class EvidenceCollector:
         starts = range(started_ms - 3 * JUST_BEFORE_MS, started_ms, JUST_BEFORE_MS)
         return all(
             any(
-                it.level in ERROR_LEVELS and names_exception(it.template)
+                is_exception(it)
                 for it in self._window.logs(self._service, at_ms, at_ms + JUST_BEFORE_MS)
             )
             for at_ms in starts
