@@ -12,7 +12,12 @@ from itertools import pairwise
 from msgspec.structs import replace
 
 from engine.integrations.cron.log import CronLog, run_key
-from engine.integrations.cron.read.daemon import Daemon, find_daemon, running_jobs
+from engine.integrations.cron.read.daemon import (
+    Daemon,
+    find_daemon,
+    has_run_since_boot,
+    running_jobs,
+)
 from engine.integrations.cron.read.messages import (
     mailed_lines,
     read_messages,
@@ -269,7 +274,10 @@ class CronSource:
 
     def _obstacle(self, entry: CronEntry, missed: Sequence[int], now_ms: int) -> str:
         if self._daemon is None:
-            is_restart = now_ms - max(self._daemon_ms, self._awake_ms) < START_GRACE_MS
+            is_booting = now_ms - self._awake_ms < START_GRACE_MS
+            with suppress(NotRecordedError):
+                is_booting = is_booting and not has_run_since_boot()
+            is_restart = is_booting or now_ms - self._daemon_ms < START_GRACE_MS
             return "" if is_restart else "the cron daemon is not running"
         message = self._log.refusals.of_start(entry.user, missed[-1]) if missed else None
         return f"cron reports {quoted(LoggedError(message.text))}" if message else ""

@@ -145,7 +145,8 @@ def _missed(reading: JobReading) -> _Problem | None:
     if job.obstacle:
         # A scheduler may keep its last good copy of a table until it reads that again.
         verb = "may not start again" if job.runs and not job.missed else "does not start"
-        return _Problem(JOB_MISSED, f"{verb}, because {job.obstacle}", job.missed)
+        defect = reading.defect and f"It also cannot run, because {reading.defect}."
+        return _Problem(JOB_MISSED, f"{verb}, because {job.obstacle}", job.missed, defect)
     if job.missed:
         return _Problem(JOB_MISSED, f"has missed {pluralize(job.missed, 'start')}", job.missed)
     return None

@@ -158,3 +158,13 @@ def test_a_job_is_not_blamed_for_the_file_that_its_neighbour_names(monkeypatch, 
         machine.wait(60)
     assert {finding.object.name for finding in machine.findings} == {"bad"}
     assert [it.last.size for it in machine.memory["good"].outputs.values()] == [9_000]
+
+
+@pytest.mark.parametrize("has_run", [False, True])
+def test_just_after_the_boot_a_daemon_is_stopped_only_if_it_has_run(monkeypatch, has_run):
+    machine = Machine(monkeypatch, "/bin/true")
+    machine.alive[1] = machine.now_ms
+    monkeypatch.setattr(cron, "find_daemon", lambda _: None)
+    monkeypatch.setattr(cron, "has_run_since_boot", lambda: has_run)
+    machine.wait(10)
+    assert ["daemon is not running" in it.summary for it in machine.findings] == [True] * has_run

@@ -388,3 +388,9 @@ def test_a_job_keeps_its_service_before_its_state_is_read():
     found = monitored_services(targets, MANIFEST, EngineSettings(), ReportedFleetStatus(()))
 
     assert [(service.name, service.is_running) for service in found] == [("export", False)]
+
+
+def test_a_stopped_scheduler_and_a_broken_script_are_both_stated():
+    verdict = Backup(0, obstacle="the daemon is stopped").judge(defect="/b/run does not exist")
+    assert "the daemon is stopped" in verdict.finding.summary
+    assert "/b/run does not exist" in verdict.finding.summary

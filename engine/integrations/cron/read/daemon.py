@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from engine.integrations.cron.log import run_key
-from engine.observe.host import identity
+from engine.observe.host import files, identity
 from engine.observe.host.processes import (
     all_pids,
     arguments_of,
@@ -16,6 +16,7 @@ from engine.observe.host.processes import (
     status_numbers,
 )
 from engine.observe.host.procfs import read_children
+from engine.observe.host.readings import reading
 from engine.observe.work.read.waits import started_ms
 
 _NAMES = ("cron", "crond")
@@ -29,6 +30,12 @@ class Daemon(NamedTuple):
     zone: str
     log_level: int
     """The value of Debian's option ``-L``: 1 logs starts, and 4 logs failures."""
+
+
+@reading("cron.has_run", is_optional=True)
+def has_run_since_boot() -> bool:
+    """Check for the file by which a daemon notes that it has started its ``@reboot`` jobs."""
+    return any(map(files.exists, ("/run/crond.reboot", "/run/cron.reboot")))
 
 
 def find_daemon(known: Daemon | None) -> Daemon | None:

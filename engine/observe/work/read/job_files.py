@@ -85,9 +85,9 @@ class JobFiles:
             return ""
         path = posixpath.normpath(posixpath.join(self._directory, first[1]))
         try:
-            files.status(path)
+            mode = stat.S_IMODE(files.status(path).st_mode)
             if not has_access(self._user, path, os.X_OK):
-                return f"its user has no permission to execute {path}"
+                return f"its user has no permission to execute {path} (mode {mode:04o})"
         except OSError as error:
             return f"{path} does not exist" if isinstance(error, FileNotFoundError) else ""
         if re.match(r"#!.*\r\n", self._text(path)):
