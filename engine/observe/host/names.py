@@ -179,6 +179,21 @@ class ProcessResolver:
         is_used = source in self._sources or "resolve" in self._sources
         return "" if is_used else f"the hosts line of {_SWITCH} lacks `{source}`"
 
+    def hosts_entry(self, name: str) -> str:
+        """Return a sentence on the entry of ``/etc/hosts`` that answers for a name, or ""."""
+        listed = self._listed(name) if self.reads_hosts_file and self._sources[0] == "files" else ()
+        return f"{_HOSTS} gives {name} the address {listed[0][:45]}." if listed else ""
+
+    def dns_problems(self, timeout_s: float) -> Iterator[str]:
+        """Yield why no name can be looked up in DNS. The name servers are asked only for the root."""
+        if {"dns", "resolve"}.isdisjoint(self._sources):
+            yield f"the hosts line of {_SWITCH} lacks `dns`"
+        for server in self.servers:
+            with suppress(OSError):  # Its address may be invalid.
+                if not self.server_error(server, (), timeout_s).startswith(_NO_ANSWER):
+                    return
+        yield f"no name server in {_RESOLVER} answers"
+
     def resolve(self, name: str, timeout_s: float) -> Resolution:
         """Look up a name, and wait up to ``timeout_s`` for each response.
 

@@ -149,6 +149,8 @@ class FreshTest(msgspec.Struct, frozen=True):
     why: str = ""
     addresses: tuple[str, ...] = ()
     """The IP addresses that the name has."""
+    hosts_entry: str = ""
+    """After a failure, a sentence on the entry of ``/etc/hosts`` that has given the address."""
 
     @property
     def works(self) -> bool:
@@ -357,6 +359,8 @@ def _failed(call: Call, history: CallHistory, test: FreshTest, *, once: bool) ->
     advice = "The fault is at the provider or in the network."
     if check is CERTIFICATE:
         advice = f"The provider must replace it, or {call.caller} must trust its authority."
+    elif test.hosts_entry and test.outcome is Outcome.NO_CONNECTION:
+        advice = f"{test.hosts_entry} Check that entry before the provider and the network."
     elif not is_used:
         advice = (
             f"The fault is at the provider, in the network or in the settings of {call.caller}."

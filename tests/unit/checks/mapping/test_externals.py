@@ -190,3 +190,8 @@ def test_connect_says_what_is_off_for_each_store_also_without_the_steps():
     )
     lines = managed_database_lines(SystemMap(externals=stores), {}, with_steps=False)
     assert [it.split()[0] for it in lines] == [it.name for it in stores]
+
+
+def test_an_entry_of_the_hosts_file_is_checked_before_the_provider():
+    test = replace(REFUSED, hosts_entry="/etc/hosts gives x.test the address 192.0.2.1.")
+    assert test.hosts_entry in judge(call(), history(test), 9, once=True).finding.summary

@@ -75,7 +75,8 @@ def _attempt(pid: int, setting: ServerSetting) -> FreshTest:
             result = FreshTest(Outcome.NO_CONNECTION, os.strerror(number).lower())
         elif (result := _converse(pid, endpoint, setting)).works:
             break
-    return FreshTest(result.outcome, result.why, addresses)
+    entry = "" if result.works else HOST.resolver_of(pid, user).hosts_entry(host)
+    return FreshTest(result.outcome, result.why, addresses, entry)
 
 
 def _is_ordinary(address: str) -> bool:
