@@ -170,6 +170,11 @@ class SystemdWalk(WalkPlatform):
         unit = self._unit(service)
         return list(walk_starts.unusable_paths(unit, lines)) if unit else ()
 
+    def missing_settings(self, service: WalkedService, lines: Sequence[str]) -> Mapping[str, str]:
+        with suppress(NotRecordedError):
+            return walk_starts.missing_settings(self._unit(service), lines)
+        return {}
+
     def restrictions(self, service: WalkedService) -> Sequence[str]:
         unit, unset = self._unit(service), ("", "no", "~", "[unprintable]")
         keys = _RESTRICTIONS if service.pids else (*_RESTRICTIONS, *_MOUNTS)

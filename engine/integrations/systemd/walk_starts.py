@@ -15,9 +15,10 @@ from engine.observe.changes.host.servers import check_arguments, server_of
 from engine.observe.host.access import has_access
 from engine.observe.host.as_user import SYSTEM_PATH
 from engine.observe.host.effects import SandboxTest
-from engine.observe.host.files import regular_text, which
+from engine.observe.host.files import exists, regular_text, which
 from engine.observe.host.identity import own_pid
 from engine.observe.host.local import HOST
+from engine.observe.host.readings import reading
 from engine.observe.host.units import (
     commands,
     environment_files,
@@ -45,6 +46,8 @@ _FAILURES = {
     "": r"status=226\b",
 }
 """By the start of a setting's name, how systemd reports that it has failed (systemd.exec(5))."""
+_NOT_SPAWNED = re.compile(r"status=(?:200|203|216|217)\b|Result=resources")
+_SCRIPT = re.compile(r"/[\w./@+-]+\.(?:py|[cm]?js|ts|rb|php|pl|sh|jar|dll)")
 _MOUNTED = (
     "ReadWritePaths",
     "ReadOnlyPaths",
@@ -116,6 +119,31 @@ def unusable_paths(unit: Mapping[str, str], lines: Sequence[str]) -> Iterator[Un
             # systemd or an earlier command may create any other path during the start.
             if is_met or setting in ("EnvironmentFile", "ExecStart"):
                 yield UnitPath(setting, path, test, is_met)
+
+
+@reading("systemd.missing_settings", key=lambda unit, _: unit.get("Id"), is_optional=True)
+def missing_settings(unit: Mapping[str, str], lines: Sequence[str], /) -> dict[str, str]:
+    """Return each account and path that does not exist, if the start failed before the program ran."""
+    outcome = (f"status={unit.get('ExecMainStatus')}", f"Result={unit.get('Result')}", *lines)
+    if not any(map(_NOT_SPAWNED.search, outcome)):
+        return {}
+    found: dict[str, str] = {}
+    for key in ("User", "Group") if unit.get("DynamicUser") != "yes" else ():
+        if unit.get(key) and unit_user({key: unit[key]}) is None:
+            found[key] = unit[key]
+    if unit.get("RootDirectory") or unit.get("RootImage"):
+        return found
+    paths = [("EnvironmentFile", it) for it, is_needed in environment_files(unit) if is_needed]
+    # systemd or an earlier command may create the other paths during the start.
+    if not any(unit.get(it) for it in ("ExecStartPre", "RuntimeDirectory", "StateDirectory")):
+        paths.append(("WorkingDirectory", unit.get("WorkingDirectory", "")))
+    for words, _ in commands(unit, "ExecStart"):
+        scripts = filter(_SCRIPT.fullmatch, words[1:])
+        paths += (("ExecStart", it) for it in (words[0], *islice(scripts, 1)))
+    for key, path in paths:
+        if path.startswith("/") and not exists(path):
+            found[key] = f"{found.get(key, '')} {path}".lstrip()
+    return found
 
 
 def manager_files(unit: Mapping[str, str]) -> list[str]:

@@ -52,7 +52,9 @@ _ERRNOS: _Messages = {
     "EADDRINUSE": ("address in use",),
     "ECONNREFUSED": ("actively refused",),
     "EDQUOT": (),
+    "EHOSTUNREACH": ("host is unreachable",),
     "EMFILE": ("no file descriptors available",),
+    "ENETUNREACH": ("network unreachable",),
     "ENOENT": (),
     "ENOMEM": (),
     "ENOSPC": (

@@ -4,6 +4,7 @@ No error needs to be known. The lines are untrusted, so they only choose what is
 """
 
 import errno
+import os
 import re
 from collections import Counter
 from collections.abc import Sequence
@@ -103,9 +104,12 @@ _TESTED_NUMBERS = {
     errno.ENOENT: r"no such file|not found|cannot find|does not exist|failed opening",
     errno.ECONNREFUSED: r"can't connect|could not connect",
     errno.ETIMEDOUT: r"timed out|timeout expired",
+    errno.EHOSTUNREACH: r"no route to host",
+    errno.ENETUNREACH: r"network is unreachable",
 }
 """The errors that a walk can test, by precedence, each with how programs paraphrase it without a code."""
 _SAME_TEST = {"EDQUOT": "ENOSPC", "EPERM": "EACCES"}
+CONNECTION_ERRORS = (errno.ECONNREFUSED, errno.ETIMEDOUT, errno.EHOSTUNREACH, errno.ENETUNREACH)
 
 
 class LoggedError(NamedTuple):
@@ -149,6 +153,12 @@ class LoggedError(NamedTuple):
         return has_code(self.line, CodeKind.RESOLVER)
 
     @property
+    def is_network(self) -> bool:
+        """Whether a lookup, a connection or a listener has failed, which no library's file explains."""
+        is_cut = any(os.strerror(it) in self.line for it in (errno.ECONNRESET, errno.EPIPE))
+        return is_cut or self.is_unresolved or self.number in (*CONNECTION_ERRORS, errno.EADDRINUSE)
+
+    @property
     def is_write(self) -> bool:
         """Whether the line says that something was to be written."""
         return (
@@ -186,6 +196,10 @@ def errors_in(lines: Sequence[str]) -> list[LoggedError]:
     found: dict[str, LoggedError] = {}
     for at in positions[:MAX_EXAMINED]:
         error = _error_at(lines, at)
+        if error.number in CONNECTION_ERRORS and not error.addresses:
+            # The socket's own exception has no address. The library that wraps it adds one.
+            outer = (lines[it] for chain in chains if at == chain[0] for it in chain[1:])
+            error = error._replace(addresses=_addresses(" ".join(outer)))
         found.setdefault(error.key, error)
     return list(found.values())
 

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from engine.observe.checks.model import CheckedObject
 from engine.observe.checks.sites.catalogue import BLOCKED_CONNECTION
+from engine.observe.checks.sites.walk_causes import LOOPBACK
 from engine.observe.topology.model import Site
 from engine.observe.walk.firewall import (
     Address,
@@ -82,6 +83,16 @@ def unread_firewall(reason: str) -> FirewallTest:
     """Return the result for rules that cannot be read."""
     step = Step(_STEP, StepResult.UNKNOWN, f"not checked: {reason}")
     return FirewallTest(step, "responds on this server, but its firewall was not checked")
+
+
+def loopback_only(site: Site) -> FirewallTest:
+    """Return the warning about a site whose name leads to an address on which nothing listens."""
+    fact = f"{site.proxy} listens only on loopback ({site.address})"
+    summary = f"{fact}, but {site.name} leads to another address of this machine."
+    subject, kind = CheckedObject("address", str(site.address)), LOOPBACK.id
+    cause = Cause(False, subject, summary, "ss -ltnp", (site.proxy,), check=kind)
+    step = Step(f"visitors → {site.proxy}", StepResult.FAILED, "no listener")
+    return FirewallTest(step, f"responds on this server, but {fact}", cause)
 
 
 def bypassed(test: FirewallTest, sign: str) -> FirewallTest:

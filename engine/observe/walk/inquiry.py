@@ -16,6 +16,7 @@ from engine.observe.checks.evidence.model import ProcessState
 from engine.observe.checks.model import CheckedObject
 from engine.observe.checks.sites import walk_causes
 from engine.observe.checks.sites.catalogue import DENIED_PATH, LOST_LISTENER, MISSING_PATH
+from engine.observe.topology.mentions import DEFAULT_PORTS
 from engine.observe.topology.proxy.model import Address
 from engine.observe.topology.proxy.programs import program_named
 from engine.observe.walk import waits
@@ -24,6 +25,7 @@ from engine.observe.walk.container_causes import redefinition, with_settings
 from engine.observe.walk.containers import ContainerTests
 from engine.observe.walk.denials import blocks_connection, denial_cause
 from engine.observe.walk.errors import (
+    CONNECTION_ERRORS,
     RELAYED,
     LoggedError,
     errors_in,
@@ -51,7 +53,6 @@ RESTARTING_S = 5
 DENIAL_SLACK_S = 15
 """How much older than the failing request a denial may seem, because the walk takes time."""
 _DENIED = (errno.EACCES, errno.EAFNOSUPPORT)
-_CONNECTION_ERRORS = (errno.ECONNREFUSED, errno.ETIMEDOUT)
 _SOCKET = re.compile(r"sock(?:et)?$|/\.s\.PGSQL\.\d+$|^(?:/var)?/run/.*sock")
 
 
@@ -321,14 +322,14 @@ class Inquiry:
         self, service: WalkedService, errors: Sequence[LoggedError]
     ) -> Cause | None:
         """Test the dependencies on other machines that errors name by a bare host name, or not at all."""
-        remote = [it for it in service.calls if not is_local(it)]
+        remote = [it for it in self.mentions.with_calls(service, errors).calls if not is_local(it)]
         named = [
             at
             for at in remote
             for it in errors
             if at.host in it.line and names_address(it.line, at)
         ]
-        has_connection_error = any(it.number in _CONNECTION_ERRORS for it in errors)
+        has_connection_error = any(it.number in CONNECTION_ERRORS for it in errors)
         tests_all = not named and has_connection_error and not any(it.addresses for it in errors)
         for address in list(dict.fromkeys(remote if tests_all else named))[:MAX_ADDRESSES]:
             # A dependency that answers stays out of the walk, so that its old errors are no suspects.
@@ -486,8 +487,16 @@ class Inquiry:
                 summary,
                 services=involved,
                 check=walk_causes.UNREACHABLE.id,
-            )
+            ).with_evidence(self._system.hosts_entry(caller, address.host), self._namesake(address))
         return self._why_nothing_listens(caller, address, subject)
+
+    def _namesake(self, address: Address) -> str:
+        """Name a local server of the kind that an unreachable address has by its port."""
+        for it in self._services.values():
+            ports = [at for at in it.listeners if at.port and not it.is_remote]
+            if ports and DEFAULT_PORTS.get(_stem(it.name)) == address.port:
+                return f"On this machine, {it.name} listens on {ports[0]}."
+        return ""
 
     def _why_no_socket(self, caller: str, server: WalkedService, address: Address) -> Cause | None:
         """Explain the missing socket file of a service that its manager reports as running."""
@@ -618,9 +627,9 @@ class Inquiry:
                 yield address
 
     def _test_mentions(self, service: WalkedService, error: LoggedError) -> Cause | None:
-        name = service.name
+        name, service = service.name, self.mentions.with_calls(service, [error])
         if error.number == errno.EADDRINUSE:
-            return self.mentions.port_holder(service, error)
+            return self.mentions.port_holder(service, error, self._services.values())
         if error.is_unresolved:
             return self.mentions.names(service, error)
         sockets = [Address(path=it) for it in error.paths if _SOCKET.search(it)]

@@ -3,7 +3,9 @@
 import errno
 import os
 import posixpath
+import re
 import shlex
+from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
 
@@ -13,7 +15,8 @@ from engine.observe.checks.model import CheckedObject
 from engine.observe.checks.sites import walk_causes
 from engine.observe.checks.sites.catalogue import LOST_LISTENER
 from engine.observe.topology.proxy.model import Address
-from engine.observe.walk.addresses import is_local, shown
+from engine.observe.topology.proxy.programs import program_named
+from engine.observe.walk.addresses import WEB_PORTS, is_local, shown
 from engine.observe.walk.denials import concerns, denial_cause
 from engine.observe.walk.errors import LoggedError, names_address, quoted, without_callees
 from engine.observe.walk.model import (
@@ -92,31 +95,55 @@ class MentionTests:
             rule = self._system.firewall(name, mentioned)
         return rule and replace(rule, services=(name,))
 
-    def port_holder(self, service: WalkedService, error: LoggedError) -> Cause | None:
+    def port_holder(
+        self, service: WalkedService, error: LoggedError, services: Collection[WalkedService]
+    ) -> Cause | None:
         """Name the process that holds the port on which a service cannot listen."""
         own = {it.pid for it in self._system.processes(service.name)}
         definition = without_callees(self._system.definition(service.name))
         # A service that listens may repeat a visitor's text, so only its own ports count.
         is_serving = service.is_running and bool(service.listeners)
         ports = {it.port for it in service.listeners}
-        for address in error.addresses:
+        is_named = error.addresses or set(error.paths) - {error.source}
+        is_known = is_named or is_serving or service.is_container
+        guessed = {} if is_known else self._possible_ports(service.name, definition, services)
+        for address in (*error.addresses, *(Address("", it) for it in guessed)):
             if is_serving and address.port not in ports and not names_address(definition, address):
                 continue
             holder = self._system.holder(service.name, address.port)
             if holder is not None and holder.pid not in own:
-                summary = (
-                    f"{service.name} cannot listen on port {address.port}, because {holder.name} "
-                    f"(process {holder.pid}) holds it."
-                )
-                subject, command = (
-                    CheckedObject("address", f":{address.port}"),
-                    f"ps -fp {holder.pid}",
-                )
-                is_new = not service.is_running
-                return Cause(
-                    True, subject, summary, command, (service.name,), is_new, LOST_LISTENER.id
-                )
+                name, port = service.name, address.port
+                summary = f"{name} cannot listen on port {port}, because {holder.title} holds it."
+                subject, command = CheckedObject("address", f":{port}"), f"ps -fp {holder.pid}"
+                is_new, kind = not service.is_running, LOST_LISTENER.id
+                cause = Cause(not guessed, subject, summary, command, (name,), is_new, kind)
+                origin = f"{quoted(error)} names no port, but {guessed.get(port)} has this one."
+                return cause.with_evidence(origin) if guessed else cause
         return None
+
+    def _possible_ports(
+        self, name: str, definition: str, services: Collection[WalkedService]
+    ) -> dict[int, str]:
+        """Return the ports that a service may want, each with what names it, the likeliest first."""
+        found = {int(it): "its definition" for it in re.findall(r"[ :=](\d{2,5})\b", definition)}
+        for file in self._system.settings_files(name):
+            found |= {it: file.path for it in file.ports if it not in found}
+        owners = {at.port: it for it in services for at in it.listeners}
+        managed = {port for port, it in owners.items() if it.unit or it.user_unit or it.containers}
+        for proxy in (it for it in services if program_named(it.name)):
+            for port in {at.port for at in proxy.calls if is_local(at)} - managed:
+                found.setdefault(port, f"a route of {proxy.name}")
+        # The port of a store or of another managed service is more likely that of a dependency.
+        stores = {port for port, it in owners.items() if it.is_store}
+        usual = (it for it in found if (it >= 1_024 or it in WEB_PORTS) and it not in stores)
+        return {it: found[it] for it in sorted(usual, key=lambda it: (it in managed, it < 1_024))}
+
+    def with_calls(self, service: WalkedService, errors: Sequence[LoggedError]) -> WalkedService:
+        """Add the other machines that both an error of the network and the service's files name."""
+        text = " ".join(f"{it.line} {it.addresses}" for it in errors if it.is_network).lower()
+        files = self._system.settings_files(service.name) if text else ()
+        named = (at for it in files for at in it.addresses if not is_local(at) and at.host in text)
+        return replace(service, calls=tuple(dict.fromkeys((*service.calls, *named))))
 
     def names(self, service: WalkedService, error: LoggedError) -> Cause | None:
         """Resolve the host names that both an error and the service's settings have."""

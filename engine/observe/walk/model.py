@@ -227,6 +227,12 @@ class Process(NamedTuple):
     pid: int
     name: str
     is_suspended: bool = False
+    command: str = ""
+    """Its script and subcommand, if they say more than its name."""
+
+    @property
+    def title(self) -> str:
+        return f"{self.name} (process {self.pid}{self.command and f', `{self.command}`'})"
 
 
 class PathProblem(StrEnum):
@@ -267,6 +273,15 @@ class UnitPath(NamedTuple):
     test: PathTest
     is_met: bool
     """Whether systemd reports that the last start failed at this kind of setting."""
+
+
+class SettingsFile(NamedTuple):
+    """A script or a file of a service, which the service may not use in full."""
+
+    path: str
+    addresses: tuple[Address, ...]
+    ports: tuple[int, ...]
+    """The numbers in it that are listening ports of its network, except those of its calls."""
 
 
 class ConfigurationTest(NamedTuple):
@@ -352,6 +367,18 @@ class System(Protocol):
 
     def manager_files(self, service: str) -> Sequence[str]:
         """Return the files that a service's manager reads for it, and that may be closed to it."""
+        ...
+
+    def settings_files(self, service: str) -> Sequence[SettingsFile]:
+        """Return what a service's script and the files in its own directories name."""
+        ...
+
+    def missing_settings(self, service: str) -> Mapping[str, str]:
+        """Return the accounts and paths of a failed start that do not exist, by their settings."""
+        ...
+
+    def hosts_entry(self, service: str, host: str) -> str:
+        """Describe the entry of ``/etc/hosts`` from which a service has a name's address, if any."""
         ...
 
     def working_directory(self, service: str) -> str:

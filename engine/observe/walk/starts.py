@@ -1,6 +1,6 @@
 """Explains why a service is not running, from its own errors, its unit and its configuration test. No I/O."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Protocol
 
 from msgspec.structs import replace
@@ -9,7 +9,7 @@ from engine.core.exit_codes import exit_in
 from engine.core.lifecycle import UNEXPECTED_EXIT
 from engine.observe.checks.model import CheckedObject
 from engine.observe.checks.sites import walk_causes
-from engine.observe.checks.sites.catalogue import INVALID_CONFIGURATION
+from engine.observe.checks.sites.catalogue import INVALID_CONFIGURATION, LOST_LISTENER
 from engine.observe.topology.proxy.container_records import ContainerState
 from engine.observe.walk.container_causes import absence
 from engine.observe.walk.errors import (
@@ -113,8 +113,13 @@ class StartTests:
     def why_no_start(self, service: WalkedService) -> Cause:
         """Explain a failed start. The service's own error outranks its configuration test."""
         name, lines = service.name, self._system.last_lines(service.name)
-        if (unmet := self._unit_path(name)) and unmet.is_confirmed:
-            return unmet
+        unmet, missing = self._unit_path(name), self._system.missing_settings(name)
+        unmet = self._unit_account(service, missing) or unmet
+        if unmet and unmet.is_confirmed:
+            named = [it.rstrip(".,") for it in unmet.summary.split()]
+            others = [f"{key}={it}" for key, it in missing.items() if it not in named]
+            listed = f"The unit also names what does not exist: {', '.join(others)}."
+            return unmet.with_evidence(listed if others else "")
         self._mentions.unread_logs(name)
         errors = unsurvived_first(errors_in(lines)[:MAX_ERRORS], lines)
         invalid = None if service.is_running else self._configuration_error(name, errors)
@@ -128,6 +133,17 @@ class StartTests:
             )
             self._steps.append(Step(f"configuration test of {name}", StepResult.UNKNOWN, detail))
         return unmet if unmet and not errors else self._explain(service, errors, is_test=False)
+
+    def _unit_account(self, service: WalkedService, missing: Mapping[str, str]) -> Cause | None:
+        if (key := next((it for it in ("User", "Group") if it in missing), None)) is None:
+            return None
+        name, subject = service.name, CheckedObject("account", missing[key])
+        self._steps.append(Step(f"{name} → {key}={subject.name}", StepResult.FAILED, "missing"))
+        summary = (
+            f"{name} cannot start, because the {key}= of its unit, {subject.name}, does not exist."
+        )
+        command, kind = service.definition_command, INVALID_CONFIGURATION.id
+        return Cause(True, subject, summary, command, (name,), True, kind)
 
     def _unit_path(self, name: str) -> Cause | None:
         found = max(self._system.unit_paths(name), key=lambda it: it.is_met, default=None)
@@ -202,7 +218,8 @@ class StartTests:
             return invalid.with_evidence(newest_changes(name, newer))
         is_callees = service.records and cause and cause.services[:1] not in ((), (name,))
         is_new_path = service.records and cause and cause.is_new and cause.object.kind == "path"
-        if cause is not None and (is_callees or is_new_path or cause.object.kind == CONFINEMENT):
+        is_tested = cause and (cause.object.kind == CONFINEMENT or cause.check == LOST_LISTENER.id)
+        if cause is not None and (is_callees or is_new_path or is_tested):
             return cause
         is_unread = bool(self._system.unread_logs(name))
         log = "its log was not read" if is_unread else "no error was found in its log"

@@ -74,7 +74,10 @@ def unproven_cause(
         subject = CheckedObject("path", source.path)
         sentences.append(f"The error is in {source.path} ({source.attributes}).")
         changed = [it for it in changed if it.age_s < source.age_s and it.path != source.path]
-    statement, *evidence = *sentences, newest_changes(name, changed)
+    lead = newest_changes(name, changed)
+    if lead and error is None and service.is_running:
+        lead = f"No test or error shows why {name} fails, and t{lead[1:]}"
+    statement, *evidence = *sentences, lead
     kind = walk_causes.LOGGED_ERROR.id
     cause = Cause(False, subject, statement, service.log_command, (name,), check=kind)
     return cause.with_evidence(*evidence) if statement else None
@@ -190,7 +193,7 @@ def lost_index(proxy: str, directory: str, system: System, *, is_static: bool) -
 def blamed_file(name: str, error: LoggedError, system: System) -> ChangedFile | None:
     """Return the file in which an error arose, if it has just changed or cannot be parsed."""
     test = system.test_path(name, error.source, writes=False) if error.source else None
-    if test is None or not test.attributes:
+    if test is None or not test.attributes or error.is_network:
         return None
     is_blamed = test.age_s < NEW_S or _INVALID_CONTENT.search(error.line) is not None
     return ChangedFile(test.path, test.attributes, test.age_s) if is_blamed else None

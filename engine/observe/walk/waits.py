@@ -51,9 +51,7 @@ def connecting_to(processes: Sequence[ProcessState]) -> list[Address]:
 
 def lock_cause(name: str, path: str, holder: Process) -> Cause:
     """Describe a wait for the lock of a file."""
-    summary = (
-        f"{name} waits for a lock on {path}, which {holder.name} (process {holder.pid}) holds."
-    )
+    summary = f"{name} waits for a lock on {path}, which {holder.title} holds."
     subject, command = CheckedObject("path", path), f"ps -fp {holder.pid}"
     return Cause(True, subject, summary, command, (name,), check=FILE_LOCK.id)
 

@@ -135,6 +135,12 @@ PROXY_RESPONSE = _kind(
     "Its configuration keeps the requests from the application.",
     FaultKind.ERRORS,
 )
+LOOPBACK = _kind(
+    "loopback",
+    "A proxy serves a public site only on loopback",
+    "Visitors from other machines cannot connect.",
+    FaultKind.UNREACHABLE,
+)
 REFUSED = _kind(
     "refused",
     "A proxy has refused a part of its configuration",
@@ -177,7 +183,7 @@ UNHEALTHY = _kind(
 WALK_CAUSES: Mapping[str, Check] = {
     it.id: it
     for it in (
-        *(*WALK_CHECKS, KILLED, STOPPED, EXITED, SUSPENDED, UNUSED_VOLUME, REFUSED),
+        *(*WALK_CHECKS, KILLED, STOPPED, EXITED, SUSPENDED, UNUSED_VOLUME, REFUSED, LOOPBACK),
         *(THROTTLED, NO_LISTENER, UNREACHABLE, UNRESOLVED, NO_CONTAINER, STARTING, UNHEALTHY),
         *(FILE_SYSTEM, RUNTIME_PATH, CONFINED, WAITING, LOGGED_ERROR, PROXY_RESPONSE, PAGE_FILE),
         *(it for it in checks_of(Role.PLATFORM) if it.is_reproduced),
@@ -198,6 +204,7 @@ _ADVICE = {
         "container",
     ): "restart {service}, so that it joins the new network",
     (catalogue.INVALID_CONFIGURATION.id, "path"): "correct {object}, and start {service}",
+    (catalogue.INVALID_CONFIGURATION.id, "account"): "create {object}, or correct the unit",
     (catalogue.FILE_LOCK.id, ""): "end the process that holds the lock, or let it finish",
     (catalogue.SECURITY_DENIAL.id, ""): "allow that access in the security policy of {service}",
     (

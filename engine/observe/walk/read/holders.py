@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Collection, Sequence
+from contextlib import suppress
 from ipaddress import ip_address
 
 from engine.core.procfs.tcp import TcpSocket, TcpState
@@ -10,20 +11,39 @@ from engine.observe.checks.datastores.read.processes import MAX_TCP_ROWS
 from engine.observe.host import kernel
 from engine.observe.host.files import status_or_none
 from engine.observe.host.identity import own_pid
-from engine.observe.host.processes import all_pids, open_files, proc_path, socket_inodes
+from engine.observe.host.processes import (
+    all_pids,
+    arguments_of,
+    open_files,
+    proc_path,
+    socket_inodes,
+)
 from engine.observe.host.procfs import read_process_stat, read_tcp_sockets
-from engine.observe.host.readings import reading
+from engine.observe.host.readings import NotRecordedError, reading
 from engine.observe.topology.proxy.model import Address
 from engine.observe.walk.model import Process
 
 _LOCK = re.compile(r"(?m)^(\d+): +(-> )?\w+ +\w+ +\w+ +(\d+) \w+:\w+:(\d+) ")
+_SCRIPT = re.compile(
+    r"\S*(?:python|node|ruby|perl|php|sh)[\d.]*(?: -[a-zA-Z])* ([\w-]*[./][\w./-]{1,200}(?: [a-z]{2,12})?)(?!\S)"
+)
 
 
 def _process(pid: int) -> Process | None:
     found = read_process_stat(pid)
     if found is None:
         return None
-    return Process(pid, redact_example(found.name), found.state == "T")
+    process = Process(pid, redact_example(found.name), found.state == "T")
+    with suppress(NotRecordedError):
+        return process._replace(command=_script_of(pid))
+    return process
+
+
+@reading("process.script", is_optional=True)
+def _script_of(pid: int) -> str:
+    """Return the script that a process runs, with its subcommand. Other arguments may be secret."""
+    found = _SCRIPT.match(" ".join(arguments_of(pid)))
+    return redact_example(found[1]) if found else ""
 
 
 def port_holder(network_pid: int, port: int) -> Process | None:

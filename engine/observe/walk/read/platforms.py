@@ -129,6 +129,10 @@ class WalkPlatform:
         """Return the paths that a service's definition requires and cannot use. ``lines`` are of its last start."""
         return ()
 
+    def missing_settings(self, service: WalkedService, lines: Sequence[str]) -> Mapping[str, str]:
+        """Return the accounts and paths that do not exist, if the start failed before the program ran."""
+        return {}
+
     def restrictions(self, service: WalkedService) -> Sequence[str]:
         """Return the settings that restrict a service, and that a test as its user does not have."""
         return ()

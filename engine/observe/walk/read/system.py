@@ -50,6 +50,7 @@ from engine.observe.topology.proxy.model import Address, ProxyConfig
 from engine.observe.topology.proxy.read import config_of_processes
 from engine.observe.walk.addresses import WEB_PORTS, is_local, is_same
 from engine.observe.walk.firewall import BlockingRule
+from engine.observe.walk.inbound import loopback_only
 from engine.observe.walk.model import (
     LOG_SLACK_S,
     Cause,
@@ -64,14 +65,15 @@ from engine.observe.walk.model import (
     Process,
     Refusal,
     Response,
+    SettingsFile,
     StepResult,
     UnitPath,
     WalkedService,
 )
-from engine.observe.walk.read import changes, confinement, holders, logs, paths
+from engine.observe.walk.read import changes, confinement, holders, logs, paths, settings
 from engine.observe.walk.read.firewall import TableCache, blocking_rule
 from engine.observe.walk.read.platforms import WalkPlatform
-from engine.observe.walk.read.visitors import check_visitor_firewall
+from engine.observe.walk.read.visitors import check_visitor_firewall, is_loopback_only
 from engine.observe.walk.refusals import REFUSALS, refusals_in
 from engine.observe.walk.repairs import Repair
 
@@ -322,6 +324,41 @@ class LocalSystem:
         """Return the files that a service's manager reads for it, and that may be closed to it."""
         return self._platform(service).manager_files(self._services[service])
 
+    def settings_files(self, service: str) -> Sequence[SettingsFile]:
+        """Return what a service's script and the files in its own directories name."""
+        known = self._services[service]
+        with suppress(NotRecordedError):
+            return () if known.is_container or known.is_remote else self._read_settings(service)
+        return ()
+
+    @reading("walk.settings_files", is_optional=True)
+    def _read_settings(self, service: str) -> list[SettingsFile]:
+        own, stems = self.working_directory(service), changes.name_stems([service])
+        words = (it.rpartition("=")[2] for it in self._command(service))
+        named = [*(posixpath.join(own or "/", it) for it in words), *self.manager_files(service)]
+        patterns = [it for it in named if "." in posixpath.basename(it) or "/etc/" in it]
+        patterns += (f"/etc/{it}{end}" for it in stems for end in ("/*.*", ".*"))
+        patterns += (f"{own}/.env", f"{own}/conf*.*")
+        return settings.settings_files(self._pid(service), patterns)
+
+    def missing_settings(self, service: str) -> Mapping[str, str]:
+        """Return the accounts and paths of a failed start that do not exist, by their settings."""
+        known = self._services[service]
+        return self._platform(service).missing_settings(known, self.last_lines(service))
+
+    def hosts_entry(self, service: str, host: str) -> str:
+        """Describe the entry of ``/etc/hosts`` from which a service has a name's address, if any."""
+        with suppress(OSError):
+            return self._read_entry(service, host) if self._users(service) else ""
+        return ""
+
+    @reading("walk.hosts_entry", is_optional=True)
+    def _read_entry(self, service: str, host: str) -> str:
+        resolver = self._resolver(service)
+        entry = resolver.hosts_entry(host)
+        reasons = " and ".join(resolver.dns_problems(LOOKUP_S / 2)) if entry else ""
+        return f"{entry} DNS cannot replace that entry, because {reasons}." if reasons else entry
+
     def working_directory(self, service: str) -> str:
         """Return the working directory of a service's process, or else that of its definition."""
         known = self._services[service]
@@ -502,6 +539,11 @@ class LocalSystem:
         proxy = self._services.get(site.proxy)
         ports = {it.port for it in proxy.listeners} if proxy else set[int]()
         pid, is_visited = self._pid(site.proxy), bool(proxy and site.name in proxy.served_routes)
+        calls = (at for it in self._services.values() if it is not proxy for at in it.calls)
+        is_called = any(is_local(it) and it.port in ports for it in calls)
+        with suppress(NotRecordedError):
+            if not (is_visited or is_called) and is_loopback_only(site, pid, named):
+                return loopback_only(site)
         return check_visitor_firewall(site, pid, named, ports, self._tables, is_visited=is_visited)
 
     @cached_property

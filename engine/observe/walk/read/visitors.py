@@ -1,5 +1,6 @@
 """Tests the firewall between the visitors and a site, for each IP version that they use."""
 
+import re
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 from ipaddress import ip_address
@@ -7,14 +8,18 @@ from ipaddress import ip_address
 from engine.observe.changes.read.machine.firewall import has_program, would_load_nftables
 from engine.observe.checks.mapping.read.settings import read_hosts_file
 from engine.observe.host.identity import own_pid
-from engine.observe.host.processes import local_addresses
-from engine.observe.host.readings import NotRecordedError
+from engine.observe.host.processes import all_pids, local_addresses, name_of
+from engine.observe.host.readings import NotRecordedError, reading
 from engine.observe.topology.model import Site
+from engine.observe.walk.addresses import WEB_PORTS
 from engine.observe.walk.firewall import is_public_address
 from engine.observe.walk.inbound import bypassed, describe_inbound, unread_firewall
 from engine.observe.walk.model import FirewallTest
 from engine.observe.walk.read.firewall import TableCache, inbound_passage
-from engine.observe.walk.read.holders import local_client
+from engine.observe.walk.read.holders import listeners_in, local_client
+
+_TUNNELS = re.compile(r"cloudflared|ngrok|tailscaled|tor|frpc|rathole|(?:auto)?ssh|socat|stunnel4?")
+"""An idle tunnel has no connection to the proxy."""
 
 
 def check_visitor_firewall(
@@ -60,6 +65,18 @@ def check_visitor_firewall(
             if client := local_client(pid, site.address.port):
                 return bypassed(found, f"{client.name} is connected to the port from this server")
     return found
+
+
+@reading("walk.loopback_only", key=lambda site, *_: site.name, is_optional=True)
+def is_loopback_only(site: Site, pid: int, named: Sequence[str], /) -> bool:
+    """Check whether a site's name leads to this machine, where only loopback has a web port open."""
+    if site.address is None or set(named).isdisjoint(local_addresses(pid)):
+        return False
+    hosts = [it.host for it in listeners_in(pid) or () if it.port in WEB_PORTS]
+    if not hosts or not all(ip_address(it).is_loopback for it in hosts):
+        return False
+    has_tunnel = any(_TUNNELS.fullmatch(name_of(it)) for it in all_pids())
+    return not (has_tunnel or local_client(pid, site.address.port))
 
 
 def _is_listed(site: Site) -> bool:
