@@ -29,10 +29,13 @@ from engine.observe.topology.routing import serves_name
 from engine.observe.walk.addresses import WEB_PORTS
 from engine.observe.walk.further_faults import with_further_faults
 from engine.observe.walk.listeners import walk_closed_port, walk_listener
-from engine.observe.walk.model import StepResult, Walk, WalkedService
+from engine.observe.walk.model import Step, StepResult, Walk, WalkedService
 from engine.observe.walk.read.remote import FleetSystem
 from engine.observe.walk.read.stopped_proxies import StoppedProxy, stopped_proxies
+from engine.observe.walk.suspects import suspected
+from engine.observe.walk.waits import lock_cause
 from engine.observe.walk.walker import walk_service
+from engine.observe.work.read.waits import read_lasting_lock
 from engine.server.walks.direct_pages import (
     NamedUrl,
     direct_pages,
@@ -102,6 +105,7 @@ class InspectedWalks:
             if proxy.service.name not in walked and (proxy.sign_of_use or proxy.names or is_broken):
                 yield self._stopped_walk(proxy)
         self._requested.update(walked)
+        yield from filter(None, (self._lock_walk(it) for it in self._services if it not in walked))
         for name in self._services:
             is_due = name not in walked and clock.monotonic_s() < deadline_s
             if is_due and (own := self._direct_walk(name)) and _has_problem(own):
@@ -231,6 +235,20 @@ class InspectedWalks:
             return replace(walk, state=Availability.UNKNOWN, summary=summary)
         cause = walk.cause and walk.cause.with_evidence(proxy.sign_of_use)
         return replace(walk, summary=summary, cause=cause)
+
+    def _lock_walk(self, name: str) -> Walk | None:
+        """Return the walk of a service without a port that waits for an idle process's lock."""
+        service = self._services[name]
+        is_reported = any(it.service == name for it in self._report.findings if it.severity)
+        if service.listeners or service.is_job or is_reported or not service.pids:
+            return None
+        daemons = (it for it in self._services.values() if it is not service and not it.is_job)
+        with suppress(NotRecordedError):
+            if lock := read_lasting_lock(service.pids, [pid for it in daemons for pid in it.pids]):
+                step = Step(f"{name} → {lock[0]}", StepResult.FAILED, "locked by an idle process")
+                cause, summary = suspected(lock_cause(name, *lock)), f"{name} waits for a lock"
+                return Walk(name, Availability.UNKNOWN, summary, (step,), cause, is_site=False)
+        return None
 
     def _completed(self, walk: Walk) -> Walk:
         probed = (it.probed for it in self._collectors if isinstance(it, SiteCollector))

@@ -10,10 +10,13 @@ from engine.observe.checks.evidence.read.workers import MAX_THREADS, WorkerReade
 from engine.observe.host import clock, files
 from engine.observe.host.processes import proc_path, proc_text, process_tree
 from engine.observe.host.procfs import read_process_stat, ticks_per_second
+from engine.observe.host.readings import reading
+from engine.observe.walk.model import Process
 from engine.observe.walk.read.holders import awaited_lock
 from engine.observe.walk.waits import awaited_peer, connecting_to, workers_of
 from engine.observe.work.model import Wait
 
+LOCK_WATCH_S = 2.0
 _PIPE_WAITS = {
     "pipe_write": "writes to a pipe that nothing reads",
     "wait_for_partner": "waits for the other end of a named pipe",
@@ -45,7 +48,7 @@ def read_wait(target: ServiceTarget, services: Sequence[ServiceTarget]) -> Wait 
         return Wait("is suspended by a stop signal", is_suspended=True)
     if lock := awaited_lock([it.pid for it in processes]):
         path, holder = lock
-        return Wait(f"waits for a lock on {path}, which {holder.name} (process {holder.pid}) holds")
+        return Wait(f"waits for a lock on {path}, which {holder.title} holds")
     if addresses := connecting_to(processes):
         return _socket_wait(f"cannot connect to {addresses[0]}", str(addresses[0]))
     if awaited := awaited_peer(processes):
@@ -56,6 +59,20 @@ def read_wait(target: ServiceTarget, services: Sequence[ServiceTarget]) -> Wait 
         )
     local = _local_wait(workers, is_alone=len(processes) == 1)
     return local or (_only_connection(workers) if target.is_job else None)
+
+
+@reading("work.lasting_lock", key=lambda pids, _: pids, is_optional=True)
+def read_lasting_lock(pids: Sequence[int], others: Sequence[int], /) -> tuple[str, Process] | None:
+    """Return the file for whose lock a worker keeps waiting, and its holder, if that does nothing.
+
+    A standby waits for the active instance by design, so the trees of ``others`` are no such holders.
+    """
+    own = [it for pid in pids for it in process_tree(pid)]
+    if (lock := awaited_lock(own)) is None or any(lock[1].pid in process_tree(it) for it in others):
+        return None
+    before = activity_of([lock[1].pid])
+    clock.sleep(LOCK_WATCH_S)
+    return lock if awaited_lock(own) == lock and activity_of([lock[1].pid]) == before else None
 
 
 def _only_connection(workers: Sequence[ProcessState]) -> Wait | None:

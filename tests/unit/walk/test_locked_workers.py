@@ -1,0 +1,64 @@
+"""An inspection reports a service without a port that waits for the lock of an idle process."""
+
+import subprocess
+import sys
+import time
+from contextlib import ExitStack
+
+import pytest
+
+from engine.observe.checks.model import CheckReport
+from engine.observe.walk.model import WalkedService
+from engine.observe.walk.read.holders import awaited_lock
+from engine.observe.work.read import waits
+from engine.server.walks import inspected_walks
+
+SCRIPT = """import fcntl, os, sys
+fcntl.flock(file := open(sys.argv[0]), fcntl.LOCK_EX)
+os.write(1, b"locked\\n")
+while sys.argv[1] == "work":
+    os.pread(file.fileno(), 1, 0)
+input()
+"""
+
+
+@pytest.fixture
+def walks(tmp_path, monkeypatch):
+    (script := tmp_path / "tool.py").write_text(SCRIPT)
+    monkeypatch.setattr(waits, "LOCK_WATCH_S", 0.3)
+    monkeypatch.setattr(inspected_walks, "stopped_proxies", lambda *_: ())
+    monkeypatch.setattr(inspected_walks, "run_walks", lambda *_, **__: ())
+
+    def start(mode):
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+        command = [sys.executable, script, mode, "--key=Secret1"]
+        child = stack.enter_context(subprocess.Popen(command, **pipes))
+        stack.callback(child.kill)
+        return child
+
+    def run(mode, *, is_service=False):
+        (holder := start(mode)).stdout.readline()
+        waiter, deadline_s = start("ask"), time.monotonic() + 60
+        while not awaited_lock([waiter.pid]) and time.monotonic() < deadline_s:
+            time.sleep(0.02)
+        pids = {"mailer": (waiter.pid,), "active": (holder.pid,) * is_service}
+        services = {name: WalkedService(name=name, pids=it) for name, it in pids.items()}
+        report = CheckReport(at_ms=0)
+        return list(inspected_walks.InspectedWalks([], services, report, (), (), (), set()).run(""))
+
+    with ExitStack() as stack:
+        yield run
+
+
+def test_an_idle_holder_is_named_with_its_script_and_without_its_options(walks):
+    (walk,) = walks("ask")
+    assert (walk.target, walk.state, walk.cause.is_confirmed) == ("mailer", "unknown", False)
+    assert walk.cause.summary.endswith("/tool.py ask`) holds.")
+
+
+def test_a_holder_at_work_is_no_fault(walks):
+    assert walks("work") == []
+
+
+def test_a_standby_may_wait_for_the_active_service(walks):
+    assert walks("ask", is_service=True) == []
