@@ -28,6 +28,7 @@ from engine.observe.checks.host.memory import (
 )
 from engine.observe.checks.host.processes import ProgramUsage, by_program
 from engine.observe.checks.host.read import cgroups, proc, tables
+from engine.observe.checks.host.read import dns as dns_reader
 from engine.observe.checks.host.read.cgroups import read_cpu_quota, read_memory
 from engine.observe.checks.host.read.disks import DiskCollector
 from engine.observe.checks.host.read.dns import resolve_inside
@@ -39,6 +40,7 @@ from engine.observe.checks.host.tables import busiest_destination
 from engine.observe.checks.model import FindingSeverity
 from engine.observe.checks.registry import CHECKS
 from engine.observe.host import files as host_files
+from engine.observe.host.local import Resolution
 from tests.replayed import replayed
 
 INFO, WARNING, CRITICAL = FindingSeverity
@@ -390,6 +392,23 @@ def test_a_link_in_a_container_is_resolved_inside_that_container(tmp_path):
     ) as child:
         child.stdout.readline()
         assert resolve_inside(child.pid, "db").error == ""
+
+
+@pytest.mark.parametrize(("answered", "is_critical"), [({"db"}, True), (set(), False)])
+def test_silence_about_a_changed_name_counts_if_the_former_name_is_answered(
+    monkeypatch, answered, is_critical
+):
+    hosts, known, silence = {"DB_HOST": "db"}, {"db"}, Resolution(error="x", is_unanswered=True)
+    monkeypatch.setattr(dns_reader, "hosts_of", lambda _: hosts)
+    monkeypatch.setattr(
+        dns_reader, "resolve_inside", lambda _, it: Resolution(("::1",)) if it in known else silence
+    )
+    collector, services = dns_reader.DnsCollector(), (ServiceTarget(name="web", pids=(1,)),)
+    collector.collect(CheckContext(now_ms=0, services=services))
+    hosts, known = {"DB_HOST": "postgres"}, answered
+    for now_ms in (3_000, 6_000):
+        findings = collector.collect(CheckContext(now_ms=now_ms, services=services)).findings
+    assert any(it.severity is FindingSeverity.CRITICAL for it in findings) is is_critical
 
 
 def test_the_zfs_cache_counts_as_available_memory(monkeypatch):

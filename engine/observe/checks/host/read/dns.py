@@ -37,7 +37,8 @@ class DnsCollector(Collector):
     def __init__(self) -> None:
         self._evaluator = DnsEvaluator()
         self._lasting = LastingFindings(critical_ms=2_000, warning_ms=60_000)
-        self._resolved: set[tuple[str, str]] = set()
+        self._resolved: dict[tuple[str, str], str] = {}
+        """The last name that resolved, by service and variable."""
         self._unused: dict[tuple[str, str], tuple[int, NameLookup]] = {}
         self._nameless: dict[int, int] = {}
         """When each process was found to have no host name in its variables."""
@@ -47,7 +48,7 @@ class DnsCollector(Collector):
         running = [it for it in context.services if it.pids]
         running, skipped = running[:MAX_SERVICES], running[MAX_SERVICES:]
         names = {it.name for it in context.services}
-        self._resolved = {key for key in self._resolved if key[0] in names}
+        self._resolved = {key: it for key, it in self._resolved.items() if key[0] in names}
         self._unused = {key: it for key, it in self._unused.items() if key[0] in names}
         self._nameless = {
             pid: at_ms
@@ -124,18 +125,26 @@ class DnsCollector(Collector):
             return known
         began_s = clock.monotonic_s()
         found = resolve_inside(service.pids[0], host)
+        took_ms, former = (
+            round(1_000 * (clock.monotonic_s() - began_s)),
+            self._resolved.get(key, host),
+        )
+        # Docker's resolver stays silent about a misspelt name if it cannot forward the query.
+        is_unanswered = found.is_unanswered and (
+            former == host or bool(resolve_inside(service.pids[0], former).error)
+        )
         lookup = NameLookup(
             service=service.name,
             variable=variable,
             host=host,
             error=found.error,
-            took_ms=round(1_000 * (clock.monotonic_s() - began_s)),
+            took_ms=took_ms,
             container="".join(service.containers[:1]),
-            is_unanswered=found.is_unanswered,
+            is_unanswered=is_unanswered,
         )
         self._unused.pop(key, None)
         if not lookup.error:
-            self._resolved.add(key)
+            self._resolved[key] = host
         elif key not in self._resolved:
             self._unused[key] = (now_ms, lookup)
         return lookup
