@@ -9,6 +9,7 @@ import pytest
 
 from engine.observe.checks.model import CheckReport
 from engine.observe.walk.model import WalkedService
+from engine.observe.walk.read import holders
 from engine.observe.walk.read.holders import awaited_lock
 from engine.observe.work.read import waits
 from engine.server.walks import inspected_walks
@@ -18,6 +19,7 @@ fcntl.flock(file := open(sys.argv[0]), fcntl.LOCK_EX)
 os.write(1, b"locked\\n")
 while sys.argv[1] == "work":
     os.pread(file.fileno(), 1, 0)
+assert sys.argv[1] == "ask"
 input()
 """
 
@@ -62,3 +64,12 @@ def test_a_holder_at_work_is_no_fault(walks):
 
 def test_a_standby_may_wait_for_the_active_service(walks):
     assert walks("ask", is_service=True) == []
+
+
+@pytest.mark.parametrize(("argument", "shown"), [("import", " import"), ("swordfish", "")])
+def test_only_a_subcommand_of_a_holder_is_shown(tmp_path, argument, shown):
+    (tmp_path / "tool.sh").write_text("case $1 in\n  import) ;;\nesac\necho; read -r _\n")
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with subprocess.Popen(["sh", "./tool.sh", argument], cwd=tmp_path, **pipes) as holder:
+        holder.stdout.readline()
+        assert holders._script_of(holder.pid) == f"./tool.sh{shown}"

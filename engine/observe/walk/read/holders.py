@@ -9,12 +9,13 @@ from engine.core.procfs.tcp import TcpSocket, TcpState
 from engine.core.redaction import redact_example
 from engine.observe.checks.datastores.read.processes import MAX_TCP_ROWS
 from engine.observe.host import kernel
-from engine.observe.host.files import status_or_none
+from engine.observe.host.files import regular_text, status_or_none
 from engine.observe.host.identity import own_pid
 from engine.observe.host.processes import (
     all_pids,
     arguments_of,
     open_files,
+    path_in_root,
     proc_path,
     socket_inodes,
 )
@@ -25,7 +26,7 @@ from engine.observe.walk.model import Process
 
 _LOCK = re.compile(r"(?m)^(\d+): +(-> )?\w+ +\w+ +\w+ +(\d+) \w+:\w+:(\d+) ")
 _SCRIPT = re.compile(
-    r"\S*(?:python|node|ruby|perl|php|sh)[\d.]*(?: -[a-zA-Z])* ([\w-]*[./][\w./-]{1,200}(?: [a-z]{2,12})?)(?!\S)"
+    r"\S*(?:python|node|ruby|perl|php|sh)[\d.]*(?: -[a-zA-Z])* ([\w-]*[./][\w./-]{1,200})( [a-z]{2,12})?(?!\S)"
 )
 
 
@@ -43,7 +44,15 @@ def _process(pid: int) -> Process | None:
 def _script_of(pid: int) -> str:
     """Return the script that a process runs, with its subcommand. Other arguments may be secret."""
     found = _SCRIPT.match(" ".join(arguments_of(pid)))
-    return redact_example(found[1]) if found else ""
+    if found is None:
+        return ""
+    script, argument = found[1], found[2] or ""
+    with suppress(OSError):
+        # A script compares its subcommand with a literal, and has no reason to contain a password.
+        text = regular_text(path_in_root(pid, script)) or ""
+        if re.search(rf"""(?m)(?:["'|]|^\s*){argument.strip()}["'|)]""", text):
+            script += argument
+    return redact_example(script)
 
 
 def port_holder(network_pid: int, port: int) -> Process | None:
