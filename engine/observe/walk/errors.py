@@ -298,7 +298,7 @@ def _weight(line: str, *, is_exception: bool = False) -> int:
     if _FRAME.match(line) or _MANAGER.search(line) or _OTHER_PORT.search(line):
         return 0
     rest = without_harmless(line)
-    if not (_ERROR.search(rest) or codes_in(rest) or (is_exception and rest == line)):
+    if not (_ERROR.search(rest) or has_code(rest, CodeKind.TLS) or (is_exception and rest == line)):
         return 0
     if _LAUNCHER.search(line):
         return 1

@@ -209,7 +209,7 @@ CAUSE_BY_LINE = {
     "curl: (60) SSL: certificate subject name 'a.test' does not match target host name": "certificate-untrusted",
     "Error: HTTP error! status: 429": "rate-limited",
     'level=error msg="query failed" code=25006': "database-read-only",
-    "PostgresError code: '53300'": "connections-used-up",
+    "db error code: '53300'": "connections-used-up",
     "https://rates.example/eur returned HTTP/1.1 503": "dependency-fails",
     "payment failed with 503 from https://rates.example/eur": "dependency-fails",
     "got 503 from https://rates.example/eur": "dependency-fails",

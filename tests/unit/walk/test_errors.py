@@ -128,7 +128,7 @@ def test_a_path_that_a_visitor_has_requested_is_no_file(line, paths):
     assert decisive_error([line]).paths == paths
 
 
-def test_a_line_with_a_code_is_an_error_without_saying_so():
+def test_a_line_with_a_tls_code_is_an_error_without_saying_so():
     lines = [
         "curl: (60) SSL certificate problem: self-signed certificate",
         "curl failed to verify the legitimacy of the server and therefore could not",

@@ -14,7 +14,7 @@ EOF
   ;;
 works) serves packed http://10.79.0.10:8080/orders ;;
 break)
-  put /home/deploy/placeholder.py <<'EOF'
+  put ~deploy/placeholder.py <<'EOF'
 import http.server
 
 
@@ -25,10 +25,10 @@ class Page(http.server.BaseHTTPRequestHandler):
 
 http.server.ThreadingHTTPServer(("", 8080), Page).serve_forever()
 EOF
-  chown deploy: /home/deploy/placeholder.py
+  chown deploy: ~deploy/placeholder.py
   systemctl stop orders
-  env -i -C /home/deploy HOME=/home/deploy PATH=/usr/bin:/bin setsid -f setpriv --reuid deploy --regid deploy --init-groups \
-    /usr/bin/python3 /home/deploy/placeholder.py </dev/null >/dev/null 2>&1
+  env -i -C ~deploy HOME="$(echo ~deploy)" PATH=/usr/bin:/bin setsid -f setpriv --reuid deploy --regid deploy --init-groups \
+    /usr/bin/python3 ~deploy/placeholder.py </dev/null >/dev/null 2>&1
   listening 8080
   systemctl start orders
   visit http://10.79.0.10:8080/orders

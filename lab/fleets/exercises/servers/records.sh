@@ -1,5 +1,6 @@
 # The repair waits for cron, for up to a minute.
-SCRIPT=/home/records/bin/backup.sh
+HOMES=/home
+SCRIPT=$HOMES/records/bin/backup.sh
 is_backed_up() { gzip -dc /var/backups/records/entries.csv.gz | cmp -s - /srv/records/entries.csv; }
 case $1 in
 build)
@@ -14,7 +15,7 @@ gzip -c /srv/records/entries.csv >entries.part
 mv entries.part entries.csv.gz
 echo "$(date -Is) saved $(wc -l </srv/records/entries.csv) entries" >>/var/log/records/backup.log
 EOF
-  chown -R records: /home/records /srv/records
+  chown -R records: ~records /srv/records
   echo "* * * * * $SCRIPT" | crontab -u records -
   launch cron
   setpriv --reuid records --regid records --init-groups $SCRIPT

@@ -4,22 +4,22 @@ build)
   host releases.test
   useradd --create-home --shell /bin/bash --password '*' deploy
   install -d -o deploy -g deploy /srv/releases
-  install -d -m 700 /root/.ssh
-  ssh-keygen -q -t ed25519 -N '' -C ci@build.test -f /root/.ssh/id_ed25519
-  echo "releases.test $(cat /etc/ssh/ssh_host_ed25519_key.pub)" >/root/.ssh/known_hosts
-  install -d -o deploy -g deploy -m 700 /home/deploy/.ssh
-  install -o deploy -g deploy -m 600 /root/.ssh/id_ed25519.pub /home/deploy/.ssh/authorized_keys
+  install -d -m 700 ~/.ssh
+  ssh-keygen -q -t ed25519 -N '' -C ci@build.test -f ~/.ssh/id_ed25519
+  echo "releases.test $(cat /etc/ssh/ssh_host_ed25519_key.pub)" >~/.ssh/known_hosts
+  install -d -o deploy -g deploy -m 700 ~deploy/.ssh
+  install -o deploy -g deploy -m 600 ~/.ssh/id_ed25519.pub ~deploy/.ssh/authorized_keys
   launch ssh
   log_in
   ;;
 works) log_in ;;
 break)
-  chmod 777 /home/deploy/.ssh
-  chmod 644 /home/deploy/.ssh/authorized_keys
+  chmod 777 ~deploy/.ssh
+  chmod 644 ~deploy/.ssh/authorized_keys
   for _ in 1 2 3; do log_in 2>/dev/null || true; done
   ;;
 repair)
-  chmod 700 /home/deploy/.ssh
-  chmod 600 /home/deploy/.ssh/authorized_keys
+  chmod 700 ~deploy/.ssh
+  chmod 600 ~deploy/.ssh/authorized_keys
   ;;
 esac
