@@ -99,9 +99,9 @@ def test_a_scenario_lasts_as_long_as_it_declares():
     assert not is_settled(fault, reported((160, "500"), incident=busy))
 
 
-def test_a_fleet_needs_visits_or_a_job_log():
+def test_a_fleet_with_scenarios_needs_visits_or_a_job_log():
     with pytest.raises(ValueError, match="job_log"):
-        Fleet("empty")
+        Fleet("empty", fault=(FAULT,))
 
 
 def test_a_cron_job_is_scored_as_a_service():
