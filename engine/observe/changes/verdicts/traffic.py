@@ -33,6 +33,8 @@ MIN_BASELINE_REQUESTS = 5
 """A route with fewer requests in the baseline's span is compared with the last day."""
 SLOW_FACTOR, MIN_SLOW_MS = 3, 500
 """A request is slow if it takes this many times its route's earlier mean, and this long."""
+STALLED_MS = 2_500
+"""A time in which many of a service's requests took longer than this was an outage, although none failed."""
 PERIOD_MS = 5_000
 MAX_ROUTES = 160
 MAX_REPORTED_ROUTES = 6
@@ -144,13 +146,20 @@ def _outages(read: StatisticsReader, end_ms: int) -> dict[int, dict[str, Traffic
     start_ms = end_ms - BASELINE_SPANS_MS[0]
     routes = by_route(read(start_ms, end_ms))
     failing = [route for route, it in routes.items() if it.failed >= MIN_OUTAGE_FAILURES]
-    if not failing:
+    empty = TrafficSummary()
+    if not failing and _stalled(routes.get(WHOLE, empty)) < MIN_OUTAGE_FAILURES:
         return {}
-    starts, empty = range(start_ms, end_ms, FINE_BIN_MS), TrafficSummary()
+    starts = range(start_ms, end_ms, FINE_BIN_MS)
     bins = [by_route(read(it, it + FINE_BIN_MS)) for it in starts]
     series = ([it.get(route, empty) for it in bins] for route in failing)
-    found = (outage_periods([(it.failed, it.requests) for it in own]) for own in series)
+    found = [outage_periods([(it.failed, it.requests) for it in own]) for own in series]
+    wholes = (it.get(WHOLE, empty) for it in bins)
+    found.append(outage_periods([(_stalled(it), sum(it.histogram)) for it in wholes]))
     return {starts[at]: bins[at] for indexes in found for at in indexes}
+
+
+def _stalled(requests: TrafficSummary) -> int:
+    return sum(requests.histogram[LATENCY_BOUNDS_MS.index(STALLED_MS) + 1 :])
 
 
 def _without_outages(
