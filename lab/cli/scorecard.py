@@ -276,8 +276,8 @@ def _is_available(fleet: Fleet, args: argparse.Namespace) -> bool:
     runs_nothing = args.list or (args.report and args.fleets)
     if args.responder == MONIT and not (path := fleet.directory / "monitrc").is_file():
         problem = f"{path} does not exist"
-    elif args.responder == INSPECT and not (fleet.job_log and fleet.install):
-        problem = "`lab faults` scores `inspect` on fleets with a website"
+    elif args.responder == INSPECT and not fleet.install:
+        problem = "it has no host for `inspect`. Use `lab faults`"
     elif fleet.requires and not os.environ.get(fleet.requires) and not runs_nothing:
         problem = f"{fleet.requires} is not set (see {fleet.directory / 'README.md'})"
     else:
