@@ -14,7 +14,7 @@ from engine.observe.checks.datastores.settings import (
 )
 from engine.observe.checks.mapping.accounts import (
     ACCOUNT_GUIDE,
-    SQL_KINDS,
+    is_sql,
     lacks_account,
     what_is_off,
 )
@@ -34,7 +34,7 @@ def managed_database_lines(
     stores = [
         it for it in system_map.externals if lacks_account(it.name, it.kind, configured.values())
     ]
-    explained = [it for it in stores if with_steps and it.kind in SQL_KINDS][:MAX_DATABASES]
+    explained = [it for it in stores if with_steps and is_sql(it.kind)][:MAX_DATABASES]
     for database in stores:
         kind, host = StoreType(database.kind), database.name.rpartition(":")[0].strip("[]")
         loss = f"{database.name} ({PRODUCT_NAMES[kind]}) has no monitoring account, so {what_is_off(kind)}."

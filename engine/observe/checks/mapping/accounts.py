@@ -2,11 +2,15 @@
 
 from collections.abc import Iterable
 
-from engine.observe.checks.datastores.profile import profile_of
+from engine.observe.checks.datastores.profile import PROFILES
 from engine.observe.checks.datastores.settings import DatastoreConfig, StoreType, split_address
 
 ACCOUNT_GUIDE = "docs/how-to/datastores.md"
-SQL_KINDS = frozenset(it.value for it in StoreType if profile_of(it).is_sql)
+
+
+def is_sql(kind: str) -> bool:
+    """Check whether a kind of dependency is an SQL server."""
+    return kind in PROFILES.all and PROFILES.all[kind].is_sql
 
 
 def lacks_account(name: str, kind: str, configured: Iterable[DatastoreConfig]) -> bool:
@@ -19,6 +23,6 @@ def lacks_account(name: str, kind: str, configured: Iterable[DatastoreConfig]) -
 
 def what_is_off(kind: str) -> str:
     """Return what is lost without a monitoring account in a kind of store."""
-    if kind in SQL_KINDS:
+    if is_sql(kind):
         return "its locks, slow queries and connection use are not seen, and no fix can end a blocking session"
     return "its memory, clients and queues are not seen"

@@ -18,8 +18,8 @@ import msgspec
 from engine.core.net.host_names import is_address
 from engine.core.types import FaultKind
 from engine.observe.checks.container_commands import exec_prefix
-from engine.observe.checks.datastores.profile import PROFILES
 from engine.observe.checks.host.dns import LOOKUP
+from engine.observe.checks.mapping.accounts import is_sql
 from engine.observe.checks.model import (
     Check,
     CheckedObject,
@@ -210,7 +210,7 @@ class CallHistory:
         if now_ms - self.calm_wait_ms > ROUTINE_MS:
             self.calm_waits = 0
         # A database has no long polls, so a wait that lasts is a lock.
-        if call.is_awaited and not deep and not _is_sql(call.setting.kind):
+        if call.is_awaited and not deep and not is_sql(call.setting.kind):
             self.calm_waits, self.calm_wait_ms = self.calm_waits + 1, now_ms
         interval_ms = QUIET_MS if is_used else UNUSED_MS
         if is_used and is_urgent:
@@ -290,10 +290,6 @@ def judge(call: Call, history: CallHistory, now_ms: int, *, once: bool) -> Verdi
         return busy
     suspected = msgspec.structs.replace(busy.finding, value=Proof.HAS_WORKED.value)
     return Verdict(doubtful, suspected if history.has_incident else None)
-
-
-def _is_sql(kind: str) -> bool:
-    return kind in PROFILES.all and PROFILES.all[kind].is_sql
 
 
 def _former_peer(call: Call, history: CallHistory, test: FreshTest, *, once: bool) -> str:

@@ -5,9 +5,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from engine.core.integrations import integrations
-from engine.observe.checks.mapping.accounts import SQL_KINDS
 from engine.observe.fleet.manifest import Manifest
 from engine.observe.telemetry.external_causes import EXTERNAL_PHRASES
+from engine.observe.telemetry.log_patterns import LOG_PATTERNS
 from engine.observe.topology.externals import DNS, MAIL, is_store
 from engine.reports.assistant.ask.concepts import is_filler
 from engine.stream.past_incidents import PastIncident
@@ -82,7 +82,9 @@ def _store_words(kind: str) -> set[str]:
         return set()
     if (known := integrations().get(kind)) is None:
         return {*_SQL_WORDS, *_OTHER_STORE_WORDS}
-    return {kind, known.title.lower(), *(_SQL_WORDS if kind in SQL_KINDS else _OTHER_STORE_WORDS)}
+    # The stores' profiles need Linux, and only SQL servers list their errors by SQLSTATE.
+    is_sql = kind in LOG_PATTERNS.all and LOG_PATTERNS.all[kind].errors
+    return {kind, known.title.lower(), *(_SQL_WORDS if is_sql else _OTHER_STORE_WORDS)}
 
 
 def describe_states(externals: Sequence[ExternalRow]) -> Iterator[str]:
