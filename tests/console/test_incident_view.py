@@ -37,8 +37,13 @@ SMALL = (80, 24)
 
 
 def words(app: ConsoleApp) -> str:
-    """Return the screen's text as one line, so that wrapping does not matter."""
-    return " ".join(whole_screen(app).replace("│", " ").split())
+    """Return the text of the screen, or only of its dialog, as one line without the wrapping."""
+    text = whole_screen(app)
+    for box in app.screen.query(".box"):
+        left, top, right, bottom = box.region.corners
+        strips = app.screen._compositor.render_strips()[top:bottom]
+        text = "\n".join(strip.crop(left, right).text for strip in strips)
+    return " ".join(text.replace("│", " ").split())
 
 
 def view_of(app: ConsoleApp) -> str:
