@@ -78,8 +78,9 @@ STALE_POOL = Check(
     id="external.stale_pool",
     title="A service keeps stale connections to an external dependency",
     why="The dependency works, so a restart of the service gives it working connections.",
-    condition="Critical if a fresh connection works, while old ones have lost their packets for 5 s "
-    f"or lead to an address that a data store's name no longer has. {_EXPLAINS}",
+    condition="Critical if a fresh connection works, while half of the old ones that are in use have "
+    "lost their packets for 5 s, or one leads to an address that a data store's name no longer "
+    f"has. {_EXPLAINS}",
     unit="",
     permission=_PERMISSION,
     fault=FaultKind.HANG,
@@ -177,7 +178,14 @@ class Call(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_in_trouble(self) -> bool:
-        return self.is_awaited or any(it.is_lost or it.is_connecting for it in self.sockets)
+        return self.is_awaited or self.has_dead_pool or any(it.is_connecting for it in self.sockets)
+
+    @property
+    def has_dead_pool(self) -> bool:
+        """Whether at least half of the connections that are in use lose their packets."""
+        used = [it for it in self.sockets if it.awaits_response or it.quiet_ms < MIN_WAIT_MS]
+        lost = sum(it.is_lost for it in used)
+        return lost >= max(1, sum(not (it.is_lost or it.is_connecting) for it in used))
 
 
 @dataclass
@@ -280,9 +288,9 @@ def judge(call: Call, history: CallHistory, now_ms: int, *, once: bool) -> Verdi
     doubtful = ExternalHealth(call.name, detail=f"{call.caller} waits for it")
     if not is_proven:
         return Verdict(doubtful, is_pending=True)
-    if lost := next((it for it in call.sockets if it.is_lost), None):
-        problem = "are dead, although a new one works"
-        return Verdict(working, _stale_pool(call, problem, lost.peer))
+    if call.has_dead_pool:
+        lost = next(it for it in call.sockets if it.is_lost)
+        return Verdict(working, _stale_pool(call, "are dead, although a new one works", lost.peer))
     if not call.is_awaited or any(it.is_connecting for it in call.sockets):
         return Verdict(doubtful)
     busy = _busy(call)

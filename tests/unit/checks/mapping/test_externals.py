@@ -110,6 +110,22 @@ def test_a_rejected_certificate_of_a_database_counts_if_its_caller_verifies_it()
     assert judge(verified, history(works(), UNTRUSTED), 9, once=False).health.state == "down"
 
 
+@pytest.mark.parametrize(
+    ("others", "is_awaited", "check"),
+    [
+        ([{"received_last": True, "quiet_ms": 60_000}] * 9, False, "external.stale_pool"),
+        ([{"received_last": True, "quiet_ms": 20}], False, "external.stale_pool"),
+        ([{"received_last": True, "quiet_ms": 20}] * 9, False, None),
+        ([{"sent_last": True, "quiet_ms": 9_000}] * 9, True, "external.busy"),
+    ],
+)
+def test_one_dead_connection_among_many_in_use_is_no_stale_pool(others, is_awaited, check):
+    states = ({"is_lost": True}, *others)
+    pool = tuple(TcpSocket(n, 40_000 + n, f"{OLD}:5432", **it) for n, it in enumerate(states))
+    finding = judge(call(sockets=pool, is_awaited=is_awaited), history(works()), 9, once=True)[1]
+    assert (finding and finding.check) == check
+
+
 def test_a_test_from_before_the_loss_proves_no_stale_pool():
     lost, known = (
         call(sockets=(TcpSocket(1, 40_000, f"{OLD}:5432", is_lost=True),)),
