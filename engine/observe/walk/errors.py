@@ -199,7 +199,9 @@ def errors_in(lines: Sequence[str]) -> list[LoggedError]:
         if error.number in CONNECTION_ERRORS and not error.addresses:
             # The socket's own exception has no address. The library that wraps it adds one.
             outer = (lines[it] for chain in chains if at == chain[0] for it in chain[1:])
-            error = error._replace(addresses=_addresses(" ".join(outer)))
+            # A port whose host is not recognised would count as one of this machine.
+            named = (it for it in _addresses(" ".join(outer)) if it.host)
+            error = error._replace(addresses=tuple(named))
         found.setdefault(error.key, error)
     return list(found.values())
 

@@ -26,6 +26,7 @@ During handling of the above exception, another exception occurred:
 Traceback (most recent call last):
   File "/srv/mailer/main.py", line 4, in send
 driver.LinkError: no link to queue.lan.test:5672"""
+REFUSED = "ConnectionRefusedError: [Errno 111] Connection refused"
 IN_USE = "OSError: [Errno 98] Address already in use"
 
 
@@ -135,3 +136,10 @@ def test_a_missing_directory_does_not_hide_a_missing_script(failed):  # noqa: F8
     cause = failed("/bin/true /lost/run.js", WorkingDirectory="/gone", ExecMainStatus="200").cause
     assert cause.object.name == "/gone"
     assert cause.evidence.endswith("does not exist: ExecStart=/lost/run.js.")
+
+
+def test_a_wrappers_port_without_its_host_is_not_taken_for_a_local_one(host):  # noqa: F811
+    trace = TRACE.replace("OSError: [Errno 101] Network is unreachable", REFUSED)
+    wrapper = "HTTPConnectionPool(host='billing', port=59123): Max retries exceeded"
+    host.error = trace.replace("no link to queue.lan.test:5672", wrapper).format("/lib/driver.py")
+    assert "Nothing listens" not in host.walk().cause.summary
