@@ -193,7 +193,12 @@ def lost_index(proxy: str, directory: str, system: System, *, is_static: bool) -
 def blamed_file(name: str, error: LoggedError, system: System) -> ChangedFile | None:
     """Return the file in which an error arose, if it has just changed or cannot be parsed."""
     test = system.test_path(name, error.source, writes=False) if error.source else None
-    if test is None or not test.attributes or error.is_network:
+    # A frame only shows who made the call, but a server may name the setting with the address.
+    if (
+        test is None
+        or not test.attributes
+        or (error.is_network and error.source not in error.paths)
+    ):
         return None
     is_blamed = test.age_s < NEW_S or _INVALID_CONTENT.search(error.line) is not None
     return ChangedFile(test.path, test.attributes, test.age_s) if is_blamed else None

@@ -143,3 +143,9 @@ def test_a_wrappers_port_without_its_host_is_not_taken_for_a_local_one(host):  #
     wrapper = "HTTPConnectionPool(host='billing', port=59123): Max retries exceeded"
     host.error = trace.replace("no link to queue.lan.test:5672", wrapper).format("/lib/driver.py")
     assert "Nothing listens" not in host.walk().cause.summary
+
+
+def test_a_file_that_a_failed_lookup_names_is_still_blamed(host, failed):  # noqa: F811
+    (file := host.directory / "site.conf").touch()
+    error = f'nginx: [emerg] host not found in upstream "bakend" in {file}:5'
+    assert failed("/bin/true", error).cause.object.name == str(file)
