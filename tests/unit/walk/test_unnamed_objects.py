@@ -6,6 +6,7 @@ import socket
 
 import pytest
 
+from engine.observe.checks.mapping.read.settings import MAX_OWN_FILES
 from engine.observe.host import names
 from engine.observe.topology.proxy.model import Address
 from engine.observe.walk.errors import decisive_error
@@ -149,3 +150,12 @@ def test_a_file_that_a_failed_lookup_names_is_still_blamed(host, failed):  # noq
     (file := host.directory / "site.conf").touch()
     error = f'nginx: [emerg] host not found in upstream "bakend" in {file}:5'
     assert failed("/bin/true", error).cause.object.name == str(file)
+
+
+def test_a_directory_among_the_arguments_does_not_displace_the_settings(host, failed, contacted):  # noqa: F811
+    (modules := host.directory / "node_modules").mkdir()
+    for number in range(MAX_OWN_FILES):
+        (modules / f"{number}.js").touch()
+    (host.directory / ".env").write_text("QUEUE_URL=amqp://queue.lan.test/\n")
+    failed("/bin/true .", TRACE.format("/lib/driver.py"), WorkingDirectory=str(host.directory))
+    assert contacted == [Address("queue.lan.test", 5672)]

@@ -21,13 +21,18 @@ _NUMBER = re.compile(r"(?<![\w.])\d{2,5}(?![\w.])")
 _CALL = re.compile(r"(?i)^\s*(?:#|//)|://|connect|timeout")
 
 
+def is_readable(path: str) -> bool:
+    """Check whether a path is named like a script or a settings file."""
+    return _READABLE.search(path) is not None
+
+
 def settings_files(pid: int, patterns: Sequence[str]) -> list[SettingsFile]:
     """Return the addresses and ports in the matching files of process ``pid``, and none of their text."""
     config, found = ConfigFiles(Path(root_of(pid))), list[SettingsFile]()
     held = {it.port for it in listeners_in(pid) or ()}
     with suppress(Malformed):
         paths = dict.fromkeys(path for it in patterns for path in config.find(it))
-        for path in list(filter(_READABLE.search, paths))[:MAX_OWN_FILES]:
+        for path in list(filter(is_readable, paths))[:MAX_OWN_FILES]:
             lines = "".join(config.include(path)).splitlines()[:MAX_LINES]
             numbers = {
                 int(at) for it in lines if not _CALL.search(it) for at in _NUMBER.findall(it)

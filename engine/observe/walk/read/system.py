@@ -336,7 +336,8 @@ class LocalSystem:
         own, stems = self.working_directory(service), changes.name_stems([service])
         words = (it.rpartition("=")[2] for it in self._command(service))
         named = [*(posixpath.join(own or "/", it) for it in words), *self.manager_files(service)]
-        patterns = [it for it in named if "." in posixpath.basename(it) or "/etc/" in it]
+        # A directory, as in "node .", would be read with all its libraries.
+        patterns = [it for it in named if "/etc/" in it or settings.is_readable(it)]
         patterns += (f"/etc/{it}{end}" for it in stems for end in ("/*.*", ".*"))
         patterns += (f"{own}/.env", f"{own}/conf*.*")
         return settings.settings_files(self._pid(service), patterns)
