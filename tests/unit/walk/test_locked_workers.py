@@ -1,5 +1,6 @@
 """An inspection reports a service without a port that waits for the lock of an idle process."""
 
+import os
 import subprocess
 import sys
 import time
@@ -73,3 +74,17 @@ def test_only_a_subcommand_of_a_holder_is_shown(tmp_path, argument, shown):
     with subprocess.Popen(["sh", "./tool.sh", argument], cwd=tmp_path, **pipes) as holder:
         holder.stdout.readline()
         assert holders._script_of(holder.pid) == f"./tool.sh{shown}"
+
+
+@pytest.mark.parametrize(
+    ("command", "shown"),
+    [
+        ("mongosh -p Tr0ub4dor.3", ""),
+        ("/usr/bin/cqlsh -p kX9/a2Lq", ""),
+        ("/usr/bin/bash -e /opt/sync.sh", "/opt/sync.sh"),
+        ("/srv/venv/bin/python3.13 -u run.py", "run.py"),
+    ],
+)
+def test_only_an_interpreter_has_a_script(monkeypatch, command, shown):
+    monkeypatch.setattr(holders, "arguments_of", lambda _: command.split())
+    assert holders._script_of(os.getpid()) == shown

@@ -26,7 +26,8 @@ from engine.observe.walk.model import Process
 
 _LOCK = re.compile(r"(?m)^(\d+): +(-> )?\w+ +\w+ +\w+ +(\d+) \w+:\w+:(\d+) ")
 _SCRIPT = re.compile(
-    r"\S*(?:python|node|ruby|perl|php|sh)[\d.]*(?: -[a-zA-Z])* ([\w-]*[./][\w./-]{1,200})( [a-z]{2,12})?(?!\S)"
+    r"(?:\S*/)?(?:python|node(?:js)?|ruby|perl|php|(?:ba|da|a|k|z)?sh)[\d.]*(?: -[a-zA-Z])*"
+    r" ([\w-]*[./][\w./-]{1,200})( [a-z]{2,12})?(?!\S)"
 )
 
 
