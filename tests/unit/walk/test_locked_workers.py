@@ -88,3 +88,11 @@ def test_only_a_subcommand_of_a_holder_is_shown(tmp_path, argument, shown):
 def test_only_an_interpreter_has_a_script(monkeypatch, command, shown):
     monkeypatch.setattr(holders, "arguments_of", lambda _: command.split())
     assert holders._script_of(os.getpid()) == shown
+
+
+def test_a_script_of_empty_lines_does_not_stall_the_walk(tmp_path, monkeypatch):
+    (script := tmp_path / "tool.sh").write_text("\n" * 50_000)
+    monkeypatch.setattr(holders, "arguments_of", lambda _: ["sh", str(script), "import"])
+    began_s = time.process_time()
+    holders._script_of(os.getpid())
+    assert time.process_time() - began_s < 1

@@ -51,7 +51,7 @@ def _script_of(pid: int) -> str:
     with suppress(OSError):
         # A script compares its subcommand with a literal, and has no reason to contain a password.
         text = regular_text(path_in_root(pid, script)) or ""
-        if re.search(rf"""(?m)(?:["'|]|^\s*){argument.strip()}["'|)]""", text):
+        if re.search(rf"""(?m)(?:["'|]|^[ \t]*){argument.strip()}["'|)]""", text):
             script += argument
     return redact_example(script)
 
