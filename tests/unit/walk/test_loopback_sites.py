@@ -14,7 +14,15 @@ LOOPBACK = Address("127.0.0.1", 443)
 
 @pytest.fixture
 def cause(monkeypatch):
-    def test(own="192.0.2.1", listeners=(), program="bash", client=None, calls=(), served=()):
+    def test(
+        own="192.0.2.1",
+        listeners=(),
+        program="bash",
+        client=None,
+        calls=(),
+        served=(),
+        address=LOOPBACK,
+    ):
         monkeypatch.setattr(visitors, "local_addresses", lambda _: [own])
         monkeypatch.setattr(visitors, "listeners_in", lambda _: [LOOPBACK, *listeners])
         monkeypatch.setattr(visitors, "name_of", lambda _: program)
@@ -24,7 +32,7 @@ def cause(monkeypatch):
             name="caddy", pids=(os.getpid(),), listeners=(LOOPBACK,), served_routes=dict(served)
         )
         services = {"caddy": proxy, "front": WalkedService(name="front", calls=calls)}
-        site = Site("a.test", "caddy", ("a.test",), LOOPBACK)
+        site = Site("a.test", "caddy", ("a.test",), address)
         return system.LocalSystem(services, 1).visitor_firewall(site).cause
 
     return test
@@ -48,3 +56,8 @@ def test_a_name_that_leads_to_an_address_without_a_listener_is_suspected(cause):
 )
 def test_a_site_behind_a_proxy_or_a_tunnel_has_no_cause(cause, sign):
     assert cause(**sign) is None
+
+
+@pytest.mark.parametrize("host", ["::", "192.0.2.1"])
+def test_a_site_on_another_open_port_is_not_on_loopback(cause, host):
+    assert cause(address=Address(host, 8443), listeners=[Address(host, 8443)]) is None

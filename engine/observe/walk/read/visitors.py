@@ -72,8 +72,10 @@ def is_loopback_only(site: Site, pid: int, named: Sequence[str], /) -> bool:
     """Check whether a site's name leads to this machine, where only loopback has a web port open."""
     if site.address is None or set(named).isdisjoint(local_addresses(pid)):
         return False
-    hosts = [it.host for it in listeners_in(pid) or () if it.port in WEB_PORTS]
-    if not hosts or not all(ip_address(it).is_loopback for it in hosts):
+    ports = {*WEB_PORTS, site.address.port}
+    web = [it for it in listeners_in(pid) or () if it.port in ports]
+    has_web_port = any(it.port in WEB_PORTS for it in web)
+    if not has_web_port or not all(ip_address(it.host).is_loopback for it in web):
         return False
     has_tunnel = any(_TUNNELS.fullmatch(name_of(it)) for it in all_pids())
     return not (has_tunnel or local_client(pid, site.address.port))
