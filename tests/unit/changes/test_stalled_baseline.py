@@ -2,8 +2,11 @@
 
 import pytest
 
+from engine.core.types import ChangeVerdict
 from engine.observe.changes.verdicts import traffic
 from engine.observe.checks.traffic.statistics import FINE_BIN_MS, LATENCY_BOUNDS_MS, TrafficSummary
+from tests.unit.agents.deployed_site import PAGE, ROUTES
+from tests.unit.changes.test_verdict_rules import Machine
 
 START_MS = 10**9
 
@@ -30,3 +33,18 @@ def test_only_a_passing_stall_is_left_out(monkeypatch, stalled, expected_ms):
     measured.read_baseline(read, START_MS)
     before = measured.readings()[0].before
     assert before.duration_ms / before.timed == expected_ms
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_the_batches_of_a_route_that_is_always_slow_are_no_stall(seed):
+    def respond(route, _age_s):
+        return 200, 20_000 if route == PAGE else 40
+
+    machine, others = Machine(seed, per_s=0), tuple(it for it in ROUTES if it != PAGE)
+    machine.traffic.respond, machine.traffic.per_s = respond, 3
+    for routes in (others, (PAGE,), others, (PAGE,), others):
+        machine.traffic.routes = routes
+        machine.run(100)
+    machine.traffic.routes = (PAGE,)
+    machine.deploy(respond)
+    assert ChangeVerdict.UNHEALTHY not in {it.verdict for it in machine.verdicts(100)}

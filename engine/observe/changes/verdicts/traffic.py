@@ -35,6 +35,8 @@ SLOW_FACTOR, MIN_SLOW_MS = 3, 500
 """A request is slow if it takes this many times its route's earlier mean, and this long."""
 STALLED_MS = 2_500
 """A time in which many of a service's requests took longer than this was an outage, although none failed."""
+QUICK_MS = 1_000
+"""Only a route that has answered a request within this time can stall."""
 PERIOD_MS = 5_000
 MAX_ROUTES = 160
 MAX_REPORTED_ROUTES = 6
@@ -153,9 +155,18 @@ def _outages(read: StatisticsReader, end_ms: int) -> dict[int, dict[str, Traffic
     bins = [by_route(read(it, it + FINE_BIN_MS)) for it in starts]
     series = ([it.get(route, empty) for it in bins] for route in failing)
     found = [outage_periods([(it.failed, it.requests) for it in own]) for own in series]
-    wholes = (it.get(WHOLE, empty) for it in bins)
+    # A route that is never quick, such as an export, is slow by design.
+    slow = [route for route, it in routes.items() if route != WHOLE and not _quick(it)]
+    wholes = (
+        combined((it.get(WHOLE, empty),), combined(it[route] for route in slow if route in it))
+        for it in bins
+    )
     found.append(outage_periods([(_stalled(it), sum(it.histogram)) for it in wholes]))
     return {starts[at]: bins[at] for indexes in found for at in indexes}
+
+
+def _quick(requests: TrafficSummary) -> int:
+    return sum(requests.histogram[: LATENCY_BOUNDS_MS.index(QUICK_MS) + 1])
 
 
 def _stalled(requests: TrafficSummary) -> int:
