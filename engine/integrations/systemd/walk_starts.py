@@ -46,7 +46,8 @@ _FAILURES = {
     "": r"status=226\b",
 }
 """By the start of a setting's name, how systemd reports that it has failed (systemd.exec(5))."""
-_NOT_SPAWNED = re.compile(r"status=(?:200|203|216|217)\b|Result=resources")
+_NOT_SPAWNED = re.compile(r"status=(?:200|203|216|217)/|Result=resources")
+"""systemd adds a slash and a name, as in ``200/CHDIR``. A request's ``status=200`` has none."""
 _SCRIPT = re.compile(r"/[\w./@+-]+\.(?:py|[cm]?js|ts|rb|php|pl|sh|jar|dll)")
 _MOUNTED = (
     "ReadWritePaths",
@@ -124,7 +125,7 @@ def unusable_paths(unit: Mapping[str, str], lines: Sequence[str]) -> Iterator[Un
 @reading("systemd.missing_settings", key=lambda unit, _: unit.get("Id"), is_optional=True)
 def missing_settings(unit: Mapping[str, str], lines: Sequence[str], /) -> dict[str, str]:
     """Return each account and path that does not exist, if the start failed before the program ran."""
-    outcome = (f"status={unit.get('ExecMainStatus')}", f"Result={unit.get('Result')}", *lines)
+    outcome = (f"status={unit.get('ExecMainStatus')}/", f"Result={unit.get('Result')}", *lines)
     if not any(map(_NOT_SPAWNED.search, outcome)):
         return {}
     found: dict[str, str] = {}

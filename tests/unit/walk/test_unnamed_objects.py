@@ -159,3 +159,15 @@ def test_a_directory_among_the_arguments_does_not_displace_the_settings(host, fa
     (host.directory / ".env").write_text("QUEUE_URL=amqp://queue.lan.test/\n")
     failed("/bin/true .", TRACE.format("/lib/driver.py"), WorkingDirectory=str(host.directory))
     assert contacted == [Address("queue.lan.test", 5672)]
+
+
+@pytest.mark.parametrize(
+    ("line", "is_blamed"),
+    [
+        ("level=info path=/cart status=200", False),
+        ("app.service: Main process exited, code=exited, status=217/USER", True),
+    ],
+)
+def test_an_http_status_is_no_exit_status_of_systemd(failed, line, is_blamed):  # noqa: F811
+    cause = failed("/bin/true", line, User="no-user", ExecMainStatus="1").cause
+    assert (cause.object.name == "no-user") is is_blamed
