@@ -15,7 +15,7 @@ from engine.observe.changes.host.servers import check_arguments, server_of
 from engine.observe.host.access import has_access
 from engine.observe.host.as_user import SYSTEM_PATH
 from engine.observe.host.effects import SandboxTest
-from engine.observe.host.files import exists, regular_text, which
+from engine.observe.host.files import regular_text, status, which
 from engine.observe.host.identity import own_pid
 from engine.observe.host.local import HOST
 from engine.observe.host.readings import reading
@@ -142,9 +142,18 @@ def missing_settings(unit: Mapping[str, str], lines: Sequence[str], /) -> dict[s
         scripts = filter(_SCRIPT.fullmatch, words[1:])
         paths += (("ExecStart", it) for it in (words[0], *islice(scripts, 1)))
     for key, path in paths:
-        if path.startswith("/") and not exists(path):
+        if path.startswith("/") and _is_missing(path):
             found[key] = f"{found.get(key, '')} {path}".lstrip()
     return found
+
+
+def _is_missing(path: str) -> bool:
+    """Check that a path does not exist. Without root, it may only be in a closed directory."""
+    try:
+        status(path)
+    except OSError as error:
+        return isinstance(error, FileNotFoundError | NotADirectoryError)
+    return False
 
 
 def manager_files(unit: Mapping[str, str]) -> list[str]:

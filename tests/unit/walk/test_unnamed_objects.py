@@ -6,6 +6,7 @@ import socket
 
 import pytest
 
+from engine.integrations.systemd.walk_starts import missing_settings
 from engine.observe.checks.mapping.read.settings import MAX_OWN_FILES
 from engine.observe.host import names
 from engine.observe.topology.proxy.model import Address
@@ -171,3 +172,14 @@ def test_a_directory_among_the_arguments_does_not_displace_the_settings(host, fa
 def test_an_http_status_is_no_exit_status_of_systemd(failed, line, is_blamed):  # noqa: F811
     cause = failed("/bin/true", line, User="no-user", ExecMainStatus="1").cause
     assert (cause.object.name == "no-user") is is_blamed
+
+
+def test_a_path_that_cannot_be_examined_is_not_called_missing(host):  # noqa: F811
+    (private := host.directory / "private").mkdir(0o700)
+    (private / "env").touch()
+    unit = {"EnvironmentFiles": f"{private}/env (ignore_errors=no)", "ExecMainStatus": "217"}
+    os.seteuid(test_walks.NOBODY)
+    try:
+        assert missing_settings(unit, ()) == {}
+    finally:
+        os.seteuid(0)
