@@ -189,8 +189,12 @@ class ProcessResolver:
         if {"dns", "resolve"}.isdisjoint(self._sources):
             yield f"the hosts line of {_SWITCH} lacks `dns`"
         for server in self.servers:
-            with suppress(OSError):  # Its address may be invalid.
+            try:
                 if not self.server_error(server, (), timeout_s).startswith(_NO_ANSWER):
+                    return
+            except OSError as error:
+                # An invalid address has no error number. After other errors, the server may work.
+                if error.errno not in (None, errno.EAFNOSUPPORT):
                     return
         yield f"no name server in {_RESOLVER} answers"
 

@@ -1,5 +1,6 @@
 """An inspection waits for a silent name server only once."""
 
+import errno
 import os
 import socket
 import threading
@@ -60,3 +61,12 @@ def test_a_file_without_a_server_is_named(server, monkeypatch, text, is_blamed):
     monkeypatch.setattr(names, "regular_text", lambda _: text)
     error = names.ProcessResolver(os.getpid(), None).server_error("127.0.0.1", [], 0.01)
     assert ("/etc/resolv.conf names no server" in error) is is_blamed
+
+
+def test_a_name_server_that_was_not_asked_is_not_called_silent(monkeypatch):
+    def refuse(*_):
+        raise PermissionError(errno.EPERM, "Operation not permitted")
+
+    monkeypatch.setattr(names, "regular_text", lambda _: "nameserver 127.0.0.1\n")
+    monkeypatch.setattr(names, "socket_in_network", refuse)
+    assert list(names.ProcessResolver(os.getpid(), None).dns_problems(0.01)) == []
