@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from engine.core.redaction import redact_example
 from engine.observe.telemetry.error_codes import CodeKind, codes_in, has_code
+from engine.observe.telemetry.known_causes import dependency_in
 from engine.observe.telemetry.levels import without_harmless
 from engine.observe.telemetry.stacks import (
     PYTHON_TRACEBACK_HEAD,
@@ -135,6 +136,13 @@ class LoggedError(NamedTuple):
     def relative_paths(self) -> list[str]:
         """The quoted names that may be files in the service's working directory."""
         return _RELATIVE_PATH.findall(self.line)[:MAX_MENTIONS]
+
+    @property
+    def hosts(self) -> set[str]:
+        """The words that may be hosts. One without a dot must be in a host's position."""
+        dotted = (it.strip(".") for it in re.findall(r"[\w.-]+", self.line.lower()))
+        stated = (dependency_in(self.line), *(it.host for it in self.addresses))
+        return {*(it for it in dotted if "." in it), *filter(None, stated)}
 
     @property
     def is_testable(self) -> bool:

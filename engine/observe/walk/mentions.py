@@ -140,9 +140,10 @@ class MentionTests:
 
     def with_calls(self, service: WalkedService, errors: Sequence[LoggedError]) -> WalkedService:
         """Add the other machines that both an error of the network and the service's files name."""
-        text = " ".join(f"{it.line} {it.addresses}" for it in errors if it.is_network).lower()
-        files = self._system.settings_files(service.name) if text else ()
-        named = (at for it in files for at in it.addresses if not is_local(at) and at.host in text)
+        # In a script, "host=host" looks like a setting, so a plain word of the error is no name.
+        hosts = {name for it in errors if it.is_network for name in it.hosts}
+        files = self._system.settings_files(service.name) if hosts else ()
+        named = (at for it in files for at in it.addresses if not is_local(at) and at.host in hosts)
         return replace(service, calls=tuple(dict.fromkeys((*service.calls, *named))))
 
     def names(self, service: WalkedService, error: LoggedError) -> Cause | None:

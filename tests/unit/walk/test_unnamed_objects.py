@@ -12,7 +12,7 @@ from engine.observe.host import names
 from engine.observe.topology.proxy.model import Address
 from engine.observe.walk.errors import decisive_error
 from engine.observe.walk.inquiry import Inquiry, Symptom
-from engine.observe.walk.model import WalkedService
+from engine.observe.walk.model import NameTest, StepResult, WalkedService
 from engine.observe.walk.read.system import LocalSystem
 from tests.unit.walk import test_walks
 from tests.unit.walk.test_proof import failed, host  # noqa: F401 - Fixtures.
@@ -183,3 +183,23 @@ def test_a_path_that_cannot_be_examined_is_not_called_missing(host):  # noqa: F8
         assert missing_settings(unit, ()) == {}
     finally:
         os.seteuid(0)
+
+
+@pytest.mark.parametrize(
+    ("code", "logged", "tested"),
+    [
+        ("connect(\n    host=host,\n)", "db.lan.test", []),
+        ("url = 'https://lan.test/'", "db.lan.test", []),
+        ("url = 'postgres://db.lan.test/shop'", "db.lan.test", ["db.lan.test"]),
+        ("url = 'postgres://db/shop'", "db", ["db"]),
+    ],
+    ids=["a variable", "a parent domain", "the name", "a short name"],
+)
+def test_only_the_failed_name_is_looked_up(host, failed, monkeypatch, code, logged, tested):  # noqa: F811
+    failure = NameTest(StepResult.FAILED)
+    monkeypatch.setattr(LocalSystem, "test_name", lambda *_: failure)
+    monkeypatch.setattr(LocalSystem, "resolve", lambda *_: ())
+    (script := host.directory / "main.py").write_text(code)
+    error = f'OperationalError: could not translate host name "{logged}" to address'
+    cause = failed(f"/bin/true {script}", error).cause
+    assert [cause.object.name] * cause.is_confirmed == tested
