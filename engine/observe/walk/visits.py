@@ -19,8 +19,8 @@ def served_routes(
 ) -> frozenset[str]:
     """Return the routes that have served visitors in the last hour, or none if those visits have ceased.
 
-    Visits have ceased if one of the last pauses is much longer than each earlier one. So a few
-    requests by the person who looks into an outage do not count as visits.
+    Visits have ceased if the current pause is the longest, or one of the last is much longer than
+    each earlier one. So a few requests by the person who looks into an outage do not count as visits.
     """
     since_ms = max(since_ms, now_ms - SERVED_SPAN_MS)
     served = [it.sample for it in requests if it.sample.status < 300 and it.sample.at_ms > since_ms]
@@ -28,6 +28,8 @@ def served_routes(
     pauses = [later - earlier for earlier, later in pairwise(times)]
     usual, last = pauses[:-LAST_PAUSES], pauses[-LAST_PAUSES:]
     if not usual or max(last) > PAUSE_FACTOR * max(usual):
+        return frozenset()
+    if pauses[-1] > max(pauses[:-1]):
         return frozenset()
     return frozenset(without_site(it.route) for it in served)
 

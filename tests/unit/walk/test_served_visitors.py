@@ -75,3 +75,7 @@ def test_a_cdn_is_no_excuse_if_the_visits_have_ended_with_the_certificate():
 
 def test_a_configured_endpoint_stays_critical():
     assert severity(address=CDN, is_discovered=False) is CRITICAL
+
+
+def test_visits_have_ceased_after_a_silence_that_is_longer_than_each_pause():
+    assert severity((250, 260, 270, 280, 290, 300, 310, 430)) is CRITICAL
