@@ -15,7 +15,7 @@ from engine.observe.changes.host.servers import check_arguments, server_of
 from engine.observe.host.access import has_access
 from engine.observe.host.as_user import SYSTEM_PATH
 from engine.observe.host.effects import SandboxTest
-from engine.observe.host.files import exists, regular_text, which
+from engine.observe.host.files import regular_text, status, which
 from engine.observe.host.identity import own_pid
 from engine.observe.host.local import HOST
 from engine.observe.host.readings import reading
@@ -46,7 +46,8 @@ _FAILURES = {
     "": r"status=226\b",
 }
 """By the start of a setting's name, how systemd reports that it has failed (systemd.exec(5))."""
-_NOT_SPAWNED = re.compile(r"status=(?:200|203|216|217)\b|Result=resources")
+_NOT_SPAWNED = re.compile(r"status=(?:200|203|216|217)/|Result=resources")
+"""systemd adds a slash and a name, as in ``200/CHDIR``. A request's ``status=200`` has none."""
 _SCRIPT = re.compile(r"/[\w./@+-]+\.(?:py|[cm]?js|ts|rb|php|pl|sh|jar|dll)")
 _MOUNTED = (
     "ReadWritePaths",
@@ -124,7 +125,7 @@ def unusable_paths(unit: Mapping[str, str], lines: Sequence[str]) -> Iterator[Un
 @reading("systemd.missing_settings", key=lambda unit, _: unit.get("Id"), is_optional=True)
 def missing_settings(unit: Mapping[str, str], lines: Sequence[str], /) -> dict[str, str]:
     """Return each account and path that does not exist, if the start failed before the program ran."""
-    outcome = (f"status={unit.get('ExecMainStatus')}", f"Result={unit.get('Result')}", *lines)
+    outcome = (f"status={unit.get('ExecMainStatus')}/", f"Result={unit.get('Result')}", *lines)
     if not any(map(_NOT_SPAWNED.search, outcome)):
         return {}
     found: dict[str, str] = {}
@@ -141,9 +142,18 @@ def missing_settings(unit: Mapping[str, str], lines: Sequence[str], /) -> dict[s
         scripts = filter(_SCRIPT.fullmatch, words[1:])
         paths += (("ExecStart", it) for it in (words[0], *islice(scripts, 1)))
     for key, path in paths:
-        if path.startswith("/") and not exists(path):
+        if path.startswith("/") and _is_missing(path):
             found[key] = f"{found.get(key, '')} {path}".lstrip()
     return found
+
+
+def _is_missing(path: str) -> bool:
+    """Check that a path does not exist. Without root, it may only be in a closed directory."""
+    try:
+        status(path)
+    except OSError as error:
+        return isinstance(error, FileNotFoundError | NotADirectoryError)
+    return False
 
 
 def manager_files(unit: Mapping[str, str]) -> list[str]:

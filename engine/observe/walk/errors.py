@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from engine.core.redaction import redact_example
 from engine.observe.telemetry.error_codes import CodeKind, codes_in, has_code
+from engine.observe.telemetry.known_causes import dependency_in
 from engine.observe.telemetry.levels import without_harmless
 from engine.observe.telemetry.stacks import (
     PYTHON_TRACEBACK_HEAD,
@@ -137,6 +138,13 @@ class LoggedError(NamedTuple):
         return _RELATIVE_PATH.findall(self.line)[:MAX_MENTIONS]
 
     @property
+    def hosts(self) -> set[str]:
+        """The words that may be hosts. One without a dot must be in a host's position."""
+        dotted = (it.strip(".") for it in re.findall(r"[\w.-]+", self.line.lower()))
+        stated = (dependency_in(self.line), *(it.host for it in self.addresses))
+        return {*(it for it in dotted if "." in it), *filter(None, stated)}
+
+    @property
     def is_testable(self) -> bool:
         """Whether the line mentions something to test, or a request that the error has ended."""
         is_mention = self.paths or self.addresses or self.is_unresolved
@@ -199,7 +207,9 @@ def errors_in(lines: Sequence[str]) -> list[LoggedError]:
         if error.number in CONNECTION_ERRORS and not error.addresses:
             # The socket's own exception has no address. The library that wraps it adds one.
             outer = (lines[it] for chain in chains if at == chain[0] for it in chain[1:])
-            error = error._replace(addresses=_addresses(" ".join(outer)))
+            # A port whose host is not recognised would count as one of this machine.
+            named = (it for it in _addresses(" ".join(outer)) if it.host)
+            error = error._replace(addresses=tuple(named))
         found.setdefault(error.key, error)
     return list(found.values())
 

@@ -6,11 +6,13 @@ import socket
 
 import pytest
 
+from engine.integrations.systemd.walk_starts import missing_settings
+from engine.observe.checks.mapping.read.settings import MAX_OWN_FILES
 from engine.observe.host import names
 from engine.observe.topology.proxy.model import Address
 from engine.observe.walk.errors import decisive_error
 from engine.observe.walk.inquiry import Inquiry, Symptom
-from engine.observe.walk.model import WalkedService
+from engine.observe.walk.model import NameTest, StepResult, WalkedService
 from engine.observe.walk.read.system import LocalSystem
 from tests.unit.walk import test_walks
 from tests.unit.walk.test_proof import failed, host  # noqa: F401 - Fixtures.
@@ -26,6 +28,7 @@ During handling of the above exception, another exception occurred:
 Traceback (most recent call last):
   File "/srv/mailer/main.py", line 4, in send
 driver.LinkError: no link to queue.lan.test:5672"""
+REFUSED = "ConnectionRefusedError: [Errno 111] Connection refused"
 IN_USE = "OSError: [Errno 98] Address already in use"
 
 
@@ -135,3 +138,68 @@ def test_a_missing_directory_does_not_hide_a_missing_script(failed):  # noqa: F8
     cause = failed("/bin/true /lost/run.js", WorkingDirectory="/gone", ExecMainStatus="200").cause
     assert cause.object.name == "/gone"
     assert cause.evidence.endswith("does not exist: ExecStart=/lost/run.js.")
+
+
+def test_a_wrappers_port_without_its_host_is_not_taken_for_a_local_one(host):  # noqa: F811
+    trace = TRACE.replace("OSError: [Errno 101] Network is unreachable", REFUSED)
+    wrapper = "HTTPConnectionPool(host='billing', port=59123): Max retries exceeded"
+    host.error = trace.replace("no link to queue.lan.test:5672", wrapper).format("/lib/driver.py")
+    assert "Nothing listens" not in host.walk().cause.summary
+
+
+def test_a_file_that_a_failed_lookup_names_is_still_blamed(host, failed):  # noqa: F811
+    (file := host.directory / "site.conf").touch()
+    error = f'nginx: [emerg] host not found in upstream "bakend" in {file}:5'
+    assert failed("/bin/true", error).cause.object.name == str(file)
+
+
+def test_a_directory_among_the_arguments_does_not_displace_the_settings(host, failed, contacted):  # noqa: F811
+    (modules := host.directory / "node_modules").mkdir()
+    for number in range(MAX_OWN_FILES):
+        (modules / f"{number}.js").touch()
+    (host.directory / ".env").write_text("QUEUE_URL=amqp://queue.lan.test/\n")
+    failed("/bin/true .", TRACE.format("/lib/driver.py"), WorkingDirectory=str(host.directory))
+    assert contacted == [Address("queue.lan.test", 5672)]
+
+
+@pytest.mark.parametrize(
+    ("line", "is_blamed"),
+    [
+        ("level=info path=/cart status=200", False),
+        ("app.service: Main process exited, code=exited, status=217/USER", True),
+    ],
+)
+def test_an_http_status_is_no_exit_status_of_systemd(failed, line, is_blamed):  # noqa: F811
+    cause = failed("/bin/true", line, User="no-user", ExecMainStatus="1").cause
+    assert (cause.object.name == "no-user") is is_blamed
+
+
+def test_a_path_that_cannot_be_examined_is_not_called_missing(host):  # noqa: F811
+    (private := host.directory / "private").mkdir(0o700)
+    (private / "env").touch()
+    unit = {"EnvironmentFiles": f"{private}/env (ignore_errors=no)", "ExecMainStatus": "217"}
+    os.seteuid(test_walks.NOBODY)
+    try:
+        assert missing_settings(unit, ()) == {}
+    finally:
+        os.seteuid(0)
+
+
+@pytest.mark.parametrize(
+    ("code", "logged", "tested"),
+    [
+        ("connect(\n    host=host,\n)", "db.lan.test", []),
+        ("url = 'https://lan.test/'", "db.lan.test", []),
+        ("url = 'postgres://db.lan.test/shop'", "db.lan.test", ["db.lan.test"]),
+        ("url = 'postgres://db/shop'", "db", ["db"]),
+    ],
+    ids=["a variable", "a parent domain", "the name", "a short name"],
+)
+def test_only_the_failed_name_is_looked_up(host, failed, monkeypatch, code, logged, tested):  # noqa: F811
+    failure = NameTest(StepResult.FAILED)
+    monkeypatch.setattr(LocalSystem, "test_name", lambda *_: failure)
+    monkeypatch.setattr(LocalSystem, "resolve", lambda *_: ())
+    (script := host.directory / "main.py").write_text(code)
+    error = f'OperationalError: could not translate host name "{logged}" to address'
+    cause = failed(f"/bin/true {script}", error).cause
+    assert [cause.object.name] * cause.is_confirmed == tested

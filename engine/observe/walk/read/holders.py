@@ -26,7 +26,8 @@ from engine.observe.walk.model import Process
 
 _LOCK = re.compile(r"(?m)^(\d+): +(-> )?\w+ +\w+ +\w+ +(\d+) \w+:\w+:(\d+) ")
 _SCRIPT = re.compile(
-    r"\S*(?:python|node|ruby|perl|php|sh)[\d.]*(?: -[a-zA-Z])* ([\w-]*[./][\w./-]{1,200})( [a-z]{2,12})?(?!\S)"
+    r"(?:\S*/)?(?:python|node(?:js)?|ruby|perl|php|(?:ba|da|a|k|z)?sh)[\d.]*(?: -[a-zA-Z])*"
+    r" ([\w-]*[./][\w./-]{1,200})( [a-z]{2,12})?(?!\S)"
 )
 
 
@@ -50,7 +51,7 @@ def _script_of(pid: int) -> str:
     with suppress(OSError):
         # A script compares its subcommand with a literal, and has no reason to contain a password.
         text = regular_text(path_in_root(pid, script)) or ""
-        if re.search(rf"""(?m)(?:["'|]|^\s*){argument.strip()}["'|)]""", text):
+        if re.search(rf"""(?m)(?:["'|]|^[ \t]*){argument.strip()}["'|)]""", text):
             script += argument
     return redact_example(script)
 
