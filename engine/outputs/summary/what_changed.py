@@ -198,14 +198,16 @@ def _shared_proxies(
 
 
 def cited_changes(incident: IncidentLifecycleState, f: int) -> list[str]:
-    """Return the ids of the changes that the diagnosis blames, or that over ``f`` agents voted to undo.
+    """Return the ids of the changes that the diagnosis blames, or that the agents voted to undo.
 
-    An unhealthy verdict alone is no blame, because the incident may have another cause.
+    That takes over ``f`` votes, and more than were against it. An unhealthy verdict alone is no
+    blame, because the incident may have another cause.
     """
     diagnosis = incident.last_conclusive_diagnosis
     hypotheses = list(diagnosis.hypotheses[:1]) if diagnosis is not None else []
     proposals = (it for attempt in incident.attempts for it in attempt.proposals.values())
-    plans = [it.plan for it in proposals if it.count(AssessmentVerdict.ACCEPT) > f]
+    accept, reject = AssessmentVerdict.ACCEPT, AssessmentVerdict.REJECT
+    plans = [it.plan for it in proposals if it.count(accept) > max(f, it.count(reject))]
     found = [it.change for plan in plans for it in plan.actions if isinstance(it, RevertChange)]
     for hypothesis in (*hypotheses, *(it.hypothesis for it in plans)):
         found += blamed_changes(hypothesis)

@@ -37,9 +37,10 @@ from engine.observe.checks.sites.catalogue import SITE_DOWN
 from engine.observe.checks.traffic_readings import ServiceSockets
 from engine.observe.telemetry.probe_failures import REFUSED, status_reason
 from engine.observe.telemetry.samples import HealthCheckResult, HealthObservation
+from engine.outputs.summary.what_changed import cited_changes
 from engine.reports.incidents.postmortem.action_items import derive_action_items
 from engine.reports.incidents.views.plan_warnings import specific_warnings
-from tests.cluster_harness import DIAGNOSIS, OPERATOR, RESOLUTION
+from tests.cluster_harness import AGENTS, DIAGNOSIS, OPERATOR, RESOLUTION
 from tests.unit.agents.checked_site import DB, DNS, ERRORS, FLEET, LOCK, PROXY, REDIS, WEB, WORKER
 from tests.unit.agents.deployed_site import (
     PAGE,
@@ -202,6 +203,22 @@ def test_a_harmless_release_just_before_an_unrelated_fault_is_not_blamed(
     assert not undos(site)
     assert not blamed(site)
     assert site.agreed(change).verdict is not UNHEALTHY
+
+
+@pytest.mark.parametrize("seed", [2, 6, 7])
+def test_two_unrelated_outages_do_not_add_up_to_a_bad_release(seed):
+    site = DeployedSite(seed, per_s=1)
+    change = site.deploy()
+    for pause_s, outage_s in ((15, 20), (55, 35)):
+        site.run(pause_s)
+        site.traffic.respond = breaks_one_page
+        site.find(LOCK, DB)
+        site.run(outage_s)
+        site.traffic.respond = works
+        site.heal()
+    for _ in range(30):
+        site.run(2)
+        assert site.agreed(change).verdict is not UNHEALTHY
 
 
 def test_failures_without_a_known_cause_that_begin_later_do_not_blame_the_release() -> None:
@@ -437,6 +454,15 @@ def test_an_error_whose_template_has_only_its_cause_is_an_exception():
     assert verdict_of(site, change) == (UNHEALTHY, Reason.NEW_EXCEPTIONS)
 
 
+def test_a_routine_error_with_a_cause_does_not_excuse_a_new_exception():
+    site = DeployedSite()
+    site.errors[WORKER] = ("… 429 Too Many Requests", "rate-limited")
+    site.run(70)
+    change = site.deploy(service=WORKER)
+    site.errors[WORKER] = ("KeyError: <text>", "")
+    assert verdict_of(site, change) == (UNHEALTHY, Reason.NEW_EXCEPTIONS)
+
+
 def test_a_worker_is_judged_by_its_own_exceptions() -> None:
     site = DeployedSite()
     site.errors[PROXY] = ("request failed", "")
@@ -580,6 +606,13 @@ def test_the_agents_reject_the_revert_of_a_harmless_change() -> None:
     assert {it.verdict for it in site.submitted if isinstance(it, PlanAssessed)} == {
         AssessmentVerdict.REJECT
     }
+    (proposal,) = site.incidents[0].attempts[0].proposals.values()
+    rejection = next(iter(proposal.assessments.values()))
+    accepted = replace(rejection, verdict=AssessmentVerdict.ACCEPT)
+    proposal.assessments = dict(zip(AGENTS, [accepted] * 2 + [rejection] * 3, strict=True))
+    assert not cited_changes(site.incidents[0], f=1)
+    proposal.assessments = dict.fromkeys(AGENTS[:2], accepted)
+    assert cited_changes(site.incidents[0], f=1) == [change.id.hex()]
 
 
 def test_a_request_opens_an_incident_that_reverts_an_inconclusive_change() -> None:

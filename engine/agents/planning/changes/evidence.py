@@ -36,7 +36,7 @@ from engine.observe.telemetry.probe_failures import (
 )
 from engine.observe.telemetry.samples import USERS, HealthCheckResult
 from engine.observe.telemetry.series import CounterInterval
-from engine.observe.telemetry.severity import HIGH_SEVERITY
+from engine.observe.telemetry.severity import HIGH_SEVERITY, names_exception
 from engine.observe.telemetry.sliding_window import CHECK_VALID_MS, Link, SlidingWindow
 
 RECENT_MS = 30_000
@@ -451,7 +451,7 @@ class EvidenceCollector:
         starts = range(started_ms - 3 * JUST_BEFORE_MS, started_ms, JUST_BEFORE_MS)
         return all(
             any(
-                is_exception(it)
+                it.level in ERROR_LEVELS and names_exception(it.template)
                 for it in self._window.logs(self._service, at_ms, at_ms + JUST_BEFORE_MS)
             )
             for at_ms in starts

@@ -17,6 +17,7 @@ from engine.observe.changes.verdicts.deployments import TRAFFIC_WATCH_MS
 from engine.observe.changes.verdicts.ids import Reason
 from engine.observe.changes.verdicts.leaks import LEAK_REASONS
 from engine.observe.changes.verdicts.rules import AgentEvidence, judge
+from engine.observe.changes.verdicts.traffic import PERIOD_MS
 from engine.observe.telemetry.sliding_window import SlidingWindow
 
 OTHER_CAUSE_MS = 15_000
@@ -78,7 +79,7 @@ class DeploymentWatch:
         if found.reason in LEAK_REASONS.values():
             self._last = leak_status(found, around)
         elif found.verdict is ChangeVerdict.UNHEALTHY:
-            self._last = self._if_unhealthy(found, given, now_ms - readings.settled_ms, now_ms)
+            self._last = self._if_unhealthy(found, given, readings, own, now_ms)
         elif given is not None and given.reason in LEAK_REASONS.values() and readings.restarts:
             self._last = UNDECIDED  # A restart frees the resource, but the leak remains.
         else:
@@ -103,9 +104,14 @@ class DeploymentWatch:
         )
 
     def _if_unhealthy(
-        self, found: Judgement, given: ChangeJudged | None, age_ms: int, now_ms: int
+        self,
+        found: Judgement,
+        given: ChangeJudged | None,
+        readings: ChangeReadings,
+        own: AgentEvidence,
+        now_ms: int,
     ) -> tuple[Judgement, BlameStatus]:
-        earlier = settled_verdict(given)
+        earlier, age_ms = settled_verdict(given), now_ms - readings.settled_ms
         # The first requests for a route may come long after a deployment.
         if found.reason is Reason.ERRORS:
             is_in_time = earlier is not ChangeVerdict.HEALTHY or age_ms < TRAFFIC_WATCH_MS
@@ -115,8 +121,14 @@ class DeploymentWatch:
             is_in_time = earlier is not ChangeVerdict.HEALTHY and self._is_young
         if not is_in_time and earlier is not ChangeVerdict.UNHEALTHY:
             return UNDECIDED
-        if now_ms - self._other_cause_ms < OTHER_CAUSE_MS:
+        excused_ms = self._other_cause_ms + OTHER_CAUSE_MS
+        if now_ms < excused_ms:
             return Judgement(is_suspect=True), BlameStatus.SUSPECT
+        is_new = found.reason is Reason.ERRORS and earlier is not ChangeVerdict.UNHEALTHY
+        if is_new and not _fails_after(readings, own, self._other_cause_ms + PERIOD_MS):
+            # Unrelated outages can add up to a rise on a rare route.
+            is_due = now_ms < excused_ms + OTHER_CAUSE_MS
+            return (Judgement(is_suspect=True), BlameStatus.SUSPECT) if is_due else UNDECIDED
         self._unhealthy_ms = self._unhealthy_ms or now_ms
         return found, BlameStatus.BLAMED
 
@@ -138,6 +150,11 @@ class DeploymentWatch:
             self._is_young and earlier is not ChangeVerdict.HEALTHY
         )
         return found, BlameStatus.SUSPECT if found.is_suspect and is_open else BlameStatus.CLEARED
+
+
+def _fails_after(readings: ChangeReadings, own: AgentEvidence, since_ms: int) -> bool:
+    routes = (*readings.routes, *own.calls, *own.probes)
+    return any(it.failed and it.from_ms >= since_ms for route in routes for it in route.after)
 
 
 def leak_status(leak: Judgement, around: Surroundings) -> tuple[Judgement, BlameStatus]:
