@@ -12,6 +12,9 @@ from engine.observe.topology.model import Site
 from engine.observe.walk.model import WalkedService
 from engine.observe.walk.visits import served_routes
 
+MIN_MISSED_VISITS = 20
+"""A silence shows that visits have ended if an equally long time before it had so many."""
+
 
 def with_served_routes(
     services: Mapping[str, WalkedService],
@@ -60,11 +63,15 @@ def weighed_expiry(
     # Without a site's name, a request may have been for a site with another certificate or none.
     counted = {it.name for it in secure} | ({""} if secure == proxied else set[str]())
     visits = [it for it in requests if it.service == finding.service and it.site in counted]
-    earlier = (it for it in visits if it.sample.at_ms <= leaf.not_after_ms)
+    earlier = [it for it in visits if it.sample.at_ms <= leaf.not_after_ms]
+    expected = sum(
+        leaf.not_after_ms - it.sample.at_ms < now_ms - leaf.not_after_ms for it in earlier
+    )
+    was_busy = expected >= MIN_MISSED_VISITS and served_routes(earlier, leaf.not_after_ms)
     addresses = [at for it in secure for name in it.host_names[:1] for at in resolve(name)]
     if served_routes(visits, now_ms, leaf.not_after_ms):
         sign = "Visitors' requests still succeed, so their clients or a CDN do not verify it."
-    elif served_routes(earlier, leaf.not_after_ms) and not served_routes(visits, now_ms):
+    elif was_busy and not served_routes(visits, now_ms):
         return finding  # The visits have ended with the certificate.
     elif addresses and all(map(is_cdn, addresses)):
         sign = f"The site's name leads to a CDN ({addresses[0]}), which may not verify it."

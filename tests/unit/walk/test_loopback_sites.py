@@ -6,6 +6,8 @@ import pytest
 
 from engine.observe.topology.model import Site
 from engine.observe.topology.proxy.model import Address
+from engine.observe.walk.firewall import BlockingRule
+from engine.observe.walk.inbound import InboundResult, Passage
 from engine.observe.walk.model import FirewallTest, Process, WalkedService
 from engine.observe.walk.read import system, visitors
 
@@ -61,3 +63,17 @@ def test_a_site_behind_a_proxy_or_a_tunnel_has_no_cause(cause, sign):
 @pytest.mark.parametrize("host", ["::", "192.0.2.1"])
 def test_a_site_on_another_open_port_is_not_on_loopback(cause, host):
     assert cause(address=Address(host, 8443), listeners=[Address(host, 8443)]) is None
+
+
+@pytest.mark.parametrize(("program", "is_confirmed"), [("bash", True), ("cloudflared", False)])
+def test_a_closed_port_is_only_suspected_while_a_tunnel_runs(monkeypatch, program, is_confirmed):
+    rule = BlockingRule("tcp dport 443 drop", "nft list ruleset")
+    blocked = InboundResult(Passage.BLOCKED, rule)
+    monkeypatch.setattr(visitors, "local_addresses", lambda _: ["10.0.0.1"])
+    monkeypatch.setattr(visitors, "has_program", lambda _: True)
+    monkeypatch.setattr(visitors, "inbound_passage", lambda *_, **__: blocked)
+    monkeypatch.setattr(visitors, "local_client", lambda *_: None)
+    monkeypatch.setattr(visitors, "name_of", lambda _: program)
+    site = Site("a.test", "caddy", ("a.test",), Address("0.0.0.0", 443))
+    found = visitors.check_visitor_firewall(site, os.getpid(), (), (443,), {})
+    assert found.cause.is_confirmed is is_confirmed

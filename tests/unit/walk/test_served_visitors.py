@@ -73,6 +73,10 @@ def test_a_cdn_is_no_excuse_if_the_visits_have_ended_with_the_certificate():
     assert severity(range(EXPIRED_S + 1, EXPIRED_S + 60), address=CDN) is CRITICAL
 
 
+def test_a_pause_of_a_quiet_site_does_not_show_that_visits_have_ended():
+    assert severity(range(EXPIRED_S + 1, EXPIRED_S + 420, 60), address=CDN) is WARNING
+
+
 def test_a_configured_endpoint_stays_critical():
     assert severity(address=CDN, is_discovered=False) is CRITICAL
 

@@ -64,6 +64,8 @@ def check_visitor_firewall(
         with suppress(NotRecordedError):
             if client := local_client(pid, site.address.port):
                 return bypassed(found, f"{client.name} is connected to the port from this server")
+            if tunnel := _running_tunnel():
+                return bypassed(found, f"{tunnel} runs on this server")
     return found
 
 
@@ -77,8 +79,12 @@ def is_loopback_only(site: Site, pid: int, named: Sequence[str], /) -> bool:
     has_web_port = any(it.port in WEB_PORTS for it in web)
     if not has_web_port or not all(ip_address(it.host).is_loopback for it in web):
         return False
-    has_tunnel = any(_TUNNELS.fullmatch(name_of(it)) for it in all_pids())
-    return not (has_tunnel or local_client(pid, site.address.port))
+    return not (_running_tunnel() or local_client(pid, site.address.port))
+
+
+@reading("walk.tunnel", is_optional=True)
+def _running_tunnel() -> str:
+    return next(filter(_TUNNELS.fullmatch, map(name_of, all_pids())), "")
 
 
 def _is_listed(site: Site) -> bool:
