@@ -82,13 +82,15 @@ class ProxySites:
     def may_hide_failure(self, request: Request, watched: Collection[str]) -> bool:
         """Check whether a stored copy or an unwatched replica may answer if a backend fails ``request``."""
         name = self._names.get(request.host) or request.site
-        # A refused connection has no method, and its path is not known.
+        backend = request.upstream.removeprefix(ROUTED)
+        # A refused connection has no method, and only its backend shows the route.
         return any(
             (route.is_cached and request.method in ("GET", "HEAD", ""))
             or (len(route.upstreams) > 1 and has_unseen_replica(route, watched))
             for it in self._hiding
             if it.name == name or name not in self._sites
             for route in (_routes_for(it, path_of(request.target)) if request.method else it.routes)
+            if request.method or backend in route.callees
         )
 
     def resolve(self, name: str, found: Upstream) -> Upstream:

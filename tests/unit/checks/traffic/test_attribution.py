@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from msgspec.structs import replace
 
 from engine.integrations.nginx.configuration import COMBINED
 from engine.observe.checks.collector import CheckContext, ServiceTarget
@@ -14,7 +15,7 @@ from engine.observe.checks.traffic.log_fields import Request
 from engine.observe.checks.traffic.settings import TrafficConfig
 from engine.observe.checks.traffic.sites import ProxySites
 from engine.observe.checks.traffic.streams import AccessLogStream
-from engine.observe.checks.traffic.upstreams import Upstream
+from engine.observe.checks.traffic.upstreams import ROUTED, Upstream
 from engine.observe.checks.traffic_readings import UNPROBED_ROUTES
 from engine.observe.topology.model import Listener, Route, Service, Site, SystemMap
 from engine.observe.topology.proxy.model import (
@@ -166,3 +167,12 @@ def test_silence_is_critical_only_after_enough_verified_peers(peers, count):
         monitor.add(1_000 * (NOW_S + second), requests(second, second + 1, **claim))
     assert monitor.silence.silence(1_000 * NOW_S).clients == peers
     assert len(critical(monitor)) == count
+
+
+def test_a_cached_route_hides_only_the_refusals_of_its_own_backend():
+    images = replace(passing("/img", "images"), is_cached=True)
+    sites = ProxySites("proxy", SystemMap(sites=(site("a.test", passing("/", "shop"), images),)))
+    refused = [
+        Request("", "/", 502, "", upstream=ROUTED + it, site="a.test") for it in ("shop", "images")
+    ]
+    assert [sites.may_hide_failure(it, ("shop", "images")) for it in refused] == [False, True]
