@@ -178,7 +178,7 @@ _DRIVER_CLASS = re.compile(
 _STATE = re.compile(
     # PDO, pgx, JDBC and ODBC; Node.js and Prisma; logfmt; Npgsql; a verbose server and Ecto; MySQL's clients.
     r"""(?:\bsql ?state\W{1,4}|(?<![a-z] )\bcode[\\"']{0,2}: ?\\?["'`]|\(code """
-    r"|\b(?:query|db|database|sql)\b.{0,40}?(?<!zip )(?<!postal )\bcode\W{1,4}"
+    r"|\b(?:query|db|database|sql)\b.{0,40}?(?:error |failed |with |(?<![a-z] ))\bcode\W{1,4}"
     r"|exception(?: \(\w{10}\))?: (?=\w{5}:)|\b(?:error|fatal):? {1,2}(?=\w{5}(?::| \())"
     r"|\b\d{4} \((?=\w{5}\):))((?:\d[\da-z]|xx)[\da-z]{3})\b"
 )

@@ -331,6 +331,8 @@ QUIET = (
     "Webhook to https://customer.example/hook returned 401",
     "unknown postal code: 25006",
     "invalid zip code: '53100'",
+    "query for promo code=53100 failed",
+    "db lookup failed for product code 42501",
     "payment declined, code: 53100",
     "error 1045: card declined",
     "mount: unknown filesystem type erofs",
