@@ -105,13 +105,14 @@ class InspectedWalks:
             if proxy.service.name not in walked and (proxy.sign_of_use or proxy.names or is_broken):
                 yield self._stopped_walk(proxy)
         self._requested.update(walked)
-        yield from filter(None, (self._lock_walk(it) for it in self._services if it not in walked))
         for name in self._services:
             is_due = name not in walked and clock.monotonic_s() < deadline_s
             if is_due and (own := self._direct_walk(name)) and _has_problem(own):
                 is_known = own.cause is not None and own.cause.object in explained
                 if not is_known or own.steps[0].result is StepResult.FAILED:
                     yield own
+            if is_due and (locked := self._lock_walk(name)):
+                yield locked
 
     def _of(self, target: str, *, tests_remote: bool) -> Iterable[Walk]:
         if own := self._direct_walk(target):
