@@ -58,6 +58,7 @@ from engine.observe.platforms.observed_state import ObservedState
 from engine.observe.topology.health import Availability, SiteHealth
 from engine.observe.topology.model import Site, SystemMap
 from engine.observe.walk.model import StepResult, Walk, WalkedService
+from engine.observe.walk.read.firewall import outbound_rule
 from engine.observe.walk.read.managers import failed_managers
 from engine.observe.walk.read.system import LocalSystem
 from engine.observe.work.collectors import work_collectors
@@ -159,7 +160,9 @@ async def _inspect(
     ]
 
     def all_collectors(found: Sequence[ServiceTarget]) -> Iterator[Collector]:
-        of_machine = machine_collectors(found, config, credentials_dir, learned_dir=learned_dir)
+        of_machine = machine_collectors(
+            found, config, credentials_dir, learned_dir=learned_dir, firewall=outbound_rule
+        )
         yield from with_services(of_machine, lambda: walked)
         if config.host:
             yield from work_collectors(lambda: walked, lambda: scheduler.report, learned_dir)

@@ -8,7 +8,7 @@ from engine.observe.checks.collector import Collector, ServiceTarget
 from engine.observe.checks.datastores.collectors import datastore_collectors
 from engine.observe.checks.host.collectors import host_collectors
 from engine.observe.checks.mapping.collectors import MapCollector, MapExtension
-from engine.observe.checks.mapping.read.dependencies import DependencyCollector
+from engine.observe.checks.mapping.read.dependencies import DependencyCollector, FirewallTest
 from engine.observe.checks.network.collectors import NetworkCollector
 from engine.observe.checks.plugins.read.plugin import PluginCollector
 from engine.observe.checks.settings import ChecksConfig
@@ -36,6 +36,7 @@ def machine_collectors(
     cluster: Callable[[], MapExtension | None] | None = None,
     tracked_files: Sequence[str] = (),
     learned_dir: Path | None = None,
+    firewall: FirewallTest | None = None,
 ) -> Iterator[Collector]:
     """Yield the collectors for this machine and its ``services``. Creating them opens nothing.
 
@@ -57,7 +58,7 @@ def machine_collectors(
     if services and config.map:
         flows = [it.service for it in config.flow]
         yield (mapper := MapCollector(connections, state_dir, cluster, flows))
-        yield DependencyCollector(lambda: mapper.memory, lambda: sockets.readings)
+        yield DependencyCollector(lambda: mapper.memory, lambda: sockets.readings, firewall)
         yield SiteCollector(
             config.site,
             state_dir,

@@ -11,7 +11,7 @@ from engine.core.quantities import format_time_span, pluralize
 from engine.core.truncate import first_clause
 from engine.core.types import ChangeInitiator, ChangeKind, ChangeVerdict, CitationKind, FaultKind
 from engine.observe.checks import wording
-from engine.observe.checks.mapping.externals import EXTERNAL, STALE_POOL
+from engine.observe.checks.mapping.externals import CALLERS_FAULTS, EXTERNAL
 from engine.observe.checks.work import JOB_CHECK_IDS, WORK_CHECK_IDS
 from engine.observe.fleet.findings import FINDING_EXPLANATIONS, OrchestratorFindingKind
 from engine.observe.fleet.manifest import EXTERNAL_CALLER
@@ -132,9 +132,9 @@ def logged_cause_id(cause: SuspectedCause) -> str:
 
 
 def external_at_fault(cause: SuspectedCause) -> str:
-    """Return the external dependency in which ``cause`` lies, or "". A stale pool is its caller's fault."""
+    """Return the external dependency in which ``cause`` lies, or ""."""
     if (shown := cause.finding or cause.walked) is not None:
-        is_external = shown.object.kind == EXTERNAL and shown.check != STALE_POOL.id
+        is_external = shown.object.kind == EXTERNAL and shown.check not in CALLERS_FAULTS
         return shown.object.name if is_external else ""
     is_logged = logged_cause_id(cause) in EXTERNAL_PHRASES and not cause.change_kind
     return external_of(cause.line) if is_logged else ""

@@ -23,6 +23,7 @@ from engine.observe.fleet.entry_points import user_facing_service
 from engine.observe.fleet.manifest import Manifest
 from engine.observe.topology.builder import known_connections
 from engine.observe.walk.model import WalkedService
+from engine.observe.walk.read.firewall import outbound_rule
 from engine.observe.work.collectors import work_collectors
 from engine.observe.work.read.consumers import with_services
 from engine.remediation.resources.bindings import in_cloud
@@ -80,6 +81,7 @@ async def run_checks(
         ),
         connections=known_connections((it.caller, it.callee, it.known_by) for it in manifest.call),
         cluster=cluster,
+        firewall=outbound_rule,
         tracked_files=[it for each in settings.changes.files.values() for it in each],
     )
     checks_machine = has_machine_checks(settings, paths)

@@ -63,6 +63,18 @@ UNRESPONSIVE = Check(
     opens_incident=False,
     follows=("walk.firewall",),
 )
+CUT_OFF = Check(
+    id="external.cut_off",
+    title="This machine cuts a service off from an external dependency",
+    why="The fault is not at the provider, and a restart does not help.",
+    condition="Like `external.unresponsive`, if a firewall rule of this machine blocks the "
+    f"connection, or `/etc/hosts` has replaced the address that has worked. {_EXPLAINS}",
+    unit="",
+    permission="root",
+    fault=FaultKind.UNREACHABLE,
+    opens_incident=False,
+    follows=("walk.firewall",),
+)
 CERTIFICATE = Check(
     id="external.certificate",
     title="The certificate of an external dependency is not valid",
@@ -111,8 +123,10 @@ RESOLVER = Check(
     opens_incident=False,
     follows=("walk.firewall",),
 )
-CHECKS = (UNRESPONSIVE, CERTIFICATE, STALE_POOL, BUSY, RESOLVER)
+CHECKS = (UNRESPONSIVE, CUT_OFF, CERTIFICATE, STALE_POOL, BUSY, RESOLVER)
 CHECK_IDS = frozenset(it.id for it in CHECKS)
+CALLERS_FAULTS = frozenset({CUT_OFF.id, STALE_POOL.id})
+"""The checks whose fault is not at the provider."""
 
 
 class Proof(IntFlag):
@@ -150,8 +164,10 @@ class FreshTest(msgspec.Struct, frozen=True):
     why: str = ""
     addresses: tuple[str, ...] = ()
     """The IP addresses that the name has."""
-    hosts_entry: str = ""
-    """After a failure, a sentence on the entry of ``/etc/hosts`` that has given the address."""
+    is_listed: bool = False
+    """After a failure, whether ``/etc/hosts`` has given the address."""
+    rule: tuple[str, str] | None = None
+    """The firewall rule of this machine that blocks the connection, and the command that lists it."""
 
     @property
     def works(self) -> bool:
@@ -195,6 +211,8 @@ class CallHistory:
     test: FreshTest | None = None
     tested_ms: int = 0
     passed: set[Outcome] = field(default_factory=set[Outcome])
+    working_addresses: tuple[str, ...] = ()
+    """The addresses that the name had when a test last passed."""
     urgent_since_ms: int = 0
     trouble_since_ms: int = 0
     absences: dict[str, int] = field(default_factory=dict[str, int])
@@ -231,6 +249,7 @@ class CallHistory:
         self.test, self.tested_ms = test, now_ms
         if test.works:
             self.passed.add(test.outcome)
+            self.working_addresses = test.addresses
         if test.addresses:
             missed = (self.absences.get(it, 0) for it in test.addresses)
             self.rotates |= any(0 < it < ROTATION_LOOKUPS for it in missed)
@@ -325,7 +344,7 @@ def _stale_pool(call: Call, problem: str, peer: str) -> CheckFinding:
 
 def _busy(call: Call) -> Verdict:
     has_sessions = is_store(call.setting.kind)
-    state = "is busy or locked" if has_sessions else "does not answer requests"
+    state = "is busy or locked" if has_sessions else "is slow or does not answer requests"
     step = "Look at its sessions" if has_sessions else "Ask its provider"
     fact = f"The {_subject(call)} {state}, and {call.caller} waits for it."
     advice = f"{step}. It accepts new connections, so a restart of {call.caller} does not help."
@@ -363,8 +382,9 @@ def _failed(call: Call, history: CallHistory, test: FreshTest, *, once: bool) ->
     advice = "The fault is at the provider or in the network."
     if check is CERTIFICATE:
         advice = f"The provider must replace it, or {call.caller} must trust its authority."
-    elif test.hosts_entry and test.outcome is Outcome.NO_CONNECTION:
-        advice = f"{test.hosts_entry} Check that entry before the provider and the network."
+    elif test.is_listed and test.outcome is Outcome.NO_CONNECTION:
+        command = _hosts_command(call)
+        advice = "Its address comes from /etc/hosts. Check that entry before the provider."
     elif not is_used:
         advice = (
             f"The fault is at the provider, in the network or in the settings of {call.caller}."
@@ -374,14 +394,36 @@ def _failed(call: Call, history: CallHistory, test: FreshTest, *, once: bool) ->
     if is_used and (call.is_in_trouble or is_cut_off):
         proof |= Proof.IS_NEEDED
     unproven = FindingSeverity.WARNING if once else FindingSeverity.INFO
+    local = _local_fault(call, history, test)
     finding = msgspec.structs.replace(
-        _finding(check, call, fact, "" if call.is_local else advice, command),
+        local or _finding(check, call, fact, "" if call.is_local else advice, command),
         severity=FindingSeverity.CRITICAL if is_used else unproven,
         value=int(proof),
     )
     if is_used:
-        return Verdict(ExternalHealth(call.name, Availability.DOWN, test.why), finding)
+        why = f"cut off by this machine ({test.why})" if local else test.why
+        return Verdict(ExternalHealth(call.name, Availability.DOWN, why), finding)
     return Verdict(ExternalHealth(call.name, detail=f"no test has passed: {test.why}"), finding)
+
+
+def _local_fault(call: Call, history: CallHistory, test: FreshTest) -> CheckFinding | None:
+    """Return the finding if this machine keeps a fresh connection from reaching the dependency."""
+    if test.rule:
+        rule, command = test.rule
+        fact = f"The firewall blocks the connection from {call.caller} to {call.name}: {rule}."
+        finding = _finding(CUT_OFF, call, fact, "Remove that rule, or add an exception to it.", ())
+        return msgspec.structs.replace(finding, next_command=command)
+    has_moved = history.working_addresses and {*test.addresses}.isdisjoint(
+        history.working_addresses
+    )
+    if test.is_listed and has_moved and test.outcome is Outcome.NO_CONNECTION:
+        fact = f"{call.caller} cannot reach {call.name}, because /etc/hosts gives it a new address."
+        return _finding(CUT_OFF, call, fact, "Correct or remove that entry.", _hosts_command(call))
+    return None
+
+
+def _hosts_command(call: Call) -> tuple[str, ...]:
+    return "grep", "-nw", call.setting.address.host, "/etc/hosts"
 
 
 def resolver_verdicts(

@@ -15,11 +15,13 @@ from engine.observe.checks.sites.menus import is_in_menu
 from engine.observe.checks.sites.page_shapes import PageChange
 from engine.observe.checks.sites.targets import PageTarget
 from engine.observe.checks.traffic.findings import (
+    ALL_ROUTES,
     LATENCY,
     ROUTE_ERRORS,
     SITE_ERRORS,
     UPSTREAM_ERRORS,
 )
+from engine.observe.checks.traffic.routes import without_site
 from engine.observe.checks.traffic.visited_pages import VisitedPage
 from engine.observe.topology.model import Site
 from engine.observe.topology.proxy.audience import Audience
@@ -148,7 +150,8 @@ def visitors_failure(site: Site, pages: Sequence[Page], logged: Iterable[CheckFi
             return f"{target.path}: {past.result.detail}"
     for it in (it for it in logged if it.check in _ERROR_CHECKS and it.severity):
         if it.site == site.name or (not it.site and it.service in site.callees):
-            return f"visitors' requests fail ({it.object.name})"
+            is_whole = without_site(it.object.name) == ALL_ROUTES
+            return "visitors' requests fail" + f" ({it.object.name})" * (not is_whole)
     return ""
 
 

@@ -86,7 +86,7 @@ UNREACHABLE = _kind(
     "A service cannot connect to another machine",
     "That server is down, or the network path to it is broken.",
     FaultKind.UNREACHABLE,
-    follows=("host.down", "network.path", "external.unresponsive"),
+    follows=("host.down", "network.path", "external.unresponsive", "external.cut_off"),
 )
 UNRESOLVED = _kind(
     "unresolved",

@@ -20,6 +20,7 @@ from engine.observe.host.identity import own_pid, own_uid
 from engine.observe.host.processes import local_addresses, network_of, proc_path
 from engine.observe.host.procfs import read_tcp_sockets
 from engine.observe.host.readings import NotRecordedError, reading
+from engine.observe.host.users import process_user
 from engine.observe.walk.firewall import (
     Address,
     BlockingRule,
@@ -71,6 +72,13 @@ def blocking_rule(
         return _printed(pid, redirect.rule)
     rule = find_blocking_rule(tables, packet)
     return rule and _printed(pid, rule)
+
+
+def outbound_rule(pid: int, host: str, port: int) -> tuple[str, str] | None:
+    """Return the rule that blocks a connection of process ``pid``, and the command that lists it."""
+    user = process_user(pid)
+    rule = blocking_rule(pid, host, port, uid=user.uid if user else None)
+    return (rule.text, rule.list_command) if rule else None
 
 
 def inbound_passage(

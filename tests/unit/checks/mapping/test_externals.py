@@ -208,6 +208,18 @@ def test_connect_says_what_is_off_for_each_store_also_without_the_steps():
     assert [it.split()[0] for it in lines] == [it.name for it in stores]
 
 
-def test_an_entry_of_the_hosts_file_is_checked_before_the_provider():
-    test = replace(REFUSED, hosts_entry="/etc/hosts gives x.test the address 192.0.2.1.")
-    assert test.hosts_entry in judge(call(), history(test), 9, once=True).finding.summary
+@pytest.mark.parametrize(
+    ("earlier", "check"),
+    [([], "external.unresponsive"), ([OLD], "external.unresponsive"), ([NEW], "external.cut_off")],
+)
+def test_an_entry_of_the_hosts_file_is_the_cause_if_another_address_has_worked(earlier, check):
+    known = history(*map(works, earlier), replace(REFUSED, is_listed=True))
+    finding = judge(call(), known, 9, once=False).finding
+    assert (finding.check, finding.next_command) == (check, "grep -nw x.test /etc/hosts")
+
+
+def test_a_rule_of_this_machine_is_not_the_fault_of_the_provider():
+    blocked = replace(REFUSED, rule=("tcp dport 5432 drop", "nsenter -n -t 7 nft list ruleset"))
+    finding = judge(call(container="app-1"), history(works(), blocked), 9, once=False).finding
+    assert (finding.check, finding.next_command) == ("external.cut_off", blocked.rule[1])
+    assert "tcp dport 5432 drop" in finding.summary

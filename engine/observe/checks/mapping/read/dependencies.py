@@ -43,6 +43,9 @@ from engine.observe.topology.proxy.model import Address
 MAX_TESTS = 64
 """The tests of one run, which all run at once. The others are due again in the next run."""
 
+FirewallTest = Callable[[int, str, int], tuple[str, str] | None]
+"""Returns the rule that blocks a process's connection to an address and port, and the command that lists it."""
+
 
 class _Caller(NamedTuple):
     service: ServiceTarget
@@ -64,9 +67,10 @@ class DependencyCollector(Collector):
         self,
         memory: Callable[[], MapMemory | None],
         sockets: Callable[[], Sequence[ServiceSockets]],
+        firewall: FirewallTest | None = None,
     ) -> None:
         """``memory`` returns the newest map, and ``sockets`` for whom each service waits."""
-        self._memory, self._sockets = memory, sockets
+        self._memory, self._sockets, self._firewall = memory, sockets, firewall
         self._histories: dict[tuple[str, str], CallHistory] = {}
 
     def collect(self, context: CheckContext) -> CollectorResult:
@@ -199,12 +203,30 @@ class DependencyCollector(Collector):
         due.sort(key=lambda it: self._history(it[1]).tested_ms)
         with ThreadPoolExecutor(MAX_TESTS) as pool:
             runs = [
-                (call, pool.submit(as_strand(f"{call.caller} {call.name}", _test), caller, call))
+                (
+                    call,
+                    pool.submit(as_strand(f"{call.caller} {call.name}", self._test), caller, call),
+                )
                 for caller, call in due[:MAX_TESTS]
             ]
         for call, run in runs:
             self._history(call).add(run.result(), context.now_ms)
         return len(due) - len(runs)
+
+    def _test(self, caller: _Caller, call: Call) -> FreshTest:
+        address = call.setting.address
+        if _is_resolver(call):
+            named = (it for it in caller.calls if it.is_configured and _has_name(it))
+            return name_server_test(
+                caller.pid, address.host, [it.setting.address.host for it in named]
+            )
+        test = fresh_test(caller.pid, call.setting)
+        if test.outcome is Outcome.NO_CONNECTION and self._firewall is not None:
+            with suppress(NotRecordedError):
+                return replace(
+                    test, rule=self._firewall(caller.pid, test.addresses[0], address.port)
+                )
+        return test
 
     def _history(self, call: Call) -> CallHistory:
         return self._histories[call.caller, call.name]
@@ -273,10 +295,3 @@ def _is_reported(verdict: Verdict, caller: _Caller) -> bool:
     with suppress(OSError):
         return finding.object.name.rpartition(":")[0] in hosts_of(caller.service.pids[0]).values()
     return False
-
-
-def _test(caller: _Caller, call: Call) -> FreshTest:
-    if not _is_resolver(call):
-        return fresh_test(caller.pid, call.setting)
-    names = [it.setting.address.host for it in caller.calls if it.is_configured and _has_name(it)]
-    return name_server_test(caller.pid, call.setting.address.host, names)

@@ -75,8 +75,8 @@ def _attempt(pid: int, setting: ServerSetting) -> FreshTest:
             result = FreshTest(Outcome.NO_CONNECTION, os.strerror(number).lower())
         elif (result := _converse(pid, endpoint, setting)).works:
             break
-    entry = "" if result.works else HOST.resolver_of(pid, user).hosts_entry(host)
-    return FreshTest(result.outcome, result.why, addresses, entry)
+    is_listed = not result.works and bool(HOST.resolver_of(pid, user).hosts_entry(host))
+    return FreshTest(result.outcome, result.why, addresses, is_listed)
 
 
 def _is_ordinary(address: str) -> bool:
