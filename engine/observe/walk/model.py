@@ -139,6 +139,8 @@ class WalkedService(msgspec.Struct, frozen=True, kw_only=True):
     """Its unit in the machine's own systemd."""
     user_unit: str = ""
     """Its unit in the systemd of ``user``."""
+    resource: Mapping[str, str] = {}
+    """Its table in ``[resources]``, if its platform needs that to answer."""
     user: str = ""
     """The account that it runs as, if a manager other than systemd states that."""
     is_container: bool = False
