@@ -3,13 +3,14 @@
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import lru_cache
 from http import HTTPStatus
 from typing import NamedTuple
 
 import msgspec
 from msgspec.structs import replace
 
-from engine.core.integrations import ExtensionPoint
+from engine.core.integrations import ExtensionPoint, integrations_with
 from engine.observe.checks.model import CheckedObject
 from engine.observe.checks.sites import walk_causes
 from engine.observe.checks.sites.catalogue import WRONG_LABEL
@@ -18,7 +19,7 @@ from engine.observe.checks.sites.targets import PageTarget
 from engine.observe.topology.proxy.container_records import ContainerRecord
 from engine.observe.topology.proxy.model import Router
 from engine.observe.walk.container_causes import label_text
-from engine.observe.walk.errors import LoggedError, quoted
+from engine.observe.walk.errors import MAX_WEIGHED_LINES, LoggedError, quoted
 from engine.observe.walk.inquiry import Inquiry
 from engine.observe.walk.model import (
     LOG_SLACK_S,
@@ -79,6 +80,14 @@ def refusals_in(lines: Iterable[LogLine], form: RefusalFormat) -> list[Refusal]:
             found.pop(refusal, None)
             found[refusal] = line.age_s
     return [it._replace(age_s=age_s) for it, age_s in found.items()][-MAX_REFUSALS:]
+
+
+@lru_cache(MAX_WEIGHED_LINES)
+def is_refused_load(line: str) -> bool:
+    """Check whether a line is one with which a proxy refuses its whole configuration."""
+    forms = filter(None, map(REFUSALS.of, integrations_with("proxy")))
+    parsed = (it.parse(line[:MAX_LINE_CHARS]) for it in forms)
+    return any(it and it.reason and not it.provider for it in parsed)
 
 
 def with_refused_reload(

@@ -1,12 +1,20 @@
 """A server with a proxy, two applications and remote dependencies, as one inspection sees it."""
 
+import json
+import os
+
+import pytest
 from msgspec.structs import replace
 
 from engine.observe.checks.collector import ServiceTarget
 from engine.observe.topology.proxy.model import Address
 from engine.observe.walk.listeners import walk_closed_port
+from engine.observe.walk.model import WalkedService
 from engine.observe.walk.read.system import LocalSystem
+from engine.observe.walk.walker import walk_service
 from engine.server.walks.walked_services import described
+
+OWN = (os.getpid(),)
 
 
 def test_a_stopped_program_of_supervisord_is_found_by_the_port_in_its_command(monkeypatch):
@@ -20,3 +28,18 @@ def test_a_stopped_program_of_supervisord_is_found_by_the_port_in_its_command(mo
     cause = walk_closed_port(Address("127.0.0.1", 8002), services, LocalSystem(services, 1)).cause
     assert (cause.check, cause.is_confirmed, cause.is_repair) == ("walk.stopped", True, True)
     assert cause.next_command == "supervisorctl -s unix:///run/s.sock start reviews"
+
+
+@pytest.fixture
+def caddy(tmp_path):
+    """A running Caddy that has refused a reload."""
+    error = f"loading config: open {tmp_path}/new.pem: no such file or directory"
+    line = json.dumps({"level": "error", "logger": "admin.api", "error": error})
+    (log := tmp_path / "caddy.log").write_text(f"{line}\n")
+    listeners = (Address("", 443),)
+    return WalkedService(name="caddy", pids=OWN, listeners=listeners, log_files=(str(log),))
+
+
+def test_the_error_of_a_refused_reload_is_no_failure_of_a_running_proxy(caddy):
+    walk = walk_service("caddy", {"caddy": caddy}, LocalSystem({"caddy": caddy}, 1))
+    assert (walk.state, walk.cause) == ("unknown", None)

@@ -74,7 +74,7 @@ from engine.observe.walk.read import changes, confinement, holders, logs, paths,
 from engine.observe.walk.read.firewall import TableCache, blocking_rule
 from engine.observe.walk.read.platforms import WalkPlatform
 from engine.observe.walk.read.visitors import check_visitor_firewall, is_loopback_only
-from engine.observe.walk.refusals import REFUSALS, refusals_in
+from engine.observe.walk.refusals import REFUSALS, is_refused_load, refusals_in
 from engine.observe.walk.repairs import Repair
 
 CONNECT_TIMEOUT_S, PENDING_S, LOG_DELAY_S, LOOKUP_S = 1.5, 1.5, 0.3, 1.0
@@ -367,8 +367,12 @@ class LocalSystem:
         return (found or self._platform(service).working_directory(known)).rstrip("/")
 
     def recent_lines(self, service: str) -> Sequence[LogLine]:
-        """Return what a service has logged in the last minutes."""
-        return self._logs.recent(service)
+        """Return what a service has logged in the last minutes, except for refused reloads."""
+        lines, known = self._logs.recent(service), self._services.get(service)
+        if known is None or not (known.is_running and known.listeners):
+            return lines
+        # A proxy that still listens runs its old configuration, so no request has met that error.
+        return [it for it in lines if not is_refused_load(it.text)]
 
     def last_lines(self, service: str) -> Sequence[str]:
         """Return the output of the service's last start, and the end of its log files."""
