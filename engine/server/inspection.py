@@ -39,9 +39,10 @@ from engine.observe.checks.model import (
 )
 from engine.observe.checks.runner import CheckScheduler
 from engine.observe.checks.settings import ChecksConfig
-from engine.observe.checks.sites.catalogue import SITE_CHANGED, SITE_DOWN
+from engine.observe.checks.sites.catalogue import INVALID_CONFIGURATION, SITE_CHANGED, SITE_DOWN
 from engine.observe.checks.sites.collectors import SiteCollector
 from engine.observe.checks.sites.targets import GREETING_PORTS
+from engine.observe.checks.sites.walk_causes import REFUSED
 from engine.observe.checks.synthetic.heartbeats import MISSED
 from engine.observe.checks.synthetic.read.certificates import CertificateCollector
 from engine.observe.checks.work import JOB_FAILED, WORK_CHECK_IDS
@@ -323,8 +324,10 @@ def _keeps_crashing(state: ObservedState, now_ms: int) -> bool:
 
 def _walk_finding(walk: Walk) -> CheckFinding:
     is_down = walk.state is Availability.DOWN
+    is_refused = not is_down and walk.cause is not None and walk.cause.check == REFUSED.id
+    of_service = INVALID_CONFIGURATION if is_refused else SERVICE_DOWN
     return CheckFinding(
-        check=SITE_DOWN.id if walk.is_site else SERVICE_DOWN.id,
+        check=SITE_DOWN.id if walk.is_site else of_service.id,
         severity=FindingSeverity.CRITICAL if is_down else FindingSeverity.WARNING,
         object=CheckedObject("site" if walk.is_site else "service", walk.target),
         service="" if walk.is_site else walk.target,

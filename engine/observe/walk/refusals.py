@@ -16,6 +16,7 @@ from engine.observe.checks.sites import walk_causes
 from engine.observe.checks.sites.catalogue import WRONG_LABEL
 from engine.observe.checks.sites.history import ProbeResult
 from engine.observe.checks.sites.targets import PageTarget
+from engine.observe.topology.health import Availability
 from engine.observe.topology.proxy.container_records import ContainerRecord
 from engine.observe.topology.proxy.model import Router
 from engine.observe.walk.container_causes import label_text
@@ -29,6 +30,7 @@ from engine.observe.walk.model import (
     Step,
     StepResult,
     System,
+    Walk,
     WalkedService,
 )
 
@@ -99,16 +101,37 @@ def with_refused_reload(
 ) -> Cause | None:
     """Add to a guess that the proxy runs with an older configuration than its files have."""
     is_open = (result.is_failure or result.is_missing) and not (cause and cause.is_confirmed)
-    if proxy is None or not (is_open and proxy.pids):
+    if proxy is None or not is_open or (refusal := _refused_reload(proxy, system)) is None:
         return cause
-    refused = [it for it in system.refusals(proxy.name, 0) if not it.provider]
-    if not refused or refused[-1].age_s > system.loaded_s(proxy.name):
-        return cause
-    quote = _quote(refused[-1])
+    own = _old_configuration(proxy, refusal, steps)
+    is_of_other = cause is not None and cause.services[:1] != (proxy.name,)
+    return cause.with_evidence(own.summary) if cause and is_of_other else own
+
+
+def walk_refused_reload(proxy: WalkedService, system: System) -> Walk | None:
+    """Return a warning if a proxy has refused its files, and none of them has been edited since."""
+    if (refusal := _refused_reload(proxy, system)) is None:
+        return None
+    files = system.proxy_config(proxy.name).files
+    tests = (system.test_path(proxy.name, it, writes=False) for it in files)
+    if any(it and it.age_s < refusal.age_s - LOG_SLACK_S for it in tests):
+        return None
+    steps: list[Step] = []
+    cause = _old_configuration(proxy, refusal, steps)
+    summary = f"{proxy.name} runs an older configuration than its files have"
+    return Walk(proxy.name, Availability.UNKNOWN, summary, tuple(steps), cause, is_site=False)
+
+
+def _refused_reload(proxy: WalkedService, system: System) -> Refusal | None:
+    """Return the error with which a running proxy has refused its last reload."""
+    refused = [it for it in system.refusals(proxy.name, 0) if not it.provider] if proxy.pids else []
+    return refused[-1] if refused and refused[-1].age_s <= system.loaded_s(proxy.name) else None
+
+
+def _old_configuration(proxy: WalkedService, refusal: Refusal, steps: list[Step]) -> Cause:
+    quote = _quote(refusal)
     steps.append(Step(f"{proxy.name} has refused its configuration", StepResult.FAILED, quote))
     text = f"{proxy.name} has refused its new configuration, and still runs the old one: {quote}."
-    if cause and cause.services[:1] != (proxy.name,):
-        return cause.with_evidence(text)
     return _of_proxy(proxy, CheckedObject("service", proxy.name), text, is_confirmed=False)
 
 

@@ -15,6 +15,7 @@ from engine.observe.checks.sites.collectors import SiteCollector
 from engine.observe.checks.sites.read.probes import TIMEOUT_S
 from engine.observe.checks.sites.settings import SiteConfig
 from engine.observe.checks.sites.targets import PageTarget
+from engine.observe.checks.sites.walk_causes import REFUSED
 from engine.observe.checks.traffic.request_samples import LoggedRequest
 from engine.observe.host import clock
 from engine.observe.host.contained import working_process
@@ -32,6 +33,7 @@ from engine.observe.walk.listeners import walk_closed_port, walk_listener
 from engine.observe.walk.model import Step, StepResult, Walk, WalkedService
 from engine.observe.walk.read.remote import FleetSystem
 from engine.observe.walk.read.stopped_proxies import StoppedProxy, stopped_proxies
+from engine.observe.walk.refusals import walk_refused_reload
 from engine.observe.walk.suspects import suspected
 from engine.observe.walk.waits import lock_cause
 from engine.observe.walk.walker import walk_service
@@ -78,9 +80,17 @@ class InspectedWalks:
             return
         deadline_s = clock.monotonic_s() + TIME_LIMIT_S
         walks = self._of(target, tests_remote=tests_remote) if target else self._all(deadline_s)
+        sites, refusing = set[str](), set[str]()
         for walk in walks:
             is_due = walk.state is Availability.DOWN and clock.monotonic_s() < deadline_s
             yield self._completed(walk) if is_due else walk
+            sites.add(walk.target)
+            if walk.cause and walk.cause.check == REFUSED.id:
+                refusing.update(walk.cause.services)
+        proxies = {it.proxy for it in self._map.sites if not target or it.name in sites}
+        for name in sorted((proxies - refusing) & self._services.keys()):
+            if refused := walk_refused_reload(self._services[name], self._system()):
+                yield refused
 
     def _mapped(self, target: str, *, tests_remote: bool = False) -> Iterator[Walk]:
         return run_walks(

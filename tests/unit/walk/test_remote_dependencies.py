@@ -2,17 +2,25 @@
 
 import json
 import os
+from contextlib import closing
+from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
 
 from engine.observe.checks.collector import ServiceTarget
-from engine.observe.topology.proxy.model import Address
+from engine.observe.checks.model import CheckReport, FindingSeverity
+from engine.observe.topology.health import Availability, SiteHealth
+from engine.observe.topology.model import Route, Site, SystemMap
+from engine.observe.topology.proxy.model import Address, ProxyConfig, RouteKind
 from engine.observe.walk.listeners import walk_closed_port
 from engine.observe.walk.model import WalkedService
 from engine.observe.walk.read.system import LocalSystem
 from engine.observe.walk.walker import walk_service
+from engine.server import inspection
+from engine.server.walks.inspected_walks import InspectedWalks
 from engine.server.walks.walked_services import described
+from tests.unit.checks.sites.test_real_verdicts import Application, reply
 
 OWN = (os.getpid(),)
 
@@ -43,3 +51,33 @@ def caddy(tmp_path):
 def test_the_error_of_a_refused_reload_is_no_failure_of_a_running_proxy(caddy):
     walk = walk_service("caddy", {"caddy": caddy}, LocalSystem({"caddy": caddy}, 1))
     assert (walk.state, walk.cause) == ("unknown", None)
+
+
+@pytest.fixture
+def app():
+    with closing(Application()) as it:
+        it.address, it.pages["/"] = Address("127.0.0.1", it.server_port), reply()
+        yield it
+
+
+def report_of(app):
+    routes = (Route("/api/", RouteKind.UPSTREAM, (app.address,), ("shop",)),)
+    site = Site("a.test", "caddy", ("a.test",), app.address, routes=routes)
+    health = SiteHealth("a.test", Availability.UP, "HTTP 200")
+    return CheckReport(at_ms=10**6, system_map=SystemMap(sites=(site,)), sites=(health,))
+
+
+def inspect(report, *services, target=""):
+    known = {it: WalkedService(name=it, pids=OWN) for it in ("caddy", "shop")}
+    known |= {it.name: it for it in services}
+    return list(InspectedWalks([], known, report, (), (), (), set()).run(target))
+
+
+def test_a_refused_reload_is_a_warning_of_its_own_until_a_reload_succeeds(app, caddy, monkeypatch):
+    monkeypatch.setattr(LocalSystem, "proxy_config", lambda *_: ProxyConfig(program="caddy"))
+    monkeypatch.setattr(LocalSystem, "loaded_s", lambda *_: 10**6)
+    [warning] = inspection._walk_findings(inspect(report_of(app), caddy), ())
+    assert (warning.check, warning.severity) == ("walk.configuration", FindingSeverity.WARNING)
+    with Path(caddy.log_files[0]).open("a") as log:
+        print(json.dumps({"logger": "admin.api", "msg": "load complete"}), file=log)
+    assert inspect(report_of(app), caddy) == []
