@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import NamedTuple
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlsplit
 
 from engine.observe.checks.sites.settings import SiteConfig
 from engine.observe.checks.sites.targets import PageTarget, page_targets
@@ -34,8 +34,17 @@ def named_url(target: str) -> NamedUrl | None:
         url = urlsplit(target if "://" in target else f"//{target}")
         port = url.port or {"http": 80, "https": 443}.get(url.scheme)
         if url.hostname and port and url.scheme in ("", "http", "https"):
-            return NamedUrl(Address(url.hostname, port), url.path or "/", url.scheme)
+            scheme = url.scheme or ("http" if url.path else "")
+            return NamedUrl(Address(url.hostname, port), named_path(target) or "/", scheme)
     return None
+
+
+def named_path(target: str) -> str:
+    """Return the path of a URL as a browser would send it, without the query, or ""."""
+    with suppress(ValueError):
+        path = urlsplit(target if "://" in target else f"//{target}").path
+        return quote(path, safe="/%:@!$&'()*+,;=")
+    return ""
 
 
 def local_addresses_of(service: WalkedService) -> dict[int, Address]:

@@ -43,6 +43,7 @@ from engine.server.walks.direct_pages import (
     direct_pages,
     direct_site,
     local_addresses_of,
+    named_path,
     named_url,
 )
 from engine.server.walks.machine_walks import TIME_LIMIT_S, run_walks
@@ -92,7 +93,7 @@ class InspectedWalks:
             if refused := walk_refused_reload(self._services[name], self._system()):
                 yield refused
 
-    def _mapped(self, target: str, *, tests_remote: bool = False) -> Iterator[Walk]:
+    def _mapped(self, target: str, path: str = "", *, tests_remote: bool = False) -> Iterator[Walk]:
         return run_walks(
             target,
             self._services,
@@ -102,6 +103,7 @@ class InspectedWalks:
             tests_remote=tests_remote,
             collectors=self._collectors,
             has_history=False,
+            path=path,
         )
 
     def _all(self, deadline_s: float) -> Iterator[Walk]:
@@ -136,7 +138,7 @@ class InspectedWalks:
         if any(
             target == it.name or (has_web_port and serves_name(it, host)) for it in self._map.sites
         ):
-            return self._mapped(target)
+            return self._mapped(target, named_path(target))
         is_own = url is not None and self._is_own(host)
         for proxy in self._stopped:
             is_named = any(host in it.names for it in proxy.config.hosts)
@@ -149,14 +151,15 @@ class InspectedWalks:
                 return [self._stopped_walk(proxy)]
         if url and is_own:
             return self._of_url(url, target)
-        return self._mapped(target, tests_remote=tests_remote)
+        path = "" if target in self._services else named_path(target)
+        return self._mapped(target, path, tests_remote=tests_remote)
 
     def _of_url(self, url: NamedUrl, target: str) -> Iterable[Walk]:
         """Walk the site, the service or the process at a port of this machine."""
         host, port = url.address.host, url.address.port
         if (service := self._owner_of(port)) is None:
             with suppress(Malformed):  # The name may be that of a site without its listener.
-                return list(self._mapped(target))
+                return list(self._mapped(target, url.path))
             return [walk_closed_port(url.address, self._services, self._system())]
         if sites := [it for it in self._map.sites if it.proxy == service.name]:
             published = service.record.published.items() if service.record else ()
@@ -168,7 +171,7 @@ class InspectedWalks:
                     bool(it.host_names),
                 )
             )
-            return self._mapped(sites[0].name)
+            return self._mapped(sites[0].name, url.path)
         # A server of another protocol may store or execute the lines of a request.
         known = self._http.get(service.name)
         is_store = service.is_store or kind_of(self._program_at(port)[1])[1]

@@ -52,12 +52,14 @@ def run_walks(
     tests_remote: bool = False,
     collectors: Iterable[Collector] = (),
     has_history: bool = True,
+    path: str = "",
 ) -> Iterator[Walk]:
     """Yield the walk of ``target``. By default, walk everything and yield the walks that find a problem.
 
     ``requests`` are the visitors' recent requests.
     ``tests_remote`` is that of ``walk_service``. The walks start from the probes of ``collectors``.
     Without ``has_history``, the sites that have just left the map are added, and an empty page fails.
+    ``path`` is a page that the user has named. It replaces the site's probed page.
 
     Raises:
         Malformed: ``target`` is no site and no service of this machine.
@@ -79,6 +81,10 @@ def run_walks(
     probed = {it.name: ProbedSite(page) for it in sites for page in page_targets(it, settings)[:1]}
     for collector in collectors:
         probed |= collector.probed if isinstance(collector, SiteCollector) else {}
+    for site in sites if path not in ("", "/") else ():
+        for page in page_targets(site, [SiteConfig("*", (path,))]):
+            known = probed.get(site.name, ProbedSite(page))
+            probed[site.name] = known._replace(page=page, result=None)
     machine = _Machine(services, report, probed, requests, system, has_history=has_history)
     deadline_s, explained, down_proxies = (
         clock.monotonic_s() + time_limit_s,

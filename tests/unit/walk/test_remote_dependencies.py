@@ -81,3 +81,10 @@ def test_a_refused_reload_is_a_warning_of_its_own_until_a_reload_succeeds(app, c
     with Path(caddy.log_files[0]).open("a") as log:
         print(json.dumps({"logger": "admin.api", "msg": "load complete"}), file=log)
     assert inspect(report_of(app), caddy) == []
+
+
+@pytest.mark.parametrize("url", ["https://a.test/api/list?key=1", "a.test/api/list"])
+def test_the_page_in_the_url_of_a_site_is_requested(app, url):
+    app.pages["/api/list"] = reply(500)
+    [walk] = inspect(report_of(app), target=url)
+    assert (walk.state, app.probed) == ("down", {"/api/list"})

@@ -111,6 +111,7 @@ def test_a_port_gets_no_request_without_a_sign_of_http_or_against_the_settings(i
     inspect(is_http=False)
     inspect(str(app.address), is_http=False)
     inspect(f"http://{app.address}", is_http=False, is_store=True)
+    inspect(f"{app.address}/orders", is_http=False, is_store=True)
     inspect(settings=[SiteConfig("*", ())])
     assert app.probed == set()
 
@@ -140,9 +141,10 @@ def test_a_port_that_the_map_lacks_belongs_to_the_service_of_its_process(inspect
     assert walk.target == "api"
 
 
-def test_the_url_of_any_local_service_is_requested_without_its_query(inspect, app):
+@pytest.mark.parametrize("scheme", ["http://", ""])
+def test_the_url_of_any_local_service_is_requested_without_its_query(inspect, app, scheme):
     app.pages["/orders"] = reply(503)
-    [walk] = inspect(f"http://localhost:{app.address.port}/orders?key=1", is_http=False)
+    [walk] = inspect(f"{scheme}localhost:{app.address.port}/orders?key=1", is_http=False)
     assert (walk.target, walk.state, app.probed) == ("api", "down", {"/orders"})
 
 
