@@ -119,7 +119,7 @@ async def inspect_machine(
     """Find this machine's services and check them and the host. A remote Docker host is left out.
 
     ``credentials_dir`` holds the monitoring accounts that ``connect`` stored, if there are any.
-    ``target`` names the site, service or local URL to walk, by default all that are down.
+    ``target`` names the site, service, dependency or URL to walk, by default all that are down.
     With ``fleet``, walks continue on other nodes, and ``target`` may be one of their services.
     ``learned_dir`` holds the usual pages that an instance has learned. It is only read.
 
@@ -198,7 +198,9 @@ async def _inspect(
         replace(it, summary=errors.get(it.service, it.summary))
         for it in _failed_services(found, states, crashing)
     ]
-    failed += _walk_findings(walks, (*report.findings, *failed))
+    externals = {it.name for it in report.externals}  # They have findings of their own.
+    own = [it for it in walks if it.target not in externals]
+    failed += _walk_findings(own, (*report.findings, *failed))
     down = (it for it in failed if not config.ignores(it))
     sites = _with_verdicts(report.sites, walks)
     walks = [it for it in walks if target or not config.ignores(_walk_finding(it))]

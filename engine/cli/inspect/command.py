@@ -26,7 +26,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="?",
         default="",
         metavar="SITE|SERVICE|URL",
-        help="test each hop of this site, URL or service (default: of all that are down)",
+        help="test each hop of this site, URL, service or dependency (default: of all that are down)",
     )
     parser.add_argument("--json", action="store_true", help="print the findings as one JSON object")
     parser.add_argument(

@@ -1,10 +1,13 @@
 """Chooses the pages to request from the ports of applications that have no proxy. No I/O."""
 
+import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 from urllib.parse import quote, urlsplit
 
+from engine.core.codec import Malformed
+from engine.core.redaction import redact_example
 from engine.observe.checks.sites.settings import SiteConfig
 from engine.observe.checks.sites.targets import PageTarget, page_targets
 from engine.observe.checks.synthetic.certificates import is_tls_port
@@ -37,6 +40,23 @@ def named_url(target: str) -> NamedUrl | None:
             scheme = url.scheme or ("http" if url.path else "")
             return NamedUrl(Address(url.hostname, port), named_path(target) or "/", scheme)
     return None
+
+
+def reject_malformed_url(target: str) -> None:
+    """Raise ``Malformed`` if ``target`` has the form of a URL, but no valid host or port."""
+    if not re.search(r"://|^\[|^[^/:]*:\d+(?:/|$)", target):
+        return
+    try:
+        url = urlsplit(target if "://" in target else f"//{target}")
+    except ValueError:
+        problem = "its host is invalid. Write an IPv6 address in brackets, as in http://[::1]:8000/"
+    else:
+        problem = "its port is not a number from 1 to 65535"
+        with suppress(ValueError):
+            if url.port != 0:
+                problem = "" if url.hostname else "it has no host. Use one like http://localhost/"
+    if problem:
+        raise Malformed(f"{redact_example(target)[:80]!r} is not a valid URL: {problem}")
 
 
 def named_path(target: str) -> str:

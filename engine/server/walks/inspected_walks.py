@@ -10,6 +10,7 @@ from engine.config.discovery.http_ports import with_http_ports
 from engine.core.codec import Malformed
 from engine.core.redaction import redact_example
 from engine.observe.checks.collector import Collector
+from engine.observe.checks.mapping.externals import EXTERNAL
 from engine.observe.checks.model import CheckedObject, CheckReport
 from engine.observe.checks.sites.collectors import SiteCollector
 from engine.observe.checks.sites.read.probes import TIMEOUT_S
@@ -24,7 +25,7 @@ from engine.observe.host.local import HOST
 from engine.observe.host.processes import name_of
 from engine.observe.host.readings import NotRecordedError, reading
 from engine.observe.platforms.discovered import DiscoveredService, kind_of
-from engine.observe.topology.health import Availability
+from engine.observe.topology.health import Availability, ExternalHealth
 from engine.observe.topology.model import SystemMap
 from engine.observe.topology.routing import serves_name
 from engine.observe.walk.addresses import WEB_PORTS
@@ -45,8 +46,9 @@ from engine.server.walks.direct_pages import (
     local_addresses_of,
     named_path,
     named_url,
+    reject_malformed_url,
 )
-from engine.server.walks.machine_walks import TIME_LIMIT_S, run_walks
+from engine.server.walks.machine_walks import TIME_LIMIT_S, host_in, run_walks
 
 MAX_NAMED_SITES = 3
 
@@ -74,8 +76,10 @@ class InspectedWalks:
         """Yield the walks of ``target``, or by default those that find a problem.
 
         Raises:
-            Malformed: ``target`` is no site, no service and no URL of this machine.
+            Malformed: ``target`` is no site, service, URL or dependency of this machine.
         """
+        if target not in self._services:
+            reject_malformed_url(target)
         if not _is_thorough():
             yield from self._mapped(target, tests_remote=tests_remote)
             return
@@ -151,8 +155,41 @@ class InspectedWalks:
                 return [self._stopped_walk(proxy)]
         if url and is_own:
             return self._of_url(url, target)
+        return self._of_name(target, url, tests_remote=tests_remote)
+
+    def _of_name(self, target: str, url: NamedUrl | None, *, tests_remote: bool) -> Iterator[Walk]:
+        """Walk a site or a service, or else show the tests of a dependency with that host."""
         path = "" if target in self._services else named_path(target)
-        return self._mapped(target, path, tests_remote=tests_remote)
+        try:
+            yield from self._mapped(target, path, tests_remote=tests_remote)
+        except Malformed:
+            externals = [it for it in self._report.externals if _is_named(it.name, target, url)]
+            # A plain word may be the service of another node, whose own walk shows more.
+            if not externals or (tests_remote and not {".", ":"} & set(target)):
+                raise
+            yield from self._of_externals(externals)
+
+    def _of_externals(self, externals: Sequence[ExternalHealth]) -> Iterator[Walk]:
+        """Yield the results of the dependency check, and the walks of the callers for which it has failed."""
+        affected: list[str] = []
+        for health in externals:
+            subject, steps = CheckedObject(EXTERNAL, health.name), list[Step]()
+            failed = {it.service: it for it in self._report.findings if it.object == subject}
+            affected += (it for it in failed if it in self._services)
+            for caller in (it.caller for it in self._map.connections if it.callee == health.name):
+                step = Step(f"{caller} → {health.name}", StepResult.UNKNOWN)
+                if found := failed.get(caller):
+                    step = replace(step, result=StepResult.FAILED, detail=found.past_summary)
+                elif health.state is Availability.UP:
+                    step = replace(step, result=StepResult.PASSED)
+                steps.append(step)
+            state = "" if health.state is Availability.UNKNOWN else f" is {health.state}"
+            summary = f"{health.name}{state}: {health.detail}"
+            yield Walk(health.name, health.state, summary, tuple(steps), is_site=False)
+        sites = [it for it in self._map.sites if set(affected) & set(it.callees)]
+        behind = {name for it in sites for name in it.callees}
+        for name in dict.fromkeys((*(it.name for it in sites), *affected)):
+            yield from () if name in behind else filter(_has_problem, self._mapped(name))
 
     def _of_url(self, url: NamedUrl, target: str) -> Iterable[Walk]:
         """Walk the site, the service or the process at a port of this machine."""
@@ -273,6 +310,13 @@ class InspectedWalks:
 
     def _system(self) -> FleetSystem:
         return FleetSystem(self._services, TIMEOUT_S)
+
+
+def _is_named(external: str, target: str, url: NamedUrl | None) -> bool:
+    """Check whether ``target`` has the host of a dependency, and its port if it has any."""
+    host, _, port = external.rpartition(":")
+    is_host = host.strip("[]") in (target, host_in(target))
+    return is_host and (url is None or str(url.address.port) == port)
 
 
 def _has_problem(walk: Walk) -> bool:

@@ -72,7 +72,7 @@ def run_walks(
     report = replace(report, system_map=report.system_map and system_map)
     system = FleetSystem(services, TIMEOUT_S)
     if not has_history and (
-        dropped := list(dropped_sites(services, system, system_map, _host_in(target) or target))
+        dropped := list(dropped_sites(services, system, system_map, host_in(target) or target))
     ):
         yield from dropped
         if target:
@@ -278,7 +278,8 @@ def _site_of(request: LoggedRequest, sites: Sequence[Site]) -> str:
     return request.site or (own[0].name if len(own) == 1 else "")
 
 
-def _host_in(target: str) -> str:
+def host_in(target: str) -> str:
+    """Return the host of a URL that may lack its scheme, or ""."""
     with suppress(ValueError):
         return urlsplit(target if "://" in target else f"//{target}").hostname or ""
     return ""
@@ -287,7 +288,7 @@ def _host_in(target: str) -> str:
 def _select(
     target: str, system_map: SystemMap, services: Mapping[str, WalkedService]
 ) -> tuple[list[Site], list[str]]:
-    host = _host_in(target)
+    host = host_in(target)
     sites = [it for it in system_map.sites if it.name in (target, host) or host in it.host_names]
     if sites:
         return sites[:1], []
@@ -303,6 +304,7 @@ def _select(
     if down and "." in host:
         return [], down
     known = [*(it.name for it in system_map.sites), *services]
+    known += (it.name for it in system_map.externals)
     listed = ", ".join(known[:MAX_NAMED]) + (" and more" if len(known) > MAX_NAMED else "")
     raise Malformed(
         f"{target[:80]!r} is no site and no service of this machine. Found: {listed or 'none'}"

@@ -8,10 +8,11 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from engine.core.codec import Malformed
 from engine.observe.checks.collector import ServiceTarget
 from engine.observe.checks.model import CheckReport, FindingSeverity
-from engine.observe.topology.health import Availability, SiteHealth
-from engine.observe.topology.model import Route, Site, SystemMap
+from engine.observe.topology.health import Availability, ExternalHealth, SiteHealth
+from engine.observe.topology.model import Connection, Route, Site, SystemMap
 from engine.observe.topology.proxy.model import Address, ProxyConfig, RouteKind
 from engine.observe.walk.listeners import walk_closed_port
 from engine.observe.walk.model import WalkedService
@@ -22,7 +23,7 @@ from engine.server.walks.inspected_walks import InspectedWalks
 from engine.server.walks.walked_services import described
 from tests.unit.checks.sites.test_real_verdicts import Application, reply
 
-OWN = (os.getpid(),)
+OWN, DATABASE = (os.getpid(),), "db.test:5432"
 
 
 def test_a_stopped_program_of_supervisord_is_found_by_the_port_in_its_command(monkeypatch):
@@ -88,3 +89,30 @@ def test_the_page_in_the_url_of_a_site_is_requested(app, url):
     app.pages["/api/list"] = reply(500)
     [walk] = inspect(report_of(app), target=url)
     assert (walk.state, app.probed) == ("down", {"/api/list"})
+
+
+@pytest.mark.parametrize("target", ["db.test", DATABASE, "postgres://db.test/shop"])
+def test_the_name_of_a_dependency_shows_its_test(target):
+    system_map = SystemMap(connections=(Connection("shop", DATABASE, ()),))
+    health = ExternalHealth(DATABASE, Availability.UP, "accepts new connections")
+    report = CheckReport(at_ms=0, system_map=system_map, externals=(health,))
+    [walk] = inspect(report, target=target)
+    assert (walk.target, walk.state, [it.result for it in walk.steps]) == (
+        DATABASE,
+        "up",
+        ["passed"],
+    )
+
+
+@pytest.mark.parametrize(
+    ("url", "part"),
+    [
+        ("http://127.0.0.1:99999/", "port"),
+        ("localhost:0", "port"),
+        ("http://[::1", "IPv6"),
+        ("http:///a", "no host"),
+    ],
+)
+def test_the_error_about_a_malformed_url_names_the_wrong_part(url, part):
+    with pytest.raises(Malformed, match=f"not a valid URL: .*{part}"):
+        inspect(CheckReport(at_ms=0), target=url)
