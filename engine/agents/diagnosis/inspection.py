@@ -30,11 +30,9 @@ from engine.observe.checks.model import (
 from engine.observe.checks.registry import CHECKS
 from engine.observe.checks.sites.catalogue import SITE_DOWN
 from engine.observe.checks.sites.walk_causes import (
-    LOGGED_ERROR,
     SUSPENDED,
     UNRESOLVED,
     WALK_CAUSES,
-    advice_for,
 )
 from engine.observe.checks.tracking import with_chain
 from engine.observe.fleet.finding_refs import check_finding_digest
@@ -51,7 +49,7 @@ from engine.observe.topology.health import Availability
 from engine.observe.topology.model import SystemMap
 from engine.observe.walk.findings import reproduced_findings, request_chain
 from engine.observe.walk.model import StepResult, Walk
-from engine.observe.walk.printing import walked_cause
+from engine.observe.walk.printing import advice_of, logged_cause, walked_cause
 
 _DEFINITIONS = {**CHECKS, SERVICE_DOWN.id: replace(SERVICE_DOWN, role=CheckRole.SYMPTOM)}
 """The agents know a failed service as a process that is down, which is never a cause by itself."""
@@ -137,14 +135,16 @@ def _further_causes(
     walks: Sequence[Walk], decided: Sequence[InspectedCause]
 ) -> Iterator[InspectedCause]:
     """Yield the other faults on the failing paths. They are no rivals of a cause, but remain after it."""
-    explained, seen = (
-        {name for it in decided for name in it.explains},
-        {it.object for it in decided},
-    )
+    explained = {name for it in decided for name in it.explains}
+    seen: set[object] = {it.object for it in decided}
     for walk in (it for it in walks if it.target in explained):
-        for cause in (it for it in walk.further if it.object not in seen):
-            seen.add(cause.object)
+        for cause in walk.further:
             kind, walked = WALK_CAUSES.get(cause.check), walked_cause(cause)
+            logged = logged_cause(walked)
+            # One service can log the errors of several faults.
+            if (key := (cause.object, logged) if logged else cause.object) in seen:
+                continue
+            seen.add(key)
             meeting = (it for it in walks if any(at.object == cause.object for at in it.further))
             yield InspectedCause(
                 id=cause.check,
@@ -157,10 +157,12 @@ def _further_causes(
                     "This is a further fault on the same path.",
                 ),
                 fix=CauseFix(
-                    advice=advice_for(walked),
+                    advice=advice_of(walked),
                     command=cause.next_command,
                     is_repair=cause.is_repair,
-                    restart_helps=kind is not None and kind.restart_helps,
+                    restart_helps=logged.restart_fixes
+                    if logged
+                    else bool(kind and kind.restart_helps),
                 ),
                 explains=tuple(it.target for it in meeting),
             )
@@ -339,7 +341,7 @@ def _as_cause(
     if walked is None or not (leading.finding is None or check.is_reproduced):
         return cause
     found = (it.cause for it in walks if it.cause and it.cause.object == walked.object)
-    logged = CAUSES.get(cause_in(walked.statement)) if check is LOGGED_ERROR else None
+    logged = logged_cause(walked)
     return replace(
         cause,
         object=walked.object,
@@ -347,7 +349,7 @@ def _as_cause(
         evidence=(walked.evidence,) if walked.evidence else (),
         fix=replace(
             cause.fix,
-            advice=f"{logged.name}: {logged.remedy}" if logged else advice_for(walked),
+            advice=advice_of(walked),
             restart_helps=logged.restart_fixes if logged else cause.fix.restart_helps,
             command=walked.next_command,
             is_repair=walked.is_repair,

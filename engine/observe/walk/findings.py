@@ -27,7 +27,7 @@ def united(first: CheckFinding, other: CheckFinding) -> CheckFinding:
 def request_chain(walk: Walk, system_map: SystemMap) -> RequestChain:
     """Return ``walk`` in the form that is added to the findings about its site or service."""
     walk = for_report(walk)
-    lines, data = tuple(walk_lines(walk)), request_walk(walk)
+    lines, data = tuple(walk_lines(walk, has_advice=False)), request_walk(walk)
     if not walk.is_site:
         behind = (name for it in system_map.sites if it.proxy == walk.target for name in it.callees)
         return RequestChain("", (walk.target, *behind), lines, walk=data)

@@ -5,10 +5,15 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from msgspec.structs import replace
 
 from engine.observe.checks.sites.targets import PageTarget, backend_targets
+from engine.observe.checks.sites.walk_causes import LOGGED_ERROR
+from engine.observe.telemetry.known_causes import cause_in
+from engine.observe.topology.health import Availability
 from engine.observe.topology.proxy.model import Address
-from engine.observe.walk.addresses import is_local
+from engine.observe.walk.addresses import is_local, is_same
 from engine.observe.walk.container_links import LinkProblem
+from engine.observe.walk.errors import LoggedError
 from engine.observe.walk.inquiry import MAX_ADDRESSES, Inquiry, Symptom
+from engine.observe.walk.logged_failures import logged_failures
 from engine.observe.walk.model import Cause, System, Walk, WalkedService
 from engine.observe.walk.routes import ContainerRoutes
 from engine.observe.walk.suspects import suspected
@@ -20,9 +25,14 @@ MAX_FURTHER, MAX_SERVICES = 6, 12
 def with_further_faults(
     walk: Walk, page: PageTarget | None, services: Mapping[str, WalkedService], system: System
 ) -> Walk:
-    """Return ``walk`` with the other faults on the way to ``page``, or else behind its service."""
+    """Return ``walk`` with the other faults on the way to ``page``, or else behind its service.
+
+    Of a site that is not down, only the errors that its backends keep logging are added.
+    """
     inquiry = Inquiry(services, system, Symptom(is_failing=False))
-    if page is None:
+    if walk.state is not Availability.DOWN:
+        causes: Iterable[Cause | None] = ()
+    elif page is None:
         causes = _behind([walk.target], services, inquiry)
     else:
         causes = _on_site(ContainerRoutes(page, services, system), services, system, inquiry)
@@ -30,8 +40,39 @@ def with_further_faults(
     for cause in filter(None, causes):
         if not any(_is_same(cause, it) for it in found):
             found.append(cause)
+    if page is not None:
+        logged = logged_failures(page.site, services, system, inquiry, None)
+        for cause in (it.cause for it in logged if _is_separate(it.cause, walk, found, services)):
+            if _fault_of(cause) not in map(_fault_of, found):
+                is_shown = any(it.evidence == cause.evidence for it in found)
+                brief = replace(cause, summary=cause.statement, evidence="")
+                found.append(brief if is_shown else cause)
     further = [it for it in found if it is not walk.cause]
     return replace(walk, further=tuple(further[:MAX_FURTHER]))
+
+
+def _is_separate(
+    logged: Cause, walk: Walk, found: Sequence[Cause], services: Mapping[str, WalkedService]
+) -> bool:
+    """Check whether a logged error is a fault of its own, and no noise or effect of another one."""
+    if walk.state is not Availability.DOWN:
+        return True
+    tested = (it for it in found if it.check != LOGGED_ERROR.id)
+    named = {name for it in tested for name in it.services}
+    # The caller of a failed service logs whatever that failure does to it.
+    used = [at for name in named if name in services for at in services[name].listeners]
+    calls = (at for name in logged.services for at in services[name].calls)
+    is_affected = any(is_same(it, at) for it in calls for at in used)
+    is_named = not named.isdisjoint(logged.services)
+    return bool(cause_in(logged.statement)) and not (is_affected or is_named)
+
+
+def _fault_of(cause: Cause) -> object:
+    """Return what is equal for two causes of one fault, such as an error in two wordings."""
+    if cause.check != LOGGED_ERROR.id:
+        return cause.object
+    text = cause.statement
+    return cause.services[:1], cause_in(text) or LoggedError(text).key
 
 
 def _is_same(one: Cause, other: Cause) -> bool:

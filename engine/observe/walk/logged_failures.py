@@ -2,8 +2,9 @@
 
 import math
 import re
-from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import pairwise
 from typing import NamedTuple
 
 from engine.observe.checks.model import CheckedObject
@@ -16,6 +17,7 @@ from engine.observe.walk.errors import (
     MAX_LINE_CHARS,
     RELAYED,
     LoggedError,
+    errors_in,
     quoted,
     severe_errors,
 )
@@ -35,6 +37,9 @@ from engine.observe.walk.relevance import stopped_store
 from engine.observe.walk.suspects import nearby_changes, suspected, unproven_cause
 
 RECENT_S, MIN_REPEATS, MAX_ERRORS, TIMESTAMP_SLACK_S = 60, 3, 3, 1
+MAX_BACKEND_ERRORS = 6
+MISSED_PAUSES, MIN_SILENCE_S = 3, 4
+"""An error has ended after this many of its longest pauses, and at least this time."""
 REFUSALS_S, STARTUP_S = 300, 15
 """A store's refusals count for this long, except for those while it starts."""
 _UNPARSABLE_CODE = re.compile(r"Parse error|\b(?:Syntax|Indentation)Error\b(?!.*JSON)")
@@ -57,38 +62,91 @@ class LoggedFailure(NamedTuple):
     """Whether the error must fail every request that gets as far."""
 
 
-def logged_failure(
+class _BackendError(NamedTuple):
+    service: WalkedService
+    error: LoggedError
+    is_repeated: bool
+    lines: Sequence[LogLine]
+    ages_s: Sequence[int]
+    """The seconds in which it was logged, newest first. Empty if only a whole trace shows it."""
+
+    def has_ended_by(self, age_s: float) -> bool:
+        """Check whether the error has had a rhythm, and had long left it ``age_s`` ago."""
+        if len(self.ages_s) < MIN_REPEATS or _is_unloadable(self.error):
+            return False
+        pause_s = max(earlier - later for later, earlier in pairwise(self.ages_s))
+        return self.ages_s[0] - age_s > max(MIN_SILENCE_S, MISSED_PAUSES * pause_s)
+
+
+def logged_failures(
     site: Site,
     services: Mapping[str, WalkedService],
     system: System,
     inquiry: Inquiry,
     visits: FailedVisits | None,
-) -> LoggedFailure | None:
-    """Return an error that a backend keeps logging, or one that shows broken code after a failed visit.
+) -> Iterator[LoggedFailure]:
+    """Yield the errors that the backends keep logging, or that show broken code after a failed visit.
 
     Many applications send their error page with the status 200.
     """
-    for service in (services[it] for it in site.callees if it in services):
-        lines = _recent_lines(site, service, system) if service.is_running else []
-        errors = [it for it in _errors(lines) if not _is_of_other_site(site, service, it[0])]
-        errors.sort(key=lambda it: (not _is_unloadable(it[0]), -it[1]))
-        for error, count in errors[:MAX_ERRORS]:
-            is_repeated, is_unloadable = count >= MIN_REPEATS, _is_unloadable(error)
-            if not (is_repeated or (is_unloadable and visits is not None)):
-                continue
-            verb = "keeps logging" if is_repeated else "logs"
-            step = Step(f"{service.name} {verb}", StepResult.FAILED, quoted(error))
-            if not is_unloadable and (store := stopped_store(error, services)):
-                inquiry.steps.append(step)
-                cause = suspected(inquiry.ask(store))
-                return LoggedFailure(cause, is_outage=True) if cause is not None else None
-            changes = nearby_changes(service, error, system)
-            is_broken = is_unloadable and _has_broken(changes, error, visits)
-            if (is_broken or is_repeated) and _has_recurred(service, error, lines, changes, system):
-                inquiry.steps.append(step)
-                cause = unproven_cause(service, error, system)
-                return LoggedFailure(cause, is_broken) if cause is not None else None
-    return None
+    backends = (services[it] for it in site.callees if it in services and services[it].is_running)
+    found = [at for it in backends for at in _backend_errors(site, it, system, visits)]
+    newest_s = min((it.ages_s[0] for it in found if it.ages_s), default=0)
+    for it in [it for it in found if it.has_ended_by(newest_s)]:
+        found.remove(it)
+        title = f"{it.service.name} no longer logs"
+        inquiry.steps.append(Step(title, StepResult.UNKNOWN, quoted(it.error)))
+    for it in found:
+        if failure := _failure(it, services, system, inquiry, visits):
+            yield failure
+
+
+def _backend_errors(
+    site: Site, service: WalkedService, system: System, visits: FailedVisits | None
+) -> list[_BackendError]:
+    """Return the errors of a backend that may fail requests, the likeliest first."""
+    lines = _recent_lines(site, service, system)
+    errors = [
+        (error, count)
+        for error, count in _errors(lines)
+        if count >= MIN_REPEATS or (visits is not None and _is_unloadable(error))
+        if not _is_of_other_site(site, service, error)
+    ]
+    errors.sort(key=lambda it: (not _is_unloadable(it[0]), -it[1]))
+    ages = defaultdict[str, set[int]](set)
+    for line in (it for it in lines if errors and it.age_s <= RECENT_S):
+        for error in errors_in([line.text]):
+            ages[error.key].add(round(line.age_s))
+    return [
+        _BackendError(service, error, count >= MIN_REPEATS, lines, sorted(ages[error.key]))
+        for error, count in errors[:MAX_BACKEND_ERRORS]
+    ]
+
+
+def _failure(
+    logged: _BackendError,
+    services: Mapping[str, WalkedService],
+    system: System,
+    inquiry: Inquiry,
+    visits: FailedVisits | None,
+) -> LoggedFailure | None:
+    """Explain one error, unless a restart or a change may have repaired it."""
+    service, error, is_repeated, lines, _ = logged
+    verb, is_unloadable = "keeps logging" if is_repeated else "logs", _is_unloadable(error)
+    step = Step(f"{service.name} {verb}", StepResult.FAILED, quoted(error))
+    if not is_unloadable and (store := stopped_store(error, services)):
+        inquiry.steps.append(step)
+        cause = suspected(inquiry.ask(store))
+        return LoggedFailure(cause, is_outage=True) if cause else None
+    changes = nearby_changes(service, error, system)
+    is_broken = is_unloadable and _has_broken(changes, error, visits)
+    if not ((is_broken or is_repeated) and _has_recurred(service, error, lines, changes, system)):
+        return None
+    inquiry.steps.append(step)
+    cause = unproven_cause(service, error, system)
+    if cause and logged.has_ended_by(0):
+        cause = cause.with_evidence("The error has stopped repeating, so it may be over.")
+    return LoggedFailure(cause, is_broken) if cause else None
 
 
 def store_refusal(store: WalkedService, system: System, inquiry: Inquiry) -> Cause | None:

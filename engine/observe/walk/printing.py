@@ -6,15 +6,28 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from engine.observe.checks.model import MAX_TEXT_CHARS, RequestWalk, WalkedCause
+from engine.observe.checks.sites.walk_causes import LOGGED_ERROR, advice_for
+from engine.observe.telemetry.known_causes import CAUSES, KnownCause, cause_in
 from engine.observe.topology.health import Availability
 from engine.observe.walk.model import Cause, Step, StepResult, Walk
 
 _MARKS = {StepResult.PASSED: "✓", StepResult.FAILED: "✗", StepResult.UNKNOWN: "?"}
 
 
-def walk_lines(walk: Walk) -> Iterator[str]:
+def walk_lines(walk: Walk, *, has_advice: bool = True) -> Iterator[str]:
     """Yield the summary, each step, the cause and the next command, each on one line."""
-    return (" ".join(it.splitlines()) for it in _lines(walk))
+    return (" ".join(it.splitlines()) for it in _lines(walk, has_advice=has_advice))
+
+
+def logged_cause(cause: WalkedCause) -> KnownCause | None:
+    """Return the known cause in the error that a walk quotes as its suspect."""
+    return CAUSES.get(cause_in(cause.statement)) if cause.check == LOGGED_ERROR.id else None
+
+
+def advice_of(cause: WalkedCause) -> str:
+    """Return how a person removes a cause, or ""."""
+    logged = logged_cause(cause)
+    return f"{logged.name}: {logged.remedy}" if logged else advice_for(cause)
 
 
 def without_quotes(line: str) -> str:
@@ -68,14 +81,22 @@ def _strength(cause: Cause) -> str:
     return "confirmed" if cause.is_confirmed else "suspected"
 
 
-def _lines(walk: Walk) -> Iterator[str]:
+def _advice_lines(cause: Cause) -> list[str]:
+    advice = "" if cause.is_repair else advice_of(walked_cause(cause))
+    return [f"Fix: {advice}"] if advice else []
+
+
+def _lines(walk: Walk, *, has_advice: bool) -> Iterator[str]:
     yield walk.summary
     yield from (f"  {_marked(it)}" for it in walk.steps)
     if (cause := walk.cause) is not None:
         summary = f"[{cause.node}] {cause.summary}" if cause.node else cause.summary
         yield f"Cause ({_strength(cause)}): {summary}"
+        yield from _advice_lines(cause) if has_advice and cause.check == LOGGED_ERROR.id else ()
         if cause.next_command:
             yield f"Next{cause.node and f' (on {cause.node})'}: {cause.next_command}"
     elif walk.state is Availability.DOWN:
         yield "Cause: unknown."
-    yield from (f"Also ({_strength(it)}): {it.summary}" for it in walk.further)
+    for it in walk.further:
+        yield f"Also ({_strength(it)}): {it.summary}"
+        yield from _advice_lines(it)

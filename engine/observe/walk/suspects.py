@@ -12,6 +12,8 @@ from msgspec.structs import replace
 from engine.observe.checks.model import CheckedObject
 from engine.observe.checks.sites import walk_causes
 from engine.observe.checks.sites.targets import PageTarget
+from engine.observe.telemetry.external_causes import EXTERNAL_PHRASES
+from engine.observe.telemetry.known_causes import CAUSES, cause_in
 from engine.observe.topology.proxy.model import RouteKind
 from engine.observe.walk.errors import LoggedError, errors_in, quoted
 from engine.observe.walk.model import (
@@ -28,6 +30,8 @@ from engine.observe.walk.paths import path_cause
 MAX_NAMED = 2
 SAME_CHANGE_S = 5
 """Files that have changed within this time of each other belong to one change."""
+JUST_CHANGED_S = 600
+_OF_OTHER_SERVERS = {*EXTERNAL_PHRASES, *(key for key, it in CAUSES.items() if it.is_of_statement)}
 _INVALID_CONTENT = re.compile(
     r"(?i)syntax|pars(?:e|ing)|unexpected|invalid|unknown|not allowed here"
 )
@@ -74,6 +78,11 @@ def unproven_cause(
         subject = CheckedObject("path", source.path)
         sentences.append(f"The error is in {source.path} ({source.attributes}).")
         changed = [it for it in changed if it.age_s < source.age_s and it.path != source.path]
+    if error is not None and (known := cause_in(error.line)) in _OF_OTHER_SERVERS:
+        # Another server has sent the error, so only a change that has just taken effect can matter.
+        is_loaded = system.uptime_s(name) < JUST_CHANGED_S
+        changed = [it for it in changed if is_loaded or it.age_s < JUST_CHANGED_S]
+        changed = changed if CAUSES[known].may_come_with_release else []
     lead = newest_changes(name, changed)
     if lead and error is None and service.is_running:
         lead = f"No test or error shows why {name} fails, and t{lead[1:]}"

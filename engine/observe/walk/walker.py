@@ -15,7 +15,7 @@ from engine.observe.walk.addresses import WEB_PORTS, is_local, shown
 from engine.observe.walk.errors import decisive_error
 from engine.observe.walk.inner_proxies import empty_root, follow_inner_proxy
 from engine.observe.walk.inquiry import MAX_ADDRESSES, Inquiry, Symptom
-from engine.observe.walk.logged_failures import logged_failure, store_refusal
+from engine.observe.walk.logged_failures import logged_failures, store_refusal
 from engine.observe.walk.logins import login_failure
 from engine.observe.walk.model import (
     LOG_SLACK_S,
@@ -122,7 +122,7 @@ def walk_site(
     inquiry.steps[:0] = [firewall.step] if firewall.step else []
     if firewall.cause and (firewall.cause.is_confirmed or site.port_problem):
         return ended(Availability.DOWN, firewall.summary, firewall.cause)
-    if found := logged_failure(site, services, system, inquiry, visits):
+    if found := next(logged_failures(site, services, system, inquiry, visits), None):
         state = Availability.DOWN if found.is_outage else Availability.UNKNOWN
         return ended(state, f"responds ({what}), but its application logs an error", found.cause)
     if result.is_complete and (file := unfinished_index(page, system)):

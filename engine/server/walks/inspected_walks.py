@@ -87,7 +87,7 @@ class InspectedWalks:
         walks = self._of(target, tests_remote=tests_remote) if target else self._all(deadline_s)
         sites, refusing = set[str](), set[str]()
         for walk in walks:
-            is_due = walk.state is Availability.DOWN and clock.monotonic_s() < deadline_s
+            is_due = _has_problem(walk) and clock.monotonic_s() < deadline_s
             yield self._completed(walk) if is_due else walk
             sites.add(walk.target)
             if walk.cause and walk.cause.check == REFUSED.id:

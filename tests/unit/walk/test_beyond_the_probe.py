@@ -21,7 +21,7 @@ from engine.observe.topology.proxy.model import Address, RouteKind
 from engine.observe.walk.errors import decisive_error
 from engine.observe.walk.inquiry import Inquiry, Symptom
 from engine.observe.walk.log_times import dated
-from engine.observe.walk.logged_failures import logged_failure
+from engine.observe.walk.logged_failures import logged_failures
 from engine.observe.walk.model import FailedVisits, WalkedService
 from engine.observe.walk.printing import walk_lines, without_quotes
 from engine.observe.walk.read.changes import changed_files
@@ -237,7 +237,8 @@ def logged(services, name, directory=""):
     route = Route("/", RouteKind.UPSTREAM, (), ("app",), directory)
     site, system = Site(name, "proxy", (name,), routes=(route,)), LocalSystem(services, 60)
     inquiry = Inquiry(services, system, Symptom(is_failing=False))
-    return logged_failure(site, services, system, inquiry, FailedVisits(1, "GET /cart", 500, 5))
+    visits = FailedVisits(1, "GET /cart", 500, 5)
+    return next(logged_failures(site, services, system, inquiry, visits), None)
 
 
 def test_an_error_of_a_shared_php_pool_belongs_to_one_site(host):

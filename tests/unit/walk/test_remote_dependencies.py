@@ -4,6 +4,7 @@ import json
 import os
 from contextlib import closing
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
@@ -11,11 +12,14 @@ from msgspec.structs import replace
 from engine.core.codec import Malformed
 from engine.observe.checks.collector import ServiceTarget
 from engine.observe.checks.model import CheckReport, FindingSeverity
+from engine.observe.checks.sites.collectors import ProbedSite, SiteCollector
+from engine.observe.checks.sites.targets import page_targets
 from engine.observe.topology.health import Availability, ExternalHealth, SiteHealth
 from engine.observe.topology.model import Connection, Route, Site, SystemMap
 from engine.observe.topology.proxy.model import Address, ProxyConfig, RouteKind
 from engine.observe.walk.listeners import walk_closed_port
-from engine.observe.walk.model import WalkedService
+from engine.observe.walk.model import ChangedFile, LogLine, WalkedService
+from engine.observe.walk.printing import walk_lines
 from engine.observe.walk.read.system import LocalSystem
 from engine.observe.walk.walker import walk_service
 from engine.server import inspection
@@ -71,7 +75,11 @@ def report_of(app):
 def inspect(report, *services, target=""):
     known = {it: WalkedService(name=it, pids=OWN) for it in ("caddy", "shop")}
     known |= {it.name: it for it in services}
-    return list(InspectedWalks([], known, report, (), (), (), set()).run(target))
+    sites = report.system_map.sites if report.system_map else ()
+    probes = Mock(
+        SiteCollector, probed={it.name: ProbedSite(page_targets(it, ())[0]) for it in sites}
+    )
+    return list(InspectedWalks([], known, report, (), (), [probes], set()).run(target))
 
 
 def test_a_refused_reload_is_a_warning_of_its_own_until_a_reload_succeeds(app, caddy, monkeypatch):
@@ -116,3 +124,51 @@ def test_the_name_of_a_dependency_shows_its_test(target):
 def test_the_error_about_a_malformed_url_names_the_wrong_part(url, part):
     with pytest.raises(Malformed, match=f"not a valid URL: .*{part}"):
         inspect(CheckReport(at_ms=0), target=url)
+
+
+COLUMN = 'psycopg.errors.UndefinedColumn: column "price" does not exist'
+LIMITED = (
+    "requests.exceptions.HTTPError: 429 Client Error: Too Many Requests for url: https://b.test/"
+)
+FAILING = (
+    "requests.exceptions.HTTPError: 503 Server Error: Service Unavailable for url: https://b.test/"
+)
+
+
+@pytest.fixture
+def log(monkeypatch):
+    """Lets shop, which has run for a day, log an error at the given ages."""
+    lines = []
+    monkeypatch.setattr(LocalSystem, "recent_lines", lambda _, it: lines if it == "shop" else [])
+    monkeypatch.setattr(LocalSystem, "uptime_s", lambda *_: 86_400)
+    monkeypatch.setattr(LocalSystem, "changed_files", lambda *_: [])
+    return lambda text, *ages_s: lines.extend(LogLine(it, text) for it in ages_s)
+
+
+def test_each_current_error_is_listed_with_the_advice_for_its_code(app, log):
+    log(COLUMN, 3, 2, 1)
+    log(LIMITED, 3, 2, 1)
+    [walk] = inspect(report_of(app))
+    migration, rate = (it for it in walk_lines(walk) if it.startswith("Fix: "))
+    assert ("migration" in migration, "fewer requests" in rate) == (True, True)
+
+
+def test_an_error_that_has_ended_gives_way_to_a_current_one(app, log):
+    log(COLUMN, 15, 14, 13, 12, 11)
+    log(LIMITED, 3, 2, 1)
+    [walk] = inspect(report_of(app))
+    assert ("429" in walk.cause.summary, walk.further) == (True, ())
+
+
+@pytest.mark.parametrize(
+    ("error", "age_s", "is_named"),
+    [(COLUMN, 60, True), (COLUMN, 1_260, False), (FAILING, 60, False)],
+)
+def test_another_servers_error_leads_only_to_a_change_that_can_explain_it(
+    app, log, monkeypatch, error, age_s, is_named
+):
+    changed = [ChangedFile("/srv/shop.py", "", age_s)]
+    monkeypatch.setattr(LocalSystem, "changed_files", lambda *_: changed)
+    log(error, 3, 2, 1)
+    [walk] = inspect(report_of(app))
+    assert ("shop.py" in walk.cause.summary) is is_named
