@@ -10,7 +10,7 @@ from typing import Protocol
 import msgspec
 from msgspec.structs import replace
 
-from engine.agents.diagnosis.inspection import InspectedCause, decide_inspection
+from engine.agents.diagnosis.inspection import InspectedCause, decide_inspection, with_met_calls
 from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.scan import list_services, local_platforms
 from engine.config.discovery.spellings import (
@@ -66,7 +66,13 @@ from engine.observe.work.read.consumers import with_services
 from engine.remediation.resources.crash_loops import STEADY_MS
 from engine.server.walks.inspected_walks import InspectedWalks
 from engine.server.walks.served_visitors import weighed_expiry, with_served_routes
-from engine.server.walks.walked_services import described, log_command, logged_requests, walk_inputs
+from engine.server.walks.walked_services import (
+    described,
+    log_command,
+    logged_requests,
+    walk_inputs,
+    with_failed_calls,
+)
 
 CRASH_LOOP_RESTARTS, CRASH_LOOP_AGE_MS = 3, 30_000
 """After this many restarts, a process of this age that follows a crash is in a crash loop."""
@@ -181,6 +187,7 @@ async def _inspect(
             return  # A cron job has findings, but nothing to walk.
         known, requests = walk_inputs((*failed_managers(), *walked), report, scheduler.collectors)
         known = with_served_routes(known, _sites_of(report), requests, now_ms)
+        known = {name: with_failed_calls(it, report) for name, it in known.items()}
         local = target if fleet is None or target in known else fleet.local_name(target)
         walks = InspectedWalks(
             found, known, report, config.site, requests, tuple(scheduler.collectors), requested
@@ -205,7 +212,7 @@ async def _inspect(
     sites = _with_verdicts(report.sites, walks)
     walks = [it for it in walks if target or not config.ignores(_walk_finding(it))]
     # A cause, such as a full disk, stays ahead of the services that it has stopped.
-    findings = sorted((*report.findings, *down), key=lambda it: -it.severity)
+    findings = sorted((*with_met_calls(report.findings, walks), *down), key=lambda it: -it.severity)
     collectors = (
         *report.collectors,
         *_discovery_statuses(results, report.at_ms),

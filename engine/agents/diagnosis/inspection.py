@@ -121,7 +121,11 @@ def decide_inspection(
     for problem in sorted(tracked, key=lambda it: (it.is_cause, not it.is_site_outage)):
         if not problem.is_critical or problem.check.is_reproduced:
             continue  # A reproduced cause is decided together with its symptom.
-        for leading in decide(_evidence_of(problem, shared, system_map)).causes[:1]:
+        rivals = (
+            it for it in tracked if not _is_apart(sources[it.digest], sources[problem.digest])
+        )
+        evidence = _evidence_of(problem, replace(shared, findings=tuple(rivals)), system_map)
+        for leading in decide(evidence).causes[:1]:
             source = sources[(leading.finding or problem).digest]
             cause = _as_cause(leading, source, sources[problem.digest], down)
             known = causes.setdefault((cause.id, cause.object), cause)
@@ -129,6 +133,14 @@ def decide_inspection(
             causes[cause.id, cause.object] = replace(known, explains=explains)
     decided = _in_order(list(causes.values()), {it.name for it in services if it.kind != "http"})
     return (*decided, *_further_causes(down, decided))
+
+
+def _is_apart(finding: CheckFinding, problem: CheckFinding) -> bool:
+    """Check for a failed dependency other than the one that the walk of ``problem`` has confirmed."""
+    walked = _walked_cause(problem)
+    if walked is None or not walked.is_confirmed or finding is problem:
+        return False
+    return finding.object.kind == walked.object.kind == EXTERNAL and finding.object != walked.object
 
 
 def _further_causes(
@@ -192,6 +204,19 @@ def _with_walks(
         for walk, it in zip(walks, chains, strict=True)
     ]
     return [*reproduced, *(_walked(it, walks, chains) for it in findings)]
+
+
+def with_met_calls(findings: Sequence[CheckFinding], walks: Sequence[Walk]) -> list[CheckFinding]:
+    """Make the findings about a dependency critical if it is a confirmed cause of an outage."""
+    down = (it for it in walks if it.state is Availability.DOWN)
+    causes = (at for it in down for at in (it.cause, *it.further) if at and at.is_confirmed)
+    met = {(it.check, it.object) for it in causes if it.object.kind == EXTERNAL}
+    return [
+        replace(it, severity=FindingSeverity.CRITICAL, value=int(it.value | Proof.IS_NEEDED))
+        if (it.check, it.object) in met
+        else it
+        for it in findings
+    ]
 
 
 def _met_by(finding: CheckFinding, walks: Sequence[Walk]) -> CheckFinding:

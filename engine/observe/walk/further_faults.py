@@ -55,7 +55,7 @@ def _is_separate(
     logged: Cause, walk: Walk, found: Sequence[Cause], services: Mapping[str, WalkedService]
 ) -> bool:
     """Check whether a logged error is a fault of its own, and no noise or effect of another one."""
-    if walk.state is not Availability.DOWN:
+    if walk.state is not Availability.DOWN or logged.is_confirmed:
         return True
     tested = (it for it in found if it.check != LOGGED_ERROR.id)
     named = {name for it in tested for name in it.services}

@@ -33,6 +33,7 @@ from engine.observe.walk.errors import (
     quoted,
     without_callees,
 )
+from engine.observe.walk.failed_calls import failed_step, met_call
 from engine.observe.walk.mentions import MentionTests
 from engine.observe.walk.model import (
     Cause,
@@ -151,6 +152,7 @@ class Inquiry:
             return
         if tests_calls:
             yield self._unreachable_dependency(service, own)
+            yield self._failed_call(service, own[0]) if own else None
             stores = (stopped_store(it, self._services) for it in own)
             yield from (suspected(self.ask(it)) for it in stores if it)
         for cause in service.known_causes[:1]:
@@ -318,6 +320,12 @@ class Inquiry:
         callees = (it for it in self.listening_at(address, name) if it.is_running)
         return _unless_old(next(filter(None, (self.ask(it.name) for it in callees)), None))
 
+    def _failed_call(self, service: WalkedService, error: LoggedError) -> Cause | None:
+        if (call := met_call(service, error, self._system)) is None:
+            return None
+        self.steps.append(failed_step(service.name, call))
+        return call.cause
+
     def _unreachable_dependency(
         self, service: WalkedService, errors: Sequence[LoggedError]
     ) -> Cause | None:
@@ -393,6 +401,9 @@ class Inquiry:
     def _unless_contradicted(self, step: str, caller: str, address: Address) -> Step:
         """Return the step of a passed connection test, which the caller's own failure outranks."""
         service = self._services.get(caller)
+        failed = service.failed_calls if service else ()
+        if call := next((it for it in failed if it.address == address), None):
+            return Step(step, StepResult.UNKNOWN, f"the port is open, but {call.detail}")
         if service is None or not self._symptom.is_failing:
             return Step(step, StepResult.PASSED)
         lines = (

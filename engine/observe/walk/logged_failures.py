@@ -21,11 +21,13 @@ from engine.observe.walk.errors import (
     quoted,
     severe_errors,
 )
+from engine.observe.walk.failed_calls import failed_step, met_call
 from engine.observe.walk.inquiry import Inquiry
 from engine.observe.walk.model import (
     NEW_S,
     Cause,
     ChangedFile,
+    FailedCall,
     FailedVisits,
     LogLine,
     Step,
@@ -55,7 +57,7 @@ _SERVER_NAME = re.compile(r", server: ([^\s,]+), request: ")
 
 
 class LoggedFailure(NamedTuple):
-    """An error of an application, with its suspected cause."""
+    """An error of an application, with its cause."""
 
     cause: Cause
     is_outage: bool
@@ -69,6 +71,12 @@ class _BackendError(NamedTuple):
     lines: Sequence[LogLine]
     ages_s: Sequence[int]
     """The seconds in which it was logged, newest first. Empty if only a whole trace shows it."""
+    call: FailedCall | None
+
+    @property
+    def is_without_store(self) -> bool:
+        """Whether a fresh connection confirms the loss of a data store. An API may be optional."""
+        return self.is_repeated and self.call is not None and bool(self.call.stores)
 
     def has_ended_by(self, age_s: float) -> bool:
         """Check whether the error has had a rhythm, and had long left it ``age_s`` ago."""
@@ -96,7 +104,7 @@ def logged_failures(
         found.remove(it)
         title = f"{it.service.name} no longer logs"
         inquiry.steps.append(Step(title, StepResult.UNKNOWN, quoted(it.error)))
-    for it in found:
+    for it in sorted(found, key=lambda it: not it.is_without_store):
         if failure := _failure(it, services, system, inquiry, visits):
             yield failure
 
@@ -109,7 +117,10 @@ def _backend_errors(
     errors = [
         (error, count)
         for error, count in _errors(lines)
-        if count >= MIN_REPEATS or (visits is not None and _is_unloadable(error))
+        if count >= MIN_REPEATS
+        or (visits is not None and _is_unloadable(error))
+        # A few long traces fill the part of a log that is read.
+        or met_call(service, error, system)
         if not _is_of_other_site(site, service, error)
     ]
     errors.sort(key=lambda it: (not _is_unloadable(it[0]), -it[1]))
@@ -118,7 +129,14 @@ def _backend_errors(
         for error in errors_in([line.text]):
             ages[error.key].add(round(line.age_s))
     return [
-        _BackendError(service, error, count >= MIN_REPEATS, lines, sorted(ages[error.key]))
+        _BackendError(
+            service,
+            error,
+            count >= MIN_REPEATS,
+            lines,
+            sorted(ages[error.key]),
+            met_call(service, error, system),
+        )
         for error, count in errors[:MAX_BACKEND_ERRORS]
     ]
 
@@ -131,9 +149,12 @@ def _failure(
     visits: FailedVisits | None,
 ) -> LoggedFailure | None:
     """Explain one error, unless a restart or a change may have repaired it."""
-    service, error, is_repeated, lines, _ = logged
+    service, error, is_repeated, lines, _, call = logged
     verb, is_unloadable = "keeps logging" if is_repeated else "logs", _is_unloadable(error)
     step = Step(f"{service.name} {verb}", StepResult.FAILED, quoted(error))
+    if call is not None:
+        inquiry.steps += (step, failed_step(service.name, call))
+        return LoggedFailure(call.cause, logged.is_without_store)
     if not is_unloadable and (store := stopped_store(error, services)):
         inquiry.steps.append(step)
         cause = suspected(inquiry.ask(store))

@@ -119,6 +119,17 @@ class Walk(msgspec.Struct, frozen=True):
     """The other faults on the same path, which would remain after ``cause`` is removed."""
 
 
+class FailedCall(NamedTuple):
+    """An external dependency or a resolver whose test has failed for one caller."""
+
+    address: Address
+    cause: Cause
+    detail: str
+    is_resolver: bool
+    stores: frozenset[str]
+    """The hosts of the data stores that the failure takes from the caller."""
+
+
 class WalkedService(msgspec.Struct, frozen=True, kw_only=True):
     """What a walk knows about a service before it tests anything."""
 
@@ -169,6 +180,8 @@ class WalkedService(msgspec.Struct, frozen=True, kw_only=True):
     """Whether it keeps exiting with 0 and being restarted. Only its log shows whether it works."""
     served_routes: Mapping[str, frozenset[str]] = {}
     """The routes of each site that still serves visitors, with "" for all. Only an inspection fills it."""
+    failed_calls: tuple[FailedCall, ...] = ()
+    """Only an inspection fills it, because an instance knows which dependencies are in use."""
 
     @property
     def record(self) -> ContainerRecord | None:

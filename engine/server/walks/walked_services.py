@@ -10,7 +10,9 @@ from engine.config.loader import EngineSettings
 from engine.core.lifecycle import ON_DEMAND, ProcessLifecycleState
 from engine.core.types import ServiceName
 from engine.observe.checks.collector import Collector, ServiceTarget
+from engine.observe.checks.host.dns import LOOKUP
 from engine.observe.checks.mapping.collectors import MapCollector
+from engine.observe.checks.mapping.externals import CERTIFICATE, RESOLVER, UNRESPONSIVE, Proof
 from engine.observe.checks.mapping.read.settings import read_argument_mentions, read_mentions
 from engine.observe.checks.model import CheckReport, CheckRole, FindingSeverity
 from engine.observe.checks.registry import CHECKS
@@ -19,12 +21,15 @@ from engine.observe.checks.traffic.request_samples import LoggedRequest
 from engine.observe.fleet.manifest import Manifest, ReportedFleetStatus
 from engine.observe.host import clock
 from engine.observe.topology.builder import MapMemory
+from engine.observe.topology.externals import is_store
 from engine.observe.topology.model import Route, Site
 from engine.observe.topology.proxy.containers import read_containers
-from engine.observe.walk.addresses import is_local, is_same
+from engine.observe.walk.addresses import is_local, is_same, parsed
 from engine.observe.walk.container_services import with_container_calls, with_records
-from engine.observe.walk.model import Cause, WalkedService
+from engine.observe.walk.model import Cause, FailedCall, WalkedService
 from engine.observe.walk.read.platforms import WALK_PLATFORMS
+
+_FAILED_CALLS = (UNRESPONSIVE.id, CERTIFICATE.id, RESOLVER.id, LOOKUP.id)
 
 
 def described(
@@ -149,6 +154,24 @@ def _on_map(service: WalkedService, memory: MapMemory) -> WalkedService:
 
 def _runs(name: str, site: Site, route: Route) -> bool:
     return name in route.callees or (route.is_embedded and not route.callees and site.proxy == name)
+
+
+def with_failed_calls(service: WalkedService, report: CheckReport) -> WalkedService:
+    """Add the dependencies and the resolver to which a fresh connection of a service has failed."""
+    externals = report.system_map.externals if report.system_map else ()
+    stores = {it.name: it.name.rpartition(":")[0] for it in externals if is_store(it.kind)}
+    details = {it.name: it.detail for it in report.externals}
+    calls: list[FailedCall] = []
+    for it in report.findings:
+        name, is_resolver = it.object.name, it.check == RESOLVER.id
+        has_failed = it.check in _FAILED_CALLS and not it.value & Proof.HAS_STANDBY
+        if has_failed and it.service == service.name and (address := parsed(name)):
+            cause = Cause(
+                True, it.object, it.summary, it.next_command, (it.service,), True, it.check
+            )
+            lost = frozenset(host for key, host in stores.items() if is_resolver or key == name)
+            calls.append(FailedCall(address, cause, details.get(name, ""), is_resolver, lost))
+    return replace(service, failed_calls=tuple(calls))
 
 
 def _with_findings(service: WalkedService, report: CheckReport) -> WalkedService:

@@ -9,14 +9,16 @@ from unittest.mock import Mock
 import pytest
 from msgspec.structs import replace
 
+from engine.agents.diagnosis.inspection import decide_inspection, with_met_calls
 from engine.core.codec import Malformed
 from engine.observe.checks.collector import ServiceTarget
-from engine.observe.checks.model import CheckReport, FindingSeverity
+from engine.observe.checks.model import CheckedObject, CheckFinding, CheckReport, FindingSeverity
 from engine.observe.checks.sites.collectors import ProbedSite, SiteCollector
 from engine.observe.checks.sites.targets import page_targets
 from engine.observe.topology.health import Availability, ExternalHealth, SiteHealth
-from engine.observe.topology.model import Connection, Route, Site, SystemMap
+from engine.observe.topology.model import Connection, ExternalDependency, Route, Site, SystemMap
 from engine.observe.topology.proxy.model import Address, ProxyConfig, RouteKind
+from engine.observe.walk.inquiry import Inquiry, Symptom
 from engine.observe.walk.listeners import walk_closed_port
 from engine.observe.walk.model import ChangedFile, LogLine, WalkedService
 from engine.observe.walk.printing import walk_lines
@@ -24,7 +26,7 @@ from engine.observe.walk.read.system import LocalSystem
 from engine.observe.walk.walker import walk_service
 from engine.server import inspection
 from engine.server.walks.inspected_walks import InspectedWalks
-from engine.server.walks.walked_services import described
+from engine.server.walks.walked_services import described, with_failed_calls
 from tests.unit.checks.sites.test_real_verdicts import Application, reply
 
 OWN, DATABASE = (os.getpid(),), "db.test:5432"
@@ -172,3 +174,79 @@ def test_another_servers_error_leads_only_to_a_change_that_can_explain_it(
     log(error, 3, 2, 1)
     [walk] = inspect(report_of(app))
     assert ("shop.py" in walk.cause.summary) is is_named
+
+
+REFUSED = 'psycopg.OperationalError: connection to server at "192.0.2.2", port 5432 failed: Connection refused'
+UNRESOLVED = (
+    "OperationalError: failed to resolve host '{}': [Errno -3] Temporary failure in name resolution"
+)
+TIMED_OUT = (
+    "requests.exceptions.ConnectTimeout: HTTPSConnectionPool(host='b.test', port=443): timed out"
+)
+
+
+def with_failed_test(report, check, name):
+    subject = CheckedObject("external", name)
+    found = CheckFinding(
+        check=check, severity=FindingSeverity.WARNING, object=subject, service="shop", summary="No."
+    )
+    externals = (ExternalDependency(DATABASE, kind="postgres"),)
+    report = replace(
+        report, findings=(found,), system_map=replace(report.system_map, externals=externals)
+    )
+    return report, with_failed_calls(WalkedService(name="shop", pids=OWN), report)
+
+
+@pytest.mark.parametrize(
+    ("error", "check", "name", "is_critical"),
+    [
+        (REFUSED, "external.unresponsive", DATABASE, True),
+        (UNRESOLVED.format("db.test"), "dns.resolver", "192.0.2.53:53", True),
+        (UNRESOLVED.format("updates.test"), "dns.resolver", "192.0.2.53:53", False),
+        (TIMED_OUT, "external.unresponsive", "b.test:443", False),
+        (COLUMN, "external.unresponsive", DATABASE, False),
+    ],
+    ids=["database", "resolver", "optional lookup", "optional API", "another error"],
+)
+def test_the_loss_of_a_store_is_critical_if_the_log_and_a_fresh_connection_agree(
+    app, log, resolver, error, check, name, is_critical
+):
+    resolver["db.test"] = ("192.0.2.2",)
+    log(error, 3, 2, 1)
+    report, shop = with_failed_test(report_of(app), check, name)
+    walks = inspect(report, shop)
+    findings = (*with_met_calls(report.findings, walks), *inspection._walk_findings(walks, ()))
+    causes = decide_inspection(replace(report, findings=findings), walks, ())
+    assert {it.severity is FindingSeverity.CRITICAL for it in findings} == {is_critical}
+    assert [(it.id, it.strength.name) for it in causes] == [(check, "CONFIRMED")] * is_critical
+
+
+def test_an_open_port_is_no_passed_test_of_a_dependency_with_a_bad_certificate(app):
+    _, shop = with_failed_test(report_of(app), "external.certificate", str(app.address))
+    inquiry = Inquiry({"shop": shop}, LocalSystem({"shop": shop}, 1), Symptom(is_failing=True))
+    assert inquiry.connect("shop", app.address) == 0
+    assert [it.result for it in inquiry.steps] == ["unknown"]
+
+
+def test_one_trace_names_the_api_whose_certificate_a_fresh_connection_rejects(app, log):
+    inner = "[SSL: CERTIFICATE_VERIFY_FAILED] certificate verify failed: certificate has expired"
+    log(f"ssl.SSLCertVerificationError: {inner}", 1)
+    log(f"SSLError: HTTPSConnectionPool(host='b.test', port=443): (Caused by '{inner}')", 1)
+    [walk] = inspect(*with_failed_test(report_of(app), "external.certificate", "b.test:443"))
+    assert (walk.state, walk.cause.check) == ("unknown", "external.certificate")
+
+
+def test_two_lost_dependencies_are_two_confirmed_causes(app, log, resolver):
+    resolver["db.test"] = ("192.0.2.2",)
+    log(REFUSED, 3, 2, 1)
+    log(TIMED_OUT, 3, 2, 1)
+    report, _ = with_failed_test(report_of(app), "external.unresponsive", DATABASE)
+    api = replace(report.findings[0], object=CheckedObject("external", "b.test:443"))
+    report = replace(report, findings=(api, *report.findings))
+    walks = inspect(report, with_failed_calls(WalkedService(name="shop", pids=OWN), report))
+    findings = (*with_met_calls(report.findings, walks), *inspection._walk_findings(walks, ()))
+    causes = decide_inspection(replace(report, findings=findings), walks, ())
+    assert [(it.object.name, it.strength.name) for it in causes] == [
+        (DATABASE, "CONFIRMED"),
+        ("b.test:443", "CONFIRMED"),
+    ]
