@@ -10,7 +10,7 @@ from typing import Protocol
 import msgspec
 from msgspec.structs import replace
 
-from engine.agents.diagnosis.inspection import InspectedCause, decide_inspection
+from engine.agents.diagnosis.inspection import InspectedCause, decide_inspection, with_met_calls
 from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.scan import list_services, local_platforms
 from engine.config.discovery.spellings import (
@@ -39,9 +39,10 @@ from engine.observe.checks.model import (
 )
 from engine.observe.checks.runner import CheckScheduler
 from engine.observe.checks.settings import ChecksConfig
-from engine.observe.checks.sites.catalogue import SITE_CHANGED, SITE_DOWN
+from engine.observe.checks.sites.catalogue import INVALID_CONFIGURATION, SITE_CHANGED, SITE_DOWN
 from engine.observe.checks.sites.collectors import SiteCollector
 from engine.observe.checks.sites.targets import GREETING_PORTS
+from engine.observe.checks.sites.walk_causes import REFUSED
 from engine.observe.checks.synthetic.heartbeats import MISSED
 from engine.observe.checks.synthetic.read.certificates import CertificateCollector
 from engine.observe.checks.work import JOB_FAILED, WORK_CHECK_IDS
@@ -66,7 +67,13 @@ from engine.observe.work.read.consumers import with_services
 from engine.remediation.resources.crash_loops import STEADY_MS
 from engine.server.walks.inspected_walks import InspectedWalks
 from engine.server.walks.served_visitors import weighed_expiry, with_served_routes
-from engine.server.walks.walked_services import described, log_command, logged_requests, walk_inputs
+from engine.server.walks.walked_services import (
+    described,
+    log_command,
+    logged_requests,
+    walk_inputs,
+    with_failed_calls,
+)
 
 CRASH_LOOP_RESTARTS, CRASH_LOOP_AGE_MS = 3, 30_000
 """After this many restarts, a process of this age that follows a crash is in a crash loop."""
@@ -119,7 +126,7 @@ async def inspect_machine(
     """Find this machine's services and check them and the host. A remote Docker host is left out.
 
     ``credentials_dir`` holds the monitoring accounts that ``connect`` stored, if there are any.
-    ``target`` names the site, service or local URL to walk, by default all that are down.
+    ``target`` names the site, service, dependency or URL to walk, by default all that are down.
     With ``fleet``, walks continue on other nodes, and ``target`` may be one of their services.
     ``learned_dir`` holds the usual pages that an instance has learned. It is only read.
 
@@ -183,6 +190,7 @@ async def _inspect(
             return  # A cron job has findings, but nothing to walk.
         known, requests = walk_inputs((*failed_managers(), *walked), report, scheduler.collectors)
         known = with_served_routes(known, _sites_of(report), requests, now_ms)
+        known = {name: with_failed_calls(it, report) for name, it in known.items()}
         local = target if fleet is None or target in known else fleet.local_name(target)
         walks = InspectedWalks(
             found, known, report, config.site, requests, tuple(scheduler.collectors), requested
@@ -200,12 +208,14 @@ async def _inspect(
         replace(it, summary=errors.get(it.service, it.summary))
         for it in _failed_services(found, states, crashing)
     ]
-    failed += _walk_findings(walks, (*report.findings, *failed))
+    externals = {it.name for it in report.externals}  # They have findings of their own.
+    own = [it for it in walks if it.target not in externals]
+    failed += _walk_findings(own, (*report.findings, *failed))
     down = (it for it in failed if not config.ignores(it))
     sites = _with_verdicts(report.sites, walks)
     walks = [it for it in walks if target or not config.ignores(_walk_finding(it))]
     # A cause, such as a full disk, stays ahead of the services that it has stopped.
-    findings = sorted((*report.findings, *down), key=lambda it: -it.severity)
+    findings = sorted((*with_met_calls(report.findings, walks), *down), key=lambda it: -it.severity)
     collectors = (
         *report.collectors,
         *_discovery_statuses(results, report.at_ms),
@@ -326,8 +336,10 @@ def _keeps_crashing(state: ObservedState, now_ms: int) -> bool:
 
 def _walk_finding(walk: Walk) -> CheckFinding:
     is_down = walk.state is Availability.DOWN
+    is_refused = not is_down and walk.cause is not None and walk.cause.check == REFUSED.id
+    of_service = INVALID_CONFIGURATION if is_refused else SERVICE_DOWN
     return CheckFinding(
-        check=SITE_DOWN.id if walk.is_site else SERVICE_DOWN.id,
+        check=SITE_DOWN.id if walk.is_site else of_service.id,
         severity=FindingSeverity.CRITICAL if is_down else FindingSeverity.WARNING,
         object=CheckedObject("site" if walk.is_site else "service", walk.target),
         service="" if walk.is_site else walk.target,

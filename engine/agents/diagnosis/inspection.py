@@ -30,11 +30,9 @@ from engine.observe.checks.model import (
 from engine.observe.checks.registry import CHECKS
 from engine.observe.checks.sites.catalogue import SITE_DOWN
 from engine.observe.checks.sites.walk_causes import (
-    LOGGED_ERROR,
     SUSPENDED,
     UNRESOLVED,
     WALK_CAUSES,
-    advice_for,
 )
 from engine.observe.checks.tracking import with_chain
 from engine.observe.fleet.finding_refs import check_finding_digest
@@ -51,7 +49,7 @@ from engine.observe.topology.health import Availability
 from engine.observe.topology.model import SystemMap
 from engine.observe.walk.findings import reproduced_findings, request_chain
 from engine.observe.walk.model import StepResult, Walk
-from engine.observe.walk.printing import walked_cause
+from engine.observe.walk.printing import advice_of, logged_cause, walked_cause
 
 _DEFINITIONS = {**CHECKS, SERVICE_DOWN.id: replace(SERVICE_DOWN, role=CheckRole.SYMPTOM)}
 """The agents know a failed service as a process that is down, which is never a cause by itself."""
@@ -123,7 +121,11 @@ def decide_inspection(
     for problem in sorted(tracked, key=lambda it: (it.is_cause, not it.is_site_outage)):
         if not problem.is_critical or problem.check.is_reproduced:
             continue  # A reproduced cause is decided together with its symptom.
-        for leading in decide(_evidence_of(problem, shared, system_map)).causes[:1]:
+        rivals = (
+            it for it in tracked if not _is_apart(sources[it.digest], sources[problem.digest])
+        )
+        evidence = _evidence_of(problem, replace(shared, findings=tuple(rivals)), system_map)
+        for leading in decide(evidence).causes[:1]:
             source = sources[(leading.finding or problem).digest]
             cause = _as_cause(leading, source, sources[problem.digest], down)
             known = causes.setdefault((cause.id, cause.object), cause)
@@ -133,18 +135,28 @@ def decide_inspection(
     return (*decided, *_further_causes(down, decided))
 
 
+def _is_apart(finding: CheckFinding, problem: CheckFinding) -> bool:
+    """Check for a failed dependency other than the one that the walk of ``problem`` has confirmed."""
+    walked = _walked_cause(problem)
+    if walked is None or not walked.is_confirmed or finding is problem:
+        return False
+    return finding.object.kind == walked.object.kind == EXTERNAL and finding.object != walked.object
+
+
 def _further_causes(
     walks: Sequence[Walk], decided: Sequence[InspectedCause]
 ) -> Iterator[InspectedCause]:
     """Yield the other faults on the failing paths. They are no rivals of a cause, but remain after it."""
-    explained, seen = (
-        {name for it in decided for name in it.explains},
-        {it.object for it in decided},
-    )
+    explained = {name for it in decided for name in it.explains}
+    seen: set[object] = {it.object for it in decided}
     for walk in (it for it in walks if it.target in explained):
-        for cause in (it for it in walk.further if it.object not in seen):
-            seen.add(cause.object)
+        for cause in walk.further:
             kind, walked = WALK_CAUSES.get(cause.check), walked_cause(cause)
+            logged = logged_cause(walked)
+            # One service can log the errors of several faults.
+            if (key := (cause.object, logged) if logged else cause.object) in seen:
+                continue
+            seen.add(key)
             meeting = (it for it in walks if any(at.object == cause.object for at in it.further))
             yield InspectedCause(
                 id=cause.check,
@@ -157,10 +169,12 @@ def _further_causes(
                     "This is a further fault on the same path.",
                 ),
                 fix=CauseFix(
-                    advice=advice_for(walked),
+                    advice=advice_of(walked),
                     command=cause.next_command,
                     is_repair=cause.is_repair,
-                    restart_helps=kind is not None and kind.restart_helps,
+                    restart_helps=logged.restart_fixes
+                    if logged
+                    else bool(kind and kind.restart_helps),
                 ),
                 explains=tuple(it.target for it in meeting),
             )
@@ -190,6 +204,19 @@ def _with_walks(
         for walk, it in zip(walks, chains, strict=True)
     ]
     return [*reproduced, *(_walked(it, walks, chains) for it in findings)]
+
+
+def with_met_calls(findings: Sequence[CheckFinding], walks: Sequence[Walk]) -> list[CheckFinding]:
+    """Make the findings about a dependency critical if it is a confirmed cause of an outage."""
+    down = (it for it in walks if it.state is Availability.DOWN)
+    causes = (at for it in down for at in (it.cause, *it.further) if at and at.is_confirmed)
+    met = {(it.check, it.object) for it in causes if it.object.kind == EXTERNAL}
+    return [
+        replace(it, severity=FindingSeverity.CRITICAL, value=int(it.value | Proof.IS_NEEDED))
+        if (it.check, it.object) in met
+        else it
+        for it in findings
+    ]
 
 
 def _met_by(finding: CheckFinding, walks: Sequence[Walk]) -> CheckFinding:
@@ -339,7 +366,7 @@ def _as_cause(
     if walked is None or not (leading.finding is None or check.is_reproduced):
         return cause
     found = (it.cause for it in walks if it.cause and it.cause.object == walked.object)
-    logged = CAUSES.get(cause_in(walked.statement)) if check is LOGGED_ERROR else None
+    logged = logged_cause(walked)
     return replace(
         cause,
         object=walked.object,
@@ -347,7 +374,7 @@ def _as_cause(
         evidence=(walked.evidence,) if walked.evidence else (),
         fix=replace(
             cause.fix,
-            advice=f"{logged.name}: {logged.remedy}" if logged else advice_for(walked),
+            advice=advice_of(walked),
             restart_helps=logged.restart_fixes if logged else cause.fix.restart_helps,
             command=walked.next_command,
             is_repair=walked.is_repair,

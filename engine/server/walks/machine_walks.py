@@ -52,12 +52,14 @@ def run_walks(
     tests_remote: bool = False,
     collectors: Iterable[Collector] = (),
     has_history: bool = True,
+    path: str = "",
 ) -> Iterator[Walk]:
     """Yield the walk of ``target``. By default, walk everything and yield the walks that find a problem.
 
     ``requests`` are the visitors' recent requests.
     ``tests_remote`` is that of ``walk_service``. The walks start from the probes of ``collectors``.
     Without ``has_history``, the sites that have just left the map are added, and an empty page fails.
+    ``path`` is a page that the user has named. It replaces the site's probed page.
 
     Raises:
         Malformed: ``target`` is no site and no service of this machine.
@@ -70,7 +72,7 @@ def run_walks(
     report = replace(report, system_map=report.system_map and system_map)
     system = FleetSystem(services, TIMEOUT_S)
     if not has_history and (
-        dropped := list(dropped_sites(services, system, system_map, _host_in(target) or target))
+        dropped := list(dropped_sites(services, system, system_map, host_in(target) or target))
     ):
         yield from dropped
         if target:
@@ -79,6 +81,10 @@ def run_walks(
     probed = {it.name: ProbedSite(page) for it in sites for page in page_targets(it, settings)[:1]}
     for collector in collectors:
         probed |= collector.probed if isinstance(collector, SiteCollector) else {}
+    for site in sites if path not in ("", "/") else ():
+        for page in page_targets(site, [SiteConfig("*", (path,))]):
+            known = probed.get(site.name, ProbedSite(page))
+            probed[site.name] = known._replace(page=page, result=None)
     machine = _Machine(services, report, probed, requests, system, has_history=has_history)
     deadline_s, explained, down_proxies = (
         clock.monotonic_s() + time_limit_s,
@@ -272,7 +278,8 @@ def _site_of(request: LoggedRequest, sites: Sequence[Site]) -> str:
     return request.site or (own[0].name if len(own) == 1 else "")
 
 
-def _host_in(target: str) -> str:
+def host_in(target: str) -> str:
+    """Return the host of a URL that may lack its scheme, or ""."""
     with suppress(ValueError):
         return urlsplit(target if "://" in target else f"//{target}").hostname or ""
     return ""
@@ -281,7 +288,7 @@ def _host_in(target: str) -> str:
 def _select(
     target: str, system_map: SystemMap, services: Mapping[str, WalkedService]
 ) -> tuple[list[Site], list[str]]:
-    host = _host_in(target)
+    host = host_in(target)
     sites = [it for it in system_map.sites if it.name in (target, host) or host in it.host_names]
     if sites:
         return sites[:1], []
@@ -297,6 +304,7 @@ def _select(
     if down and "." in host:
         return [], down
     known = [*(it.name for it in system_map.sites), *services]
+    known += (it.name for it in system_map.externals)
     listed = ", ".join(known[:MAX_NAMED]) + (" and more" if len(known) > MAX_NAMED else "")
     raise Malformed(
         f"{target[:80]!r} is no site and no service of this machine. Found: {listed or 'none'}"
