@@ -12,7 +12,13 @@ from engine.core.types import ServiceName
 from engine.observe.checks.collector import Collector, ServiceTarget
 from engine.observe.checks.host.dns import LOOKUP
 from engine.observe.checks.mapping.collectors import MapCollector
-from engine.observe.checks.mapping.externals import CERTIFICATE, RESOLVER, UNRESPONSIVE, Proof
+from engine.observe.checks.mapping.externals import (
+    CERTIFICATE,
+    CUT_OFF,
+    RESOLVER,
+    UNRESPONSIVE,
+    Proof,
+)
 from engine.observe.checks.mapping.read.settings import read_argument_mentions, read_mentions
 from engine.observe.checks.model import CheckReport, CheckRole, FindingSeverity
 from engine.observe.checks.registry import CHECKS
@@ -29,7 +35,7 @@ from engine.observe.walk.container_services import with_container_calls, with_re
 from engine.observe.walk.model import Cause, FailedCall, WalkedService
 from engine.observe.walk.read.platforms import WALK_PLATFORMS
 
-_FAILED_CALLS = (UNRESPONSIVE.id, CERTIFICATE.id, RESOLVER.id, LOOKUP.id)
+_FAILED_CALLS = (UNRESPONSIVE.id, CUT_OFF.id, CERTIFICATE.id, RESOLVER.id, LOOKUP.id)
 
 
 def described(
