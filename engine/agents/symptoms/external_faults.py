@@ -1,7 +1,11 @@
 """What the findings and a service's log show about that service's external dependencies. No I/O."""
 
+from collections import Counter
+from collections.abc import Container
 from typing import NamedTuple
 
+from engine.agents.symptoms.exception_surges import LOOKBACK_MS, is_client_error, is_exception
+from engine.agents.symptoms.log_bursts import burst_of
 from engine.agents.symptoms.logged_causes import (
     CAUSE_VALID_MS,
     MIN_REPEATS,
@@ -11,13 +15,17 @@ from engine.agents.symptoms.logged_causes import (
 )
 from engine.core.types import ServiceName
 from engine.observe.checks.mapping.externals import BUSY, CERTIFICATE, RESOLVER, STALE_POOL, Proof
+from engine.observe.telemetry.bins import BIN_S
 from engine.observe.telemetry.check_results import TrackedFinding
 from engine.observe.telemetry.external_causes import EXTERNAL_PHRASES, external_of
+from engine.observe.telemetry.known_causes import CAUSES
 from engine.observe.telemetry.logs import DEPENDENCY_CAUSES
-from engine.observe.telemetry.sliding_window import SlidingWindow
+from engine.observe.telemetry.sliding_window import LogCount, SlidingWindow
 
 MIN_SHARE = 0.05
 """Fewer lines than this share of the recent failures, or of another error's lines, do not explain them."""
+EXCESS_FACTOR = 1.2
+"""So many failed requests for each line about a dependency are more than the delay of a log explains."""
 _CAUSES_BY_CHECK = {
     CERTIFICATE.id: ("certificate-expired", "certificate-out-of-time", "certificate-untrusted"),
     STALE_POOL.id: ("database-read-only",),
@@ -119,6 +127,67 @@ def explaining_externals(window: SlidingWindow, service: ServiceName, now_ms: in
     faults = logged_faults(window, service, now_ms)
     is_failing = bool(faults) and _has_failing_requests(window, service, now_ms)
     return {name for name, it in faults.items() if it.is_outage or not is_failing}
+
+
+def lines_about(
+    names: Container[str], window: SlidingWindow, service: ServiceName, now_ms: int
+) -> list[LogCount]:
+    """Return the recent lines of ``service`` that a fault of the dependencies ``names`` can explain."""
+    faults = dependency_faults(window, service, now_ms)
+    faults = [it for it in faults if it.recorded.object.name in names]
+    found = []
+    for line in window.logs(service, now_ms - LOOKBACK_MS, now_ms):
+        named = external_of(line.template)
+        is_about = named in names if named else line.cause in DEPENDENCY_CAUSES
+        if is_about or any(explains_line(it, line.cause, named) for it in faults):
+            found.append(line)
+    return found
+
+
+def has_other_error(
+    names: Container[str], window: SlidingWindow, service: ServiceName, now_ms: int
+) -> bool:
+    """Check whether requests to ``service`` also fail with an error that the dependencies ``names`` do not explain.
+
+    An error with another known cause must have begun later, or more requests must fail than those
+    dependencies account for. Any other exception may only wrap or replace their errors, so it needs both
+    signs, and must continue beside them.
+    """
+    explained = lines_about(names, window, service, now_ms)
+    others = [
+        it
+        for it in window.logs(service, now_ms - LOOKBACK_MS, now_ms)
+        if it.count >= MIN_REPEATS and is_exception(it) and it not in explained
+    ]
+    by_log = Counter[str]()  # A proxy and its backend may count the same request.
+    for step in window.checks.requests.since(now_ms - LOOKBACK_MS):
+        by_log[step.service] += step.internal_errors if step.target == service else 0
+    failed = max(by_log.values(), default=0)
+    if not others or failed < MIN_REPEATS:
+        return False
+    # One failure may leave several lines, so only each dependency's most frequent line counts.
+    counts = {
+        external_of(it.template): it.count for it in sorted(explained, key=lambda it: it.count)
+    }
+    accounted = max(counts.pop("", 0), sum(counts.values()))
+    has_excess = accounted > 0 and failed >= EXCESS_FACTOR * accounted + MIN_REPEATS
+    bursts = [burst_of(window, service, it, now_ms).bins for it in explained]
+    faults = dependency_faults(window, service, now_ms)
+    onsets = [it.onset_ms / 1_000 // BIN_S for it in faults if it.recorded.object.name in names]
+    began = max((*onsets, *(it[0] for it in bursts if it)), default=0)
+    for line in others:
+        burst = burst_of(window, service, line, now_ms)
+        is_later = bool(burst.bins) and burst.bins[0] > began + 1
+        if line.cause:
+            # Waiting for a dependency also exhausts pools and holds locks.
+            may_follow = CAUSES[line.cause].may_pass and not external_of(line.template)
+            is_other = not may_follow and (is_later or has_excess)
+        else:
+            is_beside = any(len({*burst.bins} & {*it}) > 1 for it in bursts)
+            is_other = is_later and has_excess and is_beside and not is_client_error(line.template)
+        if is_other and not burst.is_routine:
+            return True
+    return False
 
 
 def blamed_externals(window: SlidingWindow, now_ms: int) -> dict[str, LoggedFault]:

@@ -178,8 +178,10 @@ def _recent_cause_line(
 def _is_misleading(
     line: LogCount, window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> bool:
-    """Check whether the cause in ``line`` is a client's mistake, routine, or the effect of another fault."""
+    """Check whether the cause in ``line`` is muted, a client's mistake, routine, or the effect of another fault."""
     cause = CAUSES[line.cause]
+    if line.template in window.muted_lines.get(service, ()):
+        return True
     if cause.is_of_statement and is_store(window, service):
         return True
     # A container runtime's resolver fails for the name of a stopped container.

@@ -200,6 +200,8 @@ class SlidingWindow:
         """The findings of the direct checks, and the request counts from access logs."""
         self.unrelated: frozenset[ServiceName] = frozenset()
         """The muted services on which no open incident depends. Their failures are not evidence."""
+        self.muted_lines: dict[ServiceName, set[str]] = {}
+        """By service, the templates about a muted dependency, which must not hide the cause of another error."""
         self.changes = ChangeReports()
         """The recent changes to services, with their readings and the services' states."""
         self.own_time = CpuStarvation()

@@ -87,13 +87,15 @@ FULL = (
     "FATAL: sorry, too many clients already"
 )
 READ_ONLY = "InternalError: cannot execute INSERT in a read-only transaction"
+COLUMN = 'psycopg.errors.UndefinedColumn: column "price" does not exist'
+BUG = "AttributeError: 'NoneType' object has no attribute 'id'"
 NO_MEMORY = "ResponseError: OOM command not allowed when used memory > 'maxmemory'."
 
 
 class Caller(Site):
     """``web`` calls three external dependencies, whose tests pass, and logs ``error`` each second."""
 
-    error = ""
+    error = other_error = ""
 
     def __init__(self):
         services = tuple(it for it in FLEET.service if not it.stateful)
@@ -104,8 +106,8 @@ class Caller(Site):
         super().__init__(CHECKS | {it.id: it for it in externals.CHECKS}, fleet)
 
     def _observe(self):
-        if self.error:
-            self._counter.add("error", self.error)
+        for line in filter(None, (self.error, self.other_error)):
+            self._counter.add("error", line)
         found = self._counter.seen(self.now_ms, WEB)
         for it in super()._observe():
             is_report = isinstance(it, ChecksObservation)
@@ -117,6 +119,12 @@ class Caller(Site):
         self.error, self.failing_per_s = error, 5
         self.find(ERRORS, WEB)
         self.run(30, step_s=2)
+
+    def mute(self, name):
+        until_ms = self.now_ms + 10**6
+        self.harness.submit(
+            OPERATOR, MuteStarted(self.harness.command(), external_target(name), until_ms, "")
+        )
 
     def find_at(self, check, name, proof=Proof.HAS_WORKED):
         self.find(check, WEB, object=CheckedObject("external", name), value=int(proof))
@@ -270,11 +278,60 @@ def test_a_maintenance_window_covers_the_errors_of_its_dependency(server, name, 
 
 
 def test_the_routine_errors_of_a_muted_dependency_hide_no_other_outage(server):
-    mute = MuteStarted(server.harness.command(), external_target(API), server.now_ms + 10**6, "")
-    server.harness.submit(OPERATOR, mute)
+    server.mute(API)
     server._counter.add("warning", UNAVAILABLE)
-    server.fail_with("AttributeError: 'NoneType' object has no attribute 'id'")
+    server.fail_with(BUG)
     assert (len(server.incidents), server.not_up) == (1, {})
+
+
+def fail_in_window(server, other_error=""):
+    """Let the muted API fail one request a second."""
+    server.mute(API)
+    server.error, server.other_error, server.failing_per_s = UNAVAILABLE, other_error, 1
+    server.find(ERRORS, WEB)
+    server.run(32, step_s=4)
+
+
+@pytest.mark.parametrize(("error", "expected"), [(COLUMN, "lacks a column"), (BUG, "web")])
+def test_a_muted_dependency_hides_no_later_error_of_its_caller(server, error, expected):
+    fail_in_window(server)
+    server.other_error, server.failing_per_s = error, 2
+    server.run(40, step_s=2)
+    assert expected in headline(server.summary)
+    assert API not in headline(server.summary)
+    assert not server.screen.mutes[external_target(API)].incidents
+
+
+def test_the_error_of_a_muted_dependency_is_no_new_failure(server):
+    server.find_at(CERTIFICATE, DATABASE, Proof.IS_NEEDED)
+    server.fail_with("")
+    opened_ms = server.now_ms
+    server.fail_with(EXPIRED)
+    state = (server.incidents[0], server.state_machine, server.windows[0], server.summary)
+
+    def is_reported():
+        return any(
+            API in it.text for it in current_failures(*state, opened_ms, server.now_ms, None)
+        )
+
+    assert is_reported()
+    server.mute(API)
+    assert not is_reported()
+
+
+def test_an_exception_that_wraps_the_error_of_a_muted_dependency_is_muted(server):
+    fail_in_window(server, "PaymentError: the charge has failed")
+    server.failing_per_s = 3
+    server.run(40, step_s=4)
+    assert not server.incidents
+
+
+def test_a_muted_dependency_may_change_its_error(server):
+    server.find_at(UNRESPONSIVE, API, Proof.IS_NEEDED)
+    fail_in_window(server)
+    server.error = "OperationalError: the server is starting up"
+    server.run(60, step_s=4)
+    assert not server.incidents
 
 
 def test_the_error_of_a_store_is_not_that_of_an_api_in_the_same_line():

@@ -11,7 +11,12 @@ from engine.agents.diagnosis.scope import causes_of, initial_services, joined_se
 from engine.agents.planning.detect import detection
 from engine.agents.symptoms.call_graph import callees_of, with_dependencies
 from engine.agents.symptoms.change_suspects import sharing_suspected_release
-from engine.agents.symptoms.external_faults import affects_caller, explaining_externals
+from engine.agents.symptoms.external_faults import (
+    affects_caller,
+    explaining_externals,
+    has_other_error,
+    lines_about,
+)
 from engine.agents.symptoms.finding_anomalies import signal_of
 from engine.agents.symptoms.mute_targets import finding_target, findings_behind, symptom_targets
 from engine.agents.symptoms.recovery import ALARM_PERMILLE
@@ -65,7 +70,16 @@ class MuteFilter:
         self._externals = {
             name for kind, name in map(kind_and_name, self.origins) if kind == EXTERNAL_KIND
         }
-        self._cut_off = dict(self._cut_off_callers()) if self._externals else {}
+        services = [it.name for it in window.manifest.service] if self._externals else []
+        self.muted_lines = {
+            service: {it.template for it in lines_about(self._externals, window, service, now_ms)}
+            for service in services
+            if callees_of(service, window) & self._externals
+            and has_other_error(self._externals, window, service, now_ms)
+        }
+        """For each caller of a muted dependency that also has another error, the templates about that dependency."""
+        callers = self._cut_off_callers() if self._externals else ()
+        self._cut_off = {name: it for name, it in callers if name not in self.muted_lines}
         """The mute of the dependency because of which a service fails, by service."""
         has_sites = self._cut_off or any(it.startswith(MuteKind.SITE) for it in self.origins)
         self._sites = list(window.checks.sites.values()) if has_sites else []

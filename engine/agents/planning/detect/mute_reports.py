@@ -91,6 +91,7 @@ class MuteReporter:
         }
         window.checks.muted = frozenset(it.digest for it in self.findings if it.digest not in cited)
         window.unrelated = self.filter.unrelated_services()
+        window.muted_lines = self.filter.muted_lines
 
     def due(self, now_ms: int) -> Iterator[Operation]:
         """Yield the reports that the ledger lacks. The caller removes duplicates."""

@@ -37,6 +37,7 @@ from engine.outputs.summary.findings import ledger_findings
 from engine.outputs.summary.impact import ImpactTracker
 from engine.outputs.summary.model import IncidentSummary
 from engine.outputs.summary.phrases import CAUSE_PHRASES, describe_external_fault, in_tense
+from engine.stream.mutes import external_target
 
 FIRST_PROBE_MS = 10_000
 """The probe that the engine sends when an incident opens has its result within this time."""
@@ -80,7 +81,9 @@ def current_failures(
             )
         )
     if not incident.status.is_automatic:
-        found += _logged_causes(window, incident, summary, services, opened_ms, now_ms)
+        found += _logged_causes(
+            window, incident, state_machine, summary, services, opened_ms, now_ms
+        )
         found += (
             Failure(
                 text,
@@ -276,6 +279,7 @@ def _diagnosed_causes(incident: IncidentLifecycleState, summary: IncidentSummary
 def _logged_causes(
     window: SlidingWindow,
     incident: IncidentLifecycleState,
+    state_machine: IncidentStateMachine,
     summary: IncidentSummary,
     services: frozenset[ServiceName],
     opened_ms: int,
@@ -291,6 +295,8 @@ def _logged_causes(
     for service in sorted(services):
         line = find_cause_line(window, service, now_ms)
         if line is None or line.cause in diagnosed or line.cause not in CAUSE_PHRASES:
+            continue
+        if external_target(external_of(line.template)) in state_machine.mutes:
             continue
         is_old = any(it.cause == line.cause for it in window.logs(service, 0, opened_ms))
         if not is_old and logs_cause_repeatedly(window, service, now_ms):
