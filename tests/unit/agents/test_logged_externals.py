@@ -334,6 +334,33 @@ def test_a_muted_dependency_may_change_its_error(server):
     assert not server.incidents
 
 
+@pytest.mark.parametrize(
+    ("requests_per_s", "failing_per_s", "incidents"), [(10, 0, 0), (0, 0, 0), (10, 5, 1)]
+)
+def test_only_failures_that_outlast_the_fault_of_a_dependency_open_an_incident(
+    server, requests_per_s, failing_per_s, incidents
+):
+    server.mute(DATABASE)
+    server.find_at(UNRESPONSIVE, DATABASE, Proof.IS_NEEDED)
+    server.fail_with("")
+    del server.findings[UNRESPONSIVE.id]
+    server.run(4)  # The requests that were waiting fail.
+    server.requests_per_s, server.failing_per_s = requests_per_s, failing_per_s
+    server.run(48, step_s=4)
+    assert len(server.incidents) == incidents
+
+
+def test_the_lines_about_a_dependency_that_has_recovered_open_no_incident(server):
+    server.run(120, step_s=20)
+    server.mute(DATABASE)
+    server.find_at(UNRESPONSIVE, DATABASE, Proof.IS_NEEDED)
+    server.error = "OperationalError: the connection is lost"
+    server.run(64, step_s=4)
+    server.error, server.findings = "", {}
+    server.run(40, step_s=4)
+    assert not server.incidents
+
+
 def test_the_error_of_a_store_is_not_that_of_an_api_in_the_same_line():
     line = "sync of https://wiki.pay.test/v1 failed: pq: sorry, too many clients already"
     blamed = [

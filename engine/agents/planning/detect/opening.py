@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterator, Sequence
 from engine.agents.diagnosis.scope import IncidentScope, causes_of, joined_subjects
 from engine.agents.planning.changes.container_starts import StartFilter
 from engine.agents.planning.detect import detection
+from engine.agents.planning.detect.aftermath import AftermathFilter
 from engine.agents.planning.detect.mute_reports import MuteReporter
 from engine.agents.planning.detect.symptom_attribution import SymptomAttributor
 from engine.agents.planning.diagnose.diagnoser import Diagnoser
@@ -82,6 +83,7 @@ class IncidentOpener:
         self.attributor = SymptomAttributor(state_machine, window, diagnoser)
         self.mutes = MuteReporter(agent, state_machine, window)
         self._starts = StartFilter(window)
+        self._aftermath = AftermathFilter(window)
         self._uneasy_since: int | None = None
         self._awaited: set[ServiceName] = set()
         self._awaited_since: int | None = None
@@ -124,6 +126,7 @@ class IncidentOpener:
         ]
         anomalies = [it for it in anomalies if not self._is_in_maintenance(it)]
         anomalies = self._starts.unexplained(anomalies, now.unix_ms)
+        anomalies = self._aftermath.lasting(anomalies, now.unix_ms)
         taken = self._taken(waiting)
         subject = self._subject_for(anomalies, taken, now)
         if self._is_planned(subject, anomalies):
