@@ -93,10 +93,18 @@ def counts_requests(state: ScreenState) -> bool:
     )
 
 
+def covering_mute(state: ScreenState, service: str) -> MuteRow | None:
+    """Return the mute of another target because of which ``service`` fails."""
+    return next((it for it in state.mutes.values() if service in it.services), None)
+
+
 def site_mute(state: ScreenState, site: SiteRow) -> MuteRow | None:
     """Return a site's mute. The mutes of the services that fail to serve it also cover the site."""
     mute = state.mutes.get(MuteKind.SITE.target(site.name))
-    of_services = [state.mutes.get(MuteKind.SERVICE.target(it)) for it in site.failing_services]
+    failing = (site.proxy,) if site.health is Health.WARN else site.failing_services
+    of_services = [
+        state.mutes.get(MuteKind.SERVICE.target(it)) or covering_mute(state, it) for it in failing
+    ]
     return of_services[0] if mute is None and of_services and all(of_services) else mute
 
 
@@ -144,7 +152,7 @@ def _broken(state: ScreenState) -> Iterator[ServiceRow]:
             it for it in incidents if not any(it.key in m.incidents for m in state.mutes.values())
         ]
         is_in_outage = bool(unmuted) or any(site_mute(state, it) is None for it in sites)
-        if (incidents or sites) and not is_in_outage:
+        if (incidents or sites or covering_mute(state, row.name)) and not is_in_outage:
             continue
         # Such a note means that the service's own checks pass.
         is_only_named = any(row.note == incident_note(it, row.name) for it in incidents)

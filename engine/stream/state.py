@@ -578,6 +578,8 @@ class MuteRow(_MuteSubject, frozen=True):
     """The end of the mute, or 0 if it lasts until the target recovers."""
     incidents: tuple[str, ...] = ()
     """The keys of the open incidents whose pages the mute stops."""
+    services: tuple[str, ...] = ()
+    """The services whose failures it covers besides its target: a dependency's callers, and their proxies."""
 
 
 class GapRow(StreamRow, frozen=True):
@@ -737,4 +739,9 @@ class ScreenState(msgspec.Struct, frozen=True):
     def unmuted_warnings(self) -> list[WarningRow]:
         """The warnings that ``mutes`` does not list."""
         muted = {it.name for it in self.mutes.values()}
-        return [it for it in self.warnings.values() if it.mute_id not in muted]
+        covered = {(it.name, service) for it in self.mutes.values() for service in it.services}
+        return [
+            it
+            for it in self.warnings.values()
+            if it.mute_id not in muted and (it.object_name, it.service) not in covered
+        ]

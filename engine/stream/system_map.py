@@ -9,6 +9,7 @@ from engine.stream.mutes import MAINTENANCE_REASON, external_target, is_maintena
 from engine.stream.service_status import (
     PROBES_FAIL,
     REQUESTS_FAIL,
+    covering_mute,
     incident_note,
     outage_note,
     site_mute,
@@ -79,7 +80,11 @@ def status_of(state: ScreenState, kind: str, name: str) -> MapStatus:
         return MapStatus(Health.UNKNOWN)
     mute = state.mutes.get(MuteKind.SERVICE.target(name))
     if mute is None and row.health is Health.WARN:
-        mute = _mute_of_reason(state, row)
+        mute = _mute_of_reason(state, row) or covering_mute(state, name)
+    elif mute is None and row.health is Health.BROKEN:
+        # A caller's health check may test its dependency, but a proxy's does not.
+        is_proxy = any(it.proxy == name for it in state.sites.values())
+        mute = None if is_proxy else covering_mute(state, name)
     return MapStatus(row.health, row.worked_on or row.note, mute, is_service=True)
 
 

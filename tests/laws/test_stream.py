@@ -171,7 +171,9 @@ states = st.builds(
         )
     ),
     hosts=_tables(st.builds(HostRow, names, st.sampled_from(Health), *[small] * 3, names, names)),
-    mutes=_tables(st.builds(MuteRow, *[names] * 7, small, st.lists(names, max_size=2).map(tuple))),
+    mutes=_tables(
+        st.builds(MuteRow, *[names] * 7, small, *[st.lists(names, max_size=2).map(tuple)] * 2)
+    ),
     mute_targets=_tables(st.builds(MuteTargetRow, *[names] * 4, st.booleans())),
     map=st.none()
     | st.builds(

@@ -32,7 +32,15 @@ from engine.observe.telemetry.logs import TemplateCounter
 from engine.observe.telemetry.samples import ChecksObservation
 from engine.observe.telemetry.service_names import ServiceNames
 from engine.observe.topology.health import Availability, ExternalHealth
-from engine.observe.topology.model import Connection, ExternalDependency, Provenance, SystemMap
+from engine.observe.topology.model import (
+    Connection,
+    ExternalDependency,
+    Provenance,
+    Route,
+    SystemMap,
+)
+from engine.observe.topology.model import Site as MappedSite
+from engine.observe.topology.proxy.model import RouteKind
 from engine.outputs.summary.builder import build_summary
 from engine.outputs.summary.formatting import headline
 from engine.reports.assistant.ask.builtin_answer import build_answer
@@ -45,9 +53,11 @@ from engine.reports.incidents.views.gaps import ConfiguredMonitoring, gap_rows
 from engine.reports.incidents.views.later_text import describe_later
 from engine.reports.incidents.views.mutes import MuteView
 from engine.reports.incidents.views.situation import _fault_key
+from engine.reports.incidents.views.status_report import FleetStatus, fleet_status
 from engine.reports.incidents.views.system_map import MapView
 from engine.stream.mutes import describe_mute, external_target
-from engine.stream.state import ScreenState
+from engine.stream.service_status import with_service_status
+from engine.stream.state import Health, ScreenState, ServiceRow
 from engine.stream.system_map import status_of
 from tests.cluster_harness import (
     AGENTS,
@@ -359,6 +369,22 @@ def test_the_lines_about_a_dependency_that_has_recovered_open_no_incident(server
     server.error, server.findings = "", {}
     server.run(40, step_s=4)
     assert not server.incidents
+
+
+@pytest.mark.parametrize(("other_error", "word"), [("", "degraded"), (COLUMN, "failing")])
+def test_status_is_critical_only_for_failures_that_a_dependencys_mute_does_not_cover(
+    server, other_error, word
+):
+    fail_in_window(server)
+    server.other_error = other_error
+    server.run(20, step_s=4)
+    server.windows[0].checks.sites["a.test"] = MappedSite(
+        "a.test", PROXY, routes=(Route("/", RouteKind.UPSTREAM, callees=(WEB,)),)
+    )
+    rows = {it: ServiceRow(it, Health.OK, "", 1, 10, 0.3, 0) for it in (PROXY, WEB)}
+    state = with_service_status(replace(server.screen, services=rows))
+    assert [status_of(state, "service", it).word for it in rows] == [word, word]
+    assert (fleet_status(state) is FleetStatus.CRITICAL) is bool(other_error)
 
 
 def test_the_error_of_a_store_is_not_that_of_an_api_in_the_same_line():

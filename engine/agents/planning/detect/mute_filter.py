@@ -187,6 +187,21 @@ class MuteFilter:
         mute = _all(found or self._of_recorded(cited)) or self._muted(before)
         return "" if mute and self._absorbs_unmuted(incident, passed_on) else mute
 
+    def affected_services(self) -> dict[str, str]:
+        """Return the callers and the proxies whose requests fail only because of muted targets, each with a mute."""
+        affected, checks = dict(self._cut_off), self._window.checks
+        current = checks.current(self._now_ms) if self.origins else ()
+        failing = [it for it in current if it.is_critical and it.is_traffic]
+        for proxy in {it.proxy for it in checks.sites.values()}:
+            backends = {
+                name for it in checks.sites.values() if it.proxy == proxy for name in it.callees
+            }
+            mutes = [self.of_finding(it) for it in failing if it.service in {proxy, *backends}]
+            mutes += [it for name, it in self._cut_off.items() if name in backends]
+            if mute := _all(mutes):
+                affected[proxy] = mute
+        return affected
+
     def unrelated_services(self) -> frozenset[ServiceName]:
         """Return the muted services on which nothing that fails in an open incident depends."""
         manifest = self._state_machine.manifest

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from engine.agents.diagnosis.scope import causes_of, initial_services
 from engine.agents.planning.detect.mute_filter import MuteFilter
 from engine.agents.symptoms.external_faults import blamed_externals
+from engine.agents.symptoms.finding_anomalies import OUTLASTS_MS
 from engine.agents.symptoms.mute_targets import finding_target, warning_target
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.lifecycle import ProcessLifecycleState
@@ -59,6 +60,11 @@ class MuteView:
             for it in state_machine.open_incidents
             if (target := self._filter.of_incident(it, earlier.get(it.key, "")))
         }
+        affected = before.affected if before is not None else {}
+        self.affected: dict[str, tuple[str, int]] = {
+            name: it for name, it in affected.items() if 0 <= now_ms - it[1] < OUTLASTS_MS
+        } | {name: (it, now_ms) for name, it in self._filter.affected_services().items()}
+        """The mute that covers each service's failures, and when it last did. Error rates lag behind a recovery."""
         announced = before.known_services if before is not None else []
         self.known_services: list[str] = [
             it.name
@@ -145,6 +151,7 @@ class MuteView:
                 it.reason,
                 it.until_ms,
                 incidents,
+                tuple(sorted(name for name, (by, _) in self.affected.items() if by == target)),
             )
         for name, site in self._health.items():
             if site.state is Availability.DOWN and not site.has_worked and len(rows) < MAX_ROWS:
