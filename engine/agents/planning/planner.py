@@ -551,6 +551,11 @@ class AgentPlanner:
         case, before = self._state_machine.cases.get(incident.key), incident.attempts[-2:-1]
         if not (case and case.renewed) or any(it.may_have_acted for it in before):
             return False
+        since_ms = now.unix_ms - RECENT_REQUESTS_MS
+        if not any(it.proposals for it in before) and any(
+            bad_requests_since(self._window, it, since_ms)[0] for it in causes_of(incident)
+        ):
+            return False  # An earlier attempt has waited already, and requests still fail.
         return waited_ms < REPAIR_SHOWS_MS or (
             waited_ms < REPAIR_SHOWS_MS + TRAFFIC_CLEARS_MS
             and self._awaits_traffic_finding(incident, now)

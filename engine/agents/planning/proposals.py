@@ -16,7 +16,7 @@ from engine.agents.planning.fixes.own_reading import vote_delay_ms
 from engine.agents.planning.fixes.plan_doubts import with_approval_reasons
 from engine.agents.planning.fixes.plan_limits import is_futile
 from engine.agents.planning.fixes.remedy import IncidentView
-from engine.agents.planning.judgement import PlanJudgement
+from engine.agents.planning.judgement import PlanJudgement, reject_if_operator_needed
 from engine.agents.planning.stopwatch import Now, Stopwatch
 from engine.agents.planning.vote.assessment import assess_plan, plan_ttl_ms, rests_on_relayed
 from engine.agents.planning.vote.requested_plans import assess_request
@@ -44,6 +44,7 @@ from engine.core.types import (
     PlanOutdated,
     PlanProposed,
     RemediationPlan,
+    RestartService,
     ServiceName,
 )
 from engine.observe.telemetry.probe_schedule import all_checked_ms
@@ -270,7 +271,7 @@ class ProposalHandler:
     def _is_outdated(
         self, plan: RemediationPlan, incident: IncidentLifecycleState, now: Now
     ) -> bool:
-        """Check whether a plan's target has changed, or a better fix has been found since."""
+        """Check whether a plan's target or cause has changed, or a better fix has been found since."""
         is_waiting = incident.status is IncidentStatus.AWAITING_APPROVAL
         if is_waiting and plan_obstacle(plan, self._state_machine, self._window, now.unix_ms):
             return True
@@ -284,6 +285,13 @@ class ProposalHandler:
             )
         if guarded.is_guarded(plan):
             return guarded.is_outdated(plan, self._window, now.unix_ms)
+        only_restarts = all(isinstance(it, RestartService) for it in plan.actions)
+        if (
+            is_waiting
+            and only_restarts
+            and reject_if_operator_needed(self._window, plan, now.unix_ms) is not None
+        ):
+            return True
         view = self._view(incident, now)
         return (
             repair_planning.is_outdated(plan, self._window, now.unix_ms)

@@ -11,6 +11,7 @@ from engine.agents.symptoms.logged_causes import (
 )
 from engine.agents.symptoms.old_logs import logs_a_fault
 from engine.consensus.state_machine import IncidentStatus
+from engine.core.types import FaultKind
 from engine.observe.fleet.manifest import FleetStatus
 from engine.observe.telemetry.cadence import UNDECLARED
 from engine.observe.telemetry.known_causes import cause_in
@@ -83,6 +84,28 @@ def test_a_pool_that_writes_to_a_read_only_server_is_restarted_after_an_approval
     log(site, (READ_ONLY, cause_in(READ_ONLY)), 30)
     assert [it.service for it in last_plan(site).actions] == [WEB]
     assert site.incidents[-1].status is IncidentStatus.AWAITING_APPROVAL
+    assert last_plan(site).hypothesis.kind is FaultKind.ERRORS
+
+
+@pytest.mark.parametrize(
+    ("later", "seconds", "is_kept"),
+    [(COLUMN, 25, False), ("KeyError: price", 70, False), ("", 70, True)],
+)
+def test_a_restart_is_withdrawn_once_another_error_has_replaced_its_cause(later, seconds, is_kept):
+    site = one_failing_route()
+    log(site, (READ_ONLY, cause_in(READ_ONLY)), 30)
+    if later:
+        log(site, (later, cause_in(later)), seconds)
+    else:
+        site.run(seconds, step_s=5)
+    assert (site.incidents[-1].status is IncidentStatus.AWAITING_APPROVAL) is is_kept
+
+
+def test_an_incident_is_escalated_soon_after_its_restart_was_withdrawn():
+    site = one_failing_route()
+    log(site, (READ_ONLY, cause_in(READ_ONLY)), 30)
+    log(site, (COLUMN, cause_in(COLUMN)), 55)
+    assert site.incidents[-1].status is IncidentStatus.ESCALATED
 
 
 @pytest.mark.parametrize(

@@ -36,6 +36,7 @@ from engine.observe.topology.model import Connection, ExternalDependency, System
 from engine.observe.topology.proxy.model import Address
 from engine.reports.incidents.views.blockers import instance_reason
 from tests.unit.agents.checked_site import CONNECTIONS, DB, PROXY, REDIS, WEB, WIKI, WORKER, Site
+from tests.unit.agents.test_incident_endings import log
 
 STATE = Digest(bytes(32))
 
@@ -131,6 +132,13 @@ def test_an_untested_restart_asks_and_is_withdrawn_when_the_test_fails(site):
     assert site.reasons[0] == ("may-not-start",)
     site.findings[START.id] = start_finding(WEB, StartProblem(StartOutcome.DEPENDENCY))
     site.run(3)
+    assert site.incidents[-1].status is not IncidentStatus.AWAITING_APPROVAL
+
+
+def test_a_restart_that_awaits_approval_is_withdrawn_when_the_log_rules_it_out(site):
+    site.findings[START.id] = start_finding(WEB, StartProblem(StartOutcome.UNTESTED))
+    site.exhaust_web()
+    log(site, ("column price does not exist", "schema-mismatch"), 5)
     assert site.incidents[-1].status is not IncidentStatus.AWAITING_APPROVAL
 
 

@@ -11,7 +11,13 @@ from msgspec.structs import replace
 from engine.agents.planning.fixes.remedy import IncidentView, Remedy
 from engine.agents.planning.past_attempts import restarted_services
 from engine.agents.symptoms.call_graph import with_dependencies
-from engine.agents.symptoms.logged_causes import find_cause_line, was_fatal
+from engine.agents.symptoms.logged_causes import (
+    CAUSE_VALID_MS,
+    RECENT_MS,
+    find_cause_line,
+    was_fatal,
+)
+from engine.agents.symptoms.new_errors import repeats_exception
 from engine.agents.symptoms.suppression import RECOVERY_WAIT_MS, is_stopped, restart_block_reason
 from engine.consensus.cluster.catalogues import RESTART_EXHAUSTED
 from engine.consensus.cluster.generic_actions import STALE_POOL, exhausted_restart, instance_digest
@@ -60,8 +66,9 @@ class ExhaustionRemedy(Remedy):
         return [action] if self.assess(action, hypothesis, view) is AssessmentVerdict.ACCEPT else []
 
     def explain(self, action: Repair, suspected: Hypothesis, view: IncidentView) -> Hypothesis:
-        """Return the hypothesis that a resource of the service is used up."""
-        return replace(suspected, kind=FaultKind.USED_UP)
+        """Return the hypothesis that a resource of the service is used up. A stale pool only causes errors."""
+        is_stale = isinstance(action, GenericAction) and action.target.name == STALE_POOL
+        return replace(suspected, kind=FaultKind.ERRORS if is_stale else FaultKind.USED_UP)
 
     def assess(
         self, action: Repair, hypothesis: Hypothesis, view: IncidentView
@@ -105,7 +112,7 @@ class ExhaustionRemedy(Remedy):
         return AssessmentVerdict.ACCEPT if is_due else AssessmentVerdict.ABSTAIN
 
     def is_outdated(self, action: Repair, window: SlidingWindow, now_ms: int) -> bool:
-        """Check whether the exhausted process has ended, or a cause outside it has been found."""
+        """Check whether the exhausted process has ended, or another cause has been found."""
         status = window.status(action.service)
         if status is None or not window.knows_status(action.service, now_ms):
             return False
@@ -115,7 +122,20 @@ class ExhaustionRemedy(Remedy):
             or status.process_instance is None
             or instance_digest(status.process_instance) != action.precondition
             or has_external_cause(action.service, window, now_ms)
+            or _has_other_error_now(action, window, now_ms)
         )
+
+
+def _has_other_error_now(action: GenericAction, window: SlidingWindow, now_ms: int) -> bool:
+    """Check whether another error has replaced the one that ``action`` removes. Silence proves nothing."""
+    service, line = action.service, find_cause_line(window, action.service, now_ms)
+    # An exception without a known cause may be an effect of the exhaustion.
+    lines = window.logs(service, now_ms - (RECENT_MS if line else CAUSE_VALID_MS), now_ms)
+    if any(_RESOURCES.get(it.cause) == action.target.name for it in lines):
+        return False
+    if line is None:
+        return repeats_exception(window, service, now_ms)
+    return _RESOURCES.get(line.cause) != action.target.name
 
 
 def _restart_of(service: ServiceName, view: IncidentView) -> GenericAction | None:
