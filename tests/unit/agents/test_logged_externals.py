@@ -32,7 +32,15 @@ from engine.observe.telemetry.logs import TemplateCounter
 from engine.observe.telemetry.samples import ChecksObservation
 from engine.observe.telemetry.service_names import ServiceNames
 from engine.observe.topology.health import Availability, ExternalHealth
-from engine.observe.topology.model import Connection, ExternalDependency, Provenance, SystemMap
+from engine.observe.topology.model import (
+    Connection,
+    ExternalDependency,
+    Provenance,
+    Route,
+    SystemMap,
+)
+from engine.observe.topology.model import Site as MappedSite
+from engine.observe.topology.proxy.model import RouteKind
 from engine.outputs.summary.builder import build_summary
 from engine.outputs.summary.formatting import headline
 from engine.reports.assistant.ask.builtin_answer import build_answer
@@ -45,9 +53,11 @@ from engine.reports.incidents.views.gaps import ConfiguredMonitoring, gap_rows
 from engine.reports.incidents.views.later_text import describe_later
 from engine.reports.incidents.views.mutes import MuteView
 from engine.reports.incidents.views.situation import _fault_key
+from engine.reports.incidents.views.status_report import FleetStatus, fleet_status
 from engine.reports.incidents.views.system_map import MapView
 from engine.stream.mutes import describe_mute, external_target
-from engine.stream.state import ScreenState
+from engine.stream.service_status import with_service_status
+from engine.stream.state import Health, ScreenState, ServiceRow
 from engine.stream.system_map import status_of
 from tests.cluster_harness import (
     AGENTS,
@@ -87,13 +97,15 @@ FULL = (
     "FATAL: sorry, too many clients already"
 )
 READ_ONLY = "InternalError: cannot execute INSERT in a read-only transaction"
+COLUMN = 'psycopg.errors.UndefinedColumn: column "price" does not exist'
+BUG = "AttributeError: 'NoneType' object has no attribute 'id'"
 NO_MEMORY = "ResponseError: OOM command not allowed when used memory > 'maxmemory'."
 
 
 class Caller(Site):
     """``web`` calls three external dependencies, whose tests pass, and logs ``error`` each second."""
 
-    error = ""
+    error = other_error = ""
 
     def __init__(self):
         services = tuple(it for it in FLEET.service if not it.stateful)
@@ -104,8 +116,8 @@ class Caller(Site):
         super().__init__(CHECKS | {it.id: it for it in externals.CHECKS}, fleet)
 
     def _observe(self):
-        if self.error:
-            self._counter.add("error", self.error)
+        for line in filter(None, (self.error, self.other_error)):
+            self._counter.add("error", line)
         found = self._counter.seen(self.now_ms, WEB)
         for it in super()._observe():
             is_report = isinstance(it, ChecksObservation)
@@ -117,6 +129,12 @@ class Caller(Site):
         self.error, self.failing_per_s = error, 5
         self.find(ERRORS, WEB)
         self.run(30, step_s=2)
+
+    def mute(self, name):
+        until_ms = self.now_ms + 10**6
+        self.harness.submit(
+            OPERATOR, MuteStarted(self.harness.command(), external_target(name), until_ms, "")
+        )
 
     def find_at(self, check, name, proof=Proof.HAS_WORKED):
         self.find(check, WEB, object=CheckedObject("external", name), value=int(proof))
@@ -270,11 +288,103 @@ def test_a_maintenance_window_covers_the_errors_of_its_dependency(server, name, 
 
 
 def test_the_routine_errors_of_a_muted_dependency_hide_no_other_outage(server):
-    mute = MuteStarted(server.harness.command(), external_target(API), server.now_ms + 10**6, "")
-    server.harness.submit(OPERATOR, mute)
+    server.mute(API)
     server._counter.add("warning", UNAVAILABLE)
-    server.fail_with("AttributeError: 'NoneType' object has no attribute 'id'")
+    server.fail_with(BUG)
     assert (len(server.incidents), server.not_up) == (1, {})
+
+
+def fail_in_window(server, other_error=""):
+    """Let the muted API fail one request a second."""
+    server.mute(API)
+    server.error, server.other_error, server.failing_per_s = UNAVAILABLE, other_error, 1
+    server.find(ERRORS, WEB)
+    server.run(32, step_s=4)
+
+
+@pytest.mark.parametrize(("error", "expected"), [(COLUMN, "lacks a column"), (BUG, "web")])
+def test_a_muted_dependency_hides_no_later_error_of_its_caller(server, error, expected):
+    fail_in_window(server)
+    server.other_error, server.failing_per_s = error, 2
+    server.run(40, step_s=2)
+    assert expected in headline(server.summary)
+    assert API not in headline(server.summary)
+    assert not server.screen.mutes[external_target(API)].incidents
+
+
+def test_the_error_of_a_muted_dependency_is_no_new_failure(server):
+    server.find_at(CERTIFICATE, DATABASE, Proof.IS_NEEDED)
+    server.fail_with("")
+    opened_ms = server.now_ms
+    server.fail_with(EXPIRED)
+    state = (server.incidents[0], server.state_machine, server.windows[0], server.summary)
+
+    def is_reported():
+        return any(
+            API in it.text for it in current_failures(*state, opened_ms, server.now_ms, None)
+        )
+
+    assert is_reported()
+    server.mute(API)
+    assert not is_reported()
+
+
+def test_an_exception_that_wraps_the_error_of_a_muted_dependency_is_muted(server):
+    fail_in_window(server, "PaymentError: the charge has failed")
+    server.failing_per_s = 3
+    server.run(40, step_s=4)
+    assert not server.incidents
+
+
+def test_a_muted_dependency_may_change_its_error(server):
+    server.find_at(UNRESPONSIVE, API, Proof.IS_NEEDED)
+    fail_in_window(server)
+    server.error = "OperationalError: the server is starting up"
+    server.run(60, step_s=4)
+    assert not server.incidents
+
+
+@pytest.mark.parametrize(
+    ("requests_per_s", "failing_per_s", "incidents"), [(10, 0, 0), (0, 0, 0), (10, 5, 1)]
+)
+def test_only_failures_that_outlast_the_fault_of_a_dependency_open_an_incident(
+    server, requests_per_s, failing_per_s, incidents
+):
+    server.mute(DATABASE)
+    server.find_at(UNRESPONSIVE, DATABASE, Proof.IS_NEEDED)
+    server.fail_with("")
+    del server.findings[UNRESPONSIVE.id]
+    server.run(4)  # The requests that were waiting fail.
+    server.requests_per_s, server.failing_per_s = requests_per_s, failing_per_s
+    server.run(48, step_s=4)
+    assert len(server.incidents) == incidents
+
+
+def test_the_lines_about_a_dependency_that_has_recovered_open_no_incident(server):
+    server.run(120, step_s=20)
+    server.mute(DATABASE)
+    server.find_at(UNRESPONSIVE, DATABASE, Proof.IS_NEEDED)
+    server.error = "OperationalError: the connection is lost"
+    server.run(64, step_s=4)
+    server.error, server.findings = "", {}
+    server.run(40, step_s=4)
+    assert not server.incidents
+
+
+@pytest.mark.parametrize(("other_error", "word"), [("", "degraded"), (COLUMN, "failing")])
+def test_status_is_critical_only_for_failures_that_a_dependencys_mute_does_not_cover(
+    server, other_error, word
+):
+    fail_in_window(server)
+    server.other_error = other_error
+    server.run(20, step_s=4)
+    server.windows[0].checks.sites["a.test"] = MappedSite(
+        "a.test", PROXY, routes=(Route("/", RouteKind.UPSTREAM, callees=(WEB,)),)
+    )
+    rows = {it: ServiceRow(it, Health.OK, "", 1, 10, 0.3, 0) for it in (PROXY, WEB)}
+    state = with_service_status(replace(server.screen, services=rows))
+    assert [status_of(state, "service", it).word for it in rows] == [word, word]
+    assert (fleet_status(state) is FleetStatus.CRITICAL) is bool(other_error)
 
 
 def test_the_error_of_a_store_is_not_that_of_an_api_in_the_same_line():

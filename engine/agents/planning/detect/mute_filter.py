@@ -11,7 +11,12 @@ from engine.agents.diagnosis.scope import causes_of, initial_services, joined_se
 from engine.agents.planning.detect import detection
 from engine.agents.symptoms.call_graph import callees_of, with_dependencies
 from engine.agents.symptoms.change_suspects import sharing_suspected_release
-from engine.agents.symptoms.external_faults import affects_caller, explaining_externals
+from engine.agents.symptoms.external_faults import (
+    affects_caller,
+    explaining_externals,
+    has_other_error,
+    lines_about,
+)
 from engine.agents.symptoms.finding_anomalies import signal_of
 from engine.agents.symptoms.mute_targets import finding_target, findings_behind, symptom_targets
 from engine.agents.symptoms.recovery import ALARM_PERMILLE
@@ -65,7 +70,16 @@ class MuteFilter:
         self._externals = {
             name for kind, name in map(kind_and_name, self.origins) if kind == EXTERNAL_KIND
         }
-        self._cut_off = dict(self._cut_off_callers()) if self._externals else {}
+        services = [it.name for it in window.manifest.service] if self._externals else []
+        self.muted_lines = {
+            service: {it.template for it in lines_about(self._externals, window, service, now_ms)}
+            for service in services
+            if callees_of(service, window) & self._externals
+            and has_other_error(self._externals, window, service, now_ms)
+        }
+        """For each caller of a muted dependency that also has another error, the templates about that dependency."""
+        callers = self._cut_off_callers() if self._externals else ()
+        self._cut_off = {name: it for name, it in callers if name not in self.muted_lines}
         """The mute of the dependency because of which a service fails, by service."""
         has_sites = self._cut_off or any(it.startswith(MuteKind.SITE) for it in self.origins)
         self._sites = list(window.checks.sites.values()) if has_sites else []
@@ -172,6 +186,21 @@ class MuteFilter:
         found.sort(key=lambda it: self.origins.get(it) is not MuteOrigin.OPERATOR)
         mute = _all(found or self._of_recorded(cited)) or self._muted(before)
         return "" if mute and self._absorbs_unmuted(incident, passed_on) else mute
+
+    def affected_services(self) -> dict[str, str]:
+        """Return the callers and the proxies whose requests fail only because of muted targets, each with a mute."""
+        affected, checks = dict(self._cut_off), self._window.checks
+        current = checks.current(self._now_ms) if self.origins else ()
+        failing = [it for it in current if it.is_critical and it.is_traffic]
+        for proxy in {it.proxy for it in checks.sites.values()}:
+            backends = {
+                name for it in checks.sites.values() if it.proxy == proxy for name in it.callees
+            }
+            mutes = [self.of_finding(it) for it in failing if it.service in {proxy, *backends}]
+            mutes += [it for name, it in self._cut_off.items() if name in backends]
+            if mute := _all(mutes):
+                affected[proxy] = mute
+        return affected
 
     def unrelated_services(self) -> frozenset[ServiceName]:
         """Return the muted services on which nothing that fails in an open incident depends."""
