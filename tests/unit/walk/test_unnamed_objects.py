@@ -149,7 +149,7 @@ def test_a_wrappers_port_without_its_host_is_not_taken_for_a_local_one(host):  #
 
 def test_a_file_that_a_failed_lookup_names_is_still_blamed(host, failed):  # noqa: F811
     (file := host.directory / "site.conf").touch()
-    error = f'nginx: [emerg] host not found in upstream "bakend" in {file}:5'
+    error = f'nginx: [emerg] host not found in upstream "backend2" in {file}:5'
     assert failed("/bin/true", error).cause.object.name == str(file)
 
 
