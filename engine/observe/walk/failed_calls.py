@@ -12,7 +12,9 @@ def met_call(service: WalkedService, error: LoggedError, system: System) -> Fail
     if not service.failed_calls:
         return None
     errors: Sequence[LoggedError] = [error]
-    if not error.addresses and (error.is_network or has_code(error.line, CodeKind.TLS)):
+    if not error.addresses:
+        if not (error.is_network or has_code(error.line, CodeKind.TLS)):
+            return None  # Its host may be that of a client, or of another port.
         # The socket's own exception names no server. The library that wraps it does.
         recent = errors_in([it.text for it in system.recent_lines(service.name)])
         errors = [error, *(it for it in recent if error.line.rpartition("] ")[2] in it.line)]

@@ -250,3 +250,16 @@ def test_two_lost_dependencies_are_two_confirmed_causes(app, log, resolver):
         (DATABASE, "CONFIRMED"),
         ("b.test:443", "CONFIRMED"),
     ]
+
+
+@pytest.mark.parametrize(
+    "error",
+    ["ERROR KeyError: 'lang' in a request from 192.0.2.2", LIMITED.replace("b.test", "db.test")],
+)
+def test_an_error_that_only_names_the_host_of_a_store_does_not_confirm_its_loss(
+    app, log, resolver, error
+):
+    resolver["db.test"] = ("192.0.2.2",)
+    log(error, 3, 2, 1)
+    [walk] = inspect(*with_failed_test(report_of(app), "external.unresponsive", DATABASE))
+    assert (walk.state, walk.cause.is_confirmed) == ("unknown", False)
