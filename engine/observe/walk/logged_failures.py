@@ -80,7 +80,7 @@ class _BackendError(NamedTuple):
 
     def has_ended_by(self, age_s: float) -> bool:
         """Check whether the error has had a rhythm, and had long left it ``age_s`` ago."""
-        if len(self.ages_s) < MIN_REPEATS or _is_unloadable(self.error):
+        if self.call or len(self.ages_s) < MIN_REPEATS or _is_unloadable(self.error):
             return False
         pause_s = max(earlier - later for later, earlier in pairwise(self.ages_s))
         return self.ages_s[0] - age_s > max(MIN_SILENCE_S, MISSED_PAUSES * pause_s)

@@ -263,3 +263,11 @@ def test_an_error_that_only_names_the_host_of_a_store_does_not_confirm_its_loss(
     log(error, 3, 2, 1)
     [walk] = inspect(*with_failed_test(report_of(app), "external.unresponsive", DATABASE))
     assert (walk.state, walk.cause.is_confirmed) == ("unknown", False)
+
+
+def test_a_pause_in_the_errors_about_a_lost_store_does_not_end_the_outage(app, log, resolver):
+    resolver["db.test"] = ("192.0.2.2",)
+    log(REFUSED, 12, 11, 10)
+    log(LIMITED, 3, 2, 1)
+    [walk] = inspect(*with_failed_test(report_of(app), "external.unresponsive", DATABASE))
+    assert (walk.state, walk.cause.check) == ("down", "external.unresponsive")
