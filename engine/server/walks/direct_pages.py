@@ -62,8 +62,9 @@ def reject_malformed_url(target: str) -> None:
 def named_path(target: str) -> str:
     """Return the path of a URL as a browser would send it, without the query, or ""."""
     with suppress(ValueError):
-        path = urlsplit(target if "://" in target else f"//{target}").path
-        return quote(path, safe="/%:@!$&'()*+,;=")
+        url = urlsplit(target if "://" in target else f"//{target}")
+        if url.scheme in ("", "http", "https"):
+            return quote(url.path, safe="/%:@!$&'()*+,;=")
     return ""
 
 

@@ -271,3 +271,8 @@ def test_a_pause_in_the_errors_about_a_lost_store_does_not_end_the_outage(app, l
     log(LIMITED, 3, 2, 1)
     [walk] = inspect(*with_failed_test(report_of(app), "external.unresponsive", DATABASE))
     assert (walk.state, walk.cause.check) == ("down", "external.unresponsive")
+
+
+def test_the_name_of_a_database_is_not_requested_from_a_site_with_the_same_host(app):
+    inspect(report_of(app), target="postgres://a.test/shop")
+    assert "/shop" not in app.probed
