@@ -1,5 +1,6 @@
 """Explains a failing page by what its proxy has refused, in the proxy's own words. No I/O."""
 
+import math
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -114,7 +115,10 @@ def walk_refused_reload(proxy: WalkedService, system: System) -> Walk | None:
         return None
     files = system.proxy_config(proxy.name).files
     tests = (system.test_path(proxy.name, it, writes=False) for it in files)
-    if any(it and it.age_s < refusal.age_s - LOG_SLACK_S for it in tests):
+    edited_s = min((it.age_s for it in tests if it), default=math.inf)
+    # A second nginx logs there too that the running one holds its ports.
+    is_second_start = "bind()" in refusal.reason and edited_s > system.loaded_s(proxy.name)
+    if is_second_start or edited_s < refusal.age_s - LOG_SLACK_S:
         return None
     steps: list[Step] = []
     cause = _old_configuration(proxy, refusal, steps)

@@ -276,3 +276,13 @@ def test_a_pause_in_the_errors_about_a_lost_store_does_not_end_the_outage(app, l
 def test_the_name_of_a_database_is_not_requested_from_a_site_with_the_same_host(app):
     inspect(report_of(app), target="postgres://a.test/shop")
     assert "/shop" not in app.probed
+
+
+@pytest.mark.parametrize(("edited_s", "warnings"), [(10**7, 0), (600, 1)])
+def test_a_second_start_of_nginx_is_no_refused_reload(app, caddy, monkeypatch, edited_s, warnings):
+    config = ProxyConfig(program="nginx", files=("/etc/nginx/nginx.conf",))
+    monkeypatch.setattr(LocalSystem, "proxy_config", lambda *_: config)
+    monkeypatch.setattr(LocalSystem, "loaded_s", lambda *_: 10**6)
+    monkeypatch.setattr(LocalSystem, "test_path", lambda *_, **__: Mock(age_s=edited_s))
+    Path(caddy.log_files[0]).write_text("nginx: [emerg] still could not bind()\n")
+    assert len(inspect(report_of(app), caddy)) == warnings
