@@ -1,5 +1,7 @@
 """A finding about a dependency needs proof, and its tests keep their rate."""
 
+from unittest.mock import Mock
+
 import pytest
 from msgspec.structs import replace
 
@@ -17,6 +19,7 @@ from engine.observe.checks.mapping.externals import (
     resolver_verdicts,
     untested_verdict,
 )
+from engine.observe.checks.mapping.read import dependencies
 from engine.observe.checks.traffic.sockets import TcpSocket
 from engine.observe.topology.externals import server_settings, setting_at
 from engine.observe.topology.mentions import mentioned_addresses
@@ -223,3 +226,15 @@ def test_a_rule_of_this_machine_is_not_the_fault_of_the_provider():
     finding = judge(call(container="app-1"), history(works(), blocked), 9, once=False).finding
     assert (finding.check, finding.next_command) == ("external.cut_off", blocked.rule[1])
     assert "tcp dport 5432 drop" in finding.summary
+
+
+@pytest.mark.parametrize(("blocked", "has_rule"), [({OLD}, False), ({OLD, NEW}, True)])
+def test_a_rule_is_the_cause_only_if_no_tested_address_gets_past_it(monkeypatch, blocked, has_rule):
+    def firewall(_pid, address, _port):
+        return ("drop", "nft list ruleset") if address in blocked else None
+
+    monkeypatch.setattr(
+        dependencies, "fresh_test", lambda *_: replace(REFUSED, addresses=(OLD, NEW))
+    )
+    collector = dependencies.DependencyCollector(lambda: None, tuple, firewall)
+    assert bool(collector._test(Mock(pid=1), call()).rule) is has_rule

@@ -26,7 +26,7 @@ from engine.observe.checks.mapping.externals import (
     untested_verdict,
     worst_health,
 )
-from engine.observe.checks.mapping.read.fresh import fresh_test, name_server_test
+from engine.observe.checks.mapping.read.fresh import MAX_ADDRESSES, fresh_test, name_server_test
 from engine.observe.checks.model import CollectorStatus
 from engine.observe.checks.traffic.read.tcp_sockets import read_tcp_sockets
 from engine.observe.checks.traffic.sockets import TcpSocket
@@ -223,9 +223,10 @@ class DependencyCollector(Collector):
         test = fresh_test(caller.pid, call.setting)
         if test.outcome is Outcome.NO_CONNECTION and self._firewall is not None:
             with suppress(NotRecordedError):
-                return replace(
-                    test, rule=self._firewall(caller.pid, test.addresses[0], address.port)
-                )
+                # A rule for one address, as for all of IPv6, does not explain the failure of another.
+                tried = test.addresses[:MAX_ADDRESSES]
+                rules = [self._firewall(caller.pid, it, address.port) for it in tried]
+                return replace(test, rule=rules[0]) if all(rules) else test
         return test
 
     def _history(self, call: Call) -> CallHistory:
