@@ -3,7 +3,7 @@
 import msgspec
 
 from engine.agents.symptoms.external_faults import has_stale_pool
-from engine.agents.symptoms.logged_causes import line_needing_operator
+from engine.agents.symptoms.logged_causes import is_stray, line_needing_operator
 from engine.agents.symptoms.orchestrator_findings import finding_needing_operator
 from engine.core.types import (
     AssessmentVerdict,
@@ -73,7 +73,7 @@ def claimed_signal(plan: RemediationPlan) -> SignalKind:
 
 
 def reject_if_operator_needed(
-    window: SlidingWindow, plan: RemediationPlan, now_ms: int
+    window: SlidingWindow, plan: RemediationPlan, now_ms: int, *, ignores_stray: bool = False
 ) -> PlanJudgement | None:
     """Return a rejection if a log or the orchestrator shows a cause that needs an operator.
 
@@ -81,6 +81,8 @@ def reject_if_operator_needed(
     """
     service = plan.hypothesis.service
     line = line_needing_operator(window, service, now_ms)
+    if line is not None and ignores_stray and is_stray(line, window, service, now_ms):
+        line = None
     if line is not None and not has_stale_pool(window, service, now_ms):
         counterevidence = HypothesisEvidence(
             SignalId(service, SignalKind.LOGS), -4_000, line.template

@@ -289,7 +289,8 @@ class ProposalHandler:
         if (
             is_waiting
             and only_restarts
-            and reject_if_operator_needed(self._window, plan, now.unix_ms) is not None
+            and reject_if_operator_needed(self._window, plan, now.unix_ms, ignores_stray=True)
+            is not None
         ):
             return True
         view = self._view(incident, now)

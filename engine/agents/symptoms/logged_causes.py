@@ -191,6 +191,13 @@ def _is_misleading(
     return cause.may_be_routine and burst_of(window, service, line, now_ms).is_routine
 
 
+def is_stray(line: LogCount, window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+    """Check whether a running service has logged the cause in ``line`` only once or twice lately."""
+    lately = window.logs(service, now_ms - CAUSE_VALID_MS, now_ms)
+    count = sum(it.count for it in lately if it.cause == line.cause)
+    return count < MIN_REPEATS and not window.dead_for(service, now_ms)[0]
+
+
 def was_fatal(line: LogCount, window: SlidingWindow, service: ServiceName) -> bool:
     """Check whether ``service`` ran out of memory and exited, so that it could not repeat ``line``."""
     at_ms = window.last_logged_ms(service, line.template) if line.cause == OUT_OF_MEMORY else None

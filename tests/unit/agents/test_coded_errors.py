@@ -151,3 +151,12 @@ def test_a_header_never_displaces_its_exceptions():
     write(window, range(300, 360, 2), header, "TypeError: no total", header, "KeyError: price")
     assert "Error: no total" in window.logs(WEB, 0, 360_000)[1].template
     assert own_error_spike(window, WEB, 360_000).template.startswith("KeyError")
+
+
+def test_a_stray_error_does_not_replace_the_cause_of_a_restart():
+    site = one_failing_route()
+    log(site, (READ_ONLY, cause_in(READ_ONLY)), 30)
+    site.run(20, step_s=5)
+    log(site, (COLUMN, cause_in(COLUMN)), 1)
+    site.run(6, step_s=2)
+    assert site.incidents[-1].status is IncidentStatus.AWAITING_APPROVAL

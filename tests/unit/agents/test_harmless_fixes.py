@@ -240,3 +240,11 @@ def test_a_rollback_asks_if_any_database_of_the_service_is_not_compared(site):
         )
     )
     assert (asks(WEB), asks(WIKI), asks(PROXY)) == (False, True, True)
+
+
+def test_a_stray_error_does_not_withdraw_a_restart(site):
+    site.findings[START.id] = start_finding(WEB, StartProblem(StartOutcome.UNTESTED))
+    site.exhaust_web()
+    log(site, ("column price does not exist", "schema-mismatch"), 1)
+    site.run(6, step_s=2)
+    assert site.incidents[-1].status is IncidentStatus.AWAITING_APPROVAL

@@ -15,6 +15,7 @@ from engine.agents.symptoms.logged_causes import (
     CAUSE_VALID_MS,
     RECENT_MS,
     find_cause_line,
+    is_stray,
     was_fatal,
 )
 from engine.agents.symptoms.new_errors import repeats_exception
@@ -135,7 +136,8 @@ def _has_other_error_now(action: GenericAction, window: SlidingWindow, now_ms: i
         return False
     if line is None:
         return repeats_exception(window, service, now_ms)
-    return _RESOURCES.get(line.cause) != action.target.name
+    is_other = _RESOURCES.get(line.cause) != action.target.name
+    return is_other and not is_stray(line, window, service, now_ms)
 
 
 def _restart_of(service: ServiceName, view: IncidentView) -> GenericAction | None:
