@@ -4,6 +4,7 @@ Behind a proxy, a service may pass its health check and fail every request. With
 new errors in its log are the only evidence that it is the one failing.
 """
 
+from collections.abc import Container
 from itertools import pairwise
 
 from engine.agents.symptoms.exception_surges import is_client_error
@@ -52,11 +53,14 @@ def new_errors(window: SlidingWindow, now_ms: int) -> dict[ServiceName, LogCount
     }
 
 
-def repeats_exception(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Check whether ``service`` has recently logged one exception several times."""
+def repeats_exception(
+    window: SlidingWindow, service: ServiceName, now_ms: int, ignored: Container[str] = ()
+) -> bool:
+    """Check whether ``service`` has recently logged one exception several times, apart from the ``ignored`` templates."""
     return any(
         it.level in ("error", "critical") and it.count >= MIN_LINES and names_exception(it.template)
         for it in window.logs(service, now_ms - CURRENT_MS, now_ms)
+        if it.template not in ignored
     )
 
 

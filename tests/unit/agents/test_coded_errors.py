@@ -160,3 +160,14 @@ def test_a_stray_error_does_not_replace_the_cause_of_a_restart():
     log(site, (COLUMN, cause_in(COLUMN)), 1)
     site.run(6, step_s=2)
     assert site.incidents[-1].status is IncidentStatus.AWAITING_APPROVAL
+
+
+def test_a_routine_exception_does_not_replace_the_cause_of_a_restart():
+    site = one_failing_route()
+    for _ in range(3):
+        log(site, ("KeyError: language", ""), 1)
+        log(site, (READ_ONLY, cause_in(READ_ONLY)), 9)
+    for _ in range(7):
+        log(site, ("KeyError: language", ""), 1)
+        site.run(9, step_s=3)
+    assert site.incidents[-1].status is IncidentStatus.AWAITING_APPROVAL

@@ -135,7 +135,9 @@ def _has_other_error_now(action: GenericAction, window: SlidingWindow, now_ms: i
     if any(_RESOURCES.get(it.cause) == action.target.name for it in lines):
         return False
     if line is None:
-        return repeats_exception(window, service, now_ms)
+        # An exception that was logged beside the exhaustion has not replaced it.
+        earlier = window.logs(service, 0, now_ms - CAUSE_VALID_MS - RECENT_MS)
+        return repeats_exception(window, service, now_ms, {it.template for it in earlier})
     is_other = _RESOURCES.get(line.cause) != action.target.name
     return is_other and not is_stray(line, window, service, now_ms)
 
