@@ -17,6 +17,7 @@ from engine.agents.symptoms.logged_causes import (
     is_store,
 )
 from engine.core.types import ServiceName
+from engine.observe.telemetry.error_codes import CodeKind, has_code
 from engine.observe.telemetry.known_causes import CAUSES
 from engine.observe.telemetry.log_examples import is_part_of_trace
 from engine.observe.telemetry.severity import names_exception
@@ -160,8 +161,12 @@ def _new_burst_bins(
     burst = burst_of(window, service, line, now_ms)
     if is_coded or line.level == "critical" or names_exception(line.template):
         return burst.bins if burst.history_s >= MIN_HISTORY_S and not burst.is_routine else ()
-    is_new = burst.history_s >= MIN_PLAIN_HISTORY_S and not burst.earlier_bins
-    is_lasting = len(burst.bins) >= MIN_PLAIN_BINS and burst.lines >= MIN_PLAIN_LINES
+    # The other errors of files have known causes. This one is as definite as an exception.
+    lacks_file = has_code(line.template, CodeKind.ERRNO, "ENOENT")
+    min_history_s = MIN_HISTORY_S if lacks_file else MIN_PLAIN_HISTORY_S
+    is_new = burst.history_s >= min_history_s and not burst.earlier_bins
+    is_long = len(burst.bins) >= MIN_PLAIN_BINS and burst.lines >= MIN_PLAIN_LINES
+    is_lasting = lacks_file or is_long
     return (
         burst.bins
         if is_new and is_lasting and _is_plain_fault(window, service, line, now_ms)

@@ -123,6 +123,12 @@ def test_a_full_database_outside_the_fleet_gets_no_restart(line, has_store, is_e
     assert (line_needing_operator(window, WEB, 305_000) is not None) is is_escalated
 
 
+def test_a_new_error_about_a_missing_file_counts_like_an_exception():
+    line = "GetInfoRefs() [E] fork/exec /usr/bin/git: no such file or directory"
+    assert write(watched(), range(300, 400, 5), line) == 345
+    assert write(watched(), [200, *range(300, 400, 5)], line) is None
+
+
 def test_a_new_error_without_an_exception_opens_an_incident_after_two_minutes():
     assert write(watched(), range(900, 1_100, 3), PLAIN) == 1_005
 
