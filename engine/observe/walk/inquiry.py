@@ -323,8 +323,10 @@ class Inquiry:
     def _failed_call(self, service: WalkedService, error: LoggedError) -> Cause | None:
         if (call := met_call(service, error, self._system)) is None:
             return None
-        self.steps.append(failed_step(service.name, call))
-        return call.cause
+        step = failed_step(service.name, call)
+        if not any((it.name, it.result) == (step.name, step.result) for it in self.steps):
+            self.steps.append(step)
+        return call.cause.with_evidence(self._system.hosts_entry(service.name, call.address.host))
 
     def _unreachable_dependency(
         self, service: WalkedService, errors: Sequence[LoggedError]

@@ -221,6 +221,16 @@ def test_the_loss_of_a_store_is_critical_if_the_log_and_a_fresh_connection_agree
     assert [(it.id, it.strength.name) for it in causes] == [(check, "CONFIRMED")] * is_critical
 
 
+def test_a_failed_call_keeps_the_hosts_entry_of_its_name(app, log, resolver, monkeypatch):
+    resolver["db.test"] = ("192.0.2.2",)
+    log(REFUSED, 3, 2, 1)
+    monkeypatch.setattr(LocalSystem, "hosts_entry", lambda _, __, host: f"{host} is listed.")
+    _, shop = with_failed_test(report_of(app), "external.unresponsive", DATABASE)
+    inquiry = Inquiry({"shop": shop}, LocalSystem({"shop": shop}, 1), Symptom(is_failing=True))
+    cause = inquiry.ask("shop")
+    assert (cause.check, cause.evidence) == ("external.unresponsive", "db.test is listed.")
+
+
 def test_an_open_port_is_no_passed_test_of_a_dependency_with_a_bad_certificate(app):
     _, shop = with_failed_test(report_of(app), "external.certificate", str(app.address))
     inquiry = Inquiry({"shop": shop}, LocalSystem({"shop": shop}, 1), Symptom(is_failing=True))
