@@ -226,8 +226,8 @@ def test_a_failed_call_keeps_the_hosts_entry_of_its_name(app, log, resolver, mon
     log(REFUSED, 3, 2, 1)
     monkeypatch.setattr(LocalSystem, "hosts_entry", lambda _, __, host: f"{host} is listed.")
     _, shop = with_failed_test(report_of(app), "external.unresponsive", DATABASE)
-    inquiry = Inquiry({"shop": shop}, LocalSystem({"shop": shop}, 1), Symptom(is_failing=True))
-    cause = inquiry.ask("shop")
+    symptom = Symptom(is_failing=True, lines={"shop": [REFUSED]})
+    cause = Inquiry({"shop": shop}, LocalSystem({"shop": shop}, 1), symptom).ask("shop")
     assert (cause.check, cause.evidence) == ("external.unresponsive", "db.test is listed.")
 
 
