@@ -6,6 +6,7 @@ from itertools import product
 import msgspec
 
 from engine.observe.platforms.discovered import (
+    ANY_MACHINE,
     CallEvidence,
     DiscoveredCall,
     DiscoveredService,
@@ -99,7 +100,9 @@ def _evidence(
 ) -> CallEvidence | None:
     if callee.name in seen:
         return CallEvidence.SOCKETS
-    if _is_named(caller, callee, namespaces):
+    # A process that holds a node port, as those of a local cluster do, forwards to its Service.
+    is_forwarder = any((ANY_MACHINE, it) in callee.leading for it in caller.ports)
+    if is_forwarder or _is_named(caller, callee, namespaces):
         return CallEvidence.ENVIRONMENT
     is_same_location = caller.location == callee.location
     return CallEvidence.GUESS if is_same_location and callee.name in caller.after else None

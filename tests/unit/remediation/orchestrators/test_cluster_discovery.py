@@ -15,6 +15,7 @@ from engine.integrations.kubernetes.inventory import (
 )
 from engine.integrations.kubernetes.login import explain_kubectl_error
 from engine.integrations.kubernetes.settings import config_maps_in
+from engine.observe.platforms.discovered import ANY_MACHINE, DiscoveredService
 from engine.observe.platforms.discovery_options import KubeContext
 from engine.remediation.resources.bindings import describe_action
 from engine.remediation.resources.validation import read_resources
@@ -177,3 +178,15 @@ def test_the_login_command_is_derived_from_the_credential_provider() -> None:
     context = context_of(json.loads(json.dumps(config)))
     assert context is not None
     assert context.login == "gcloud auth login"
+
+
+def test_a_local_process_that_holds_a_node_port_calls_its_workload():
+    front = DiscoveredService(
+        name="front", location="kubernetes shop", resource={}, leading=((ANY_MACHINE, 30080),)
+    )
+    held = [
+        DiscoveredService(name=f"port-{it}", location="process", resource={}, ports=(8000, it))
+        for it in (30080, 30081)
+    ]
+    calls = infer_calls((front, *held), {})
+    assert [(it.caller, it.callee) for it in calls] == [("port-30080", "front")]
