@@ -161,8 +161,8 @@ def _new_burst_bins(
     burst = burst_of(window, service, line, now_ms)
     if is_coded or line.level == "critical" or names_exception(line.template):
         return burst.bins if burst.history_s >= MIN_HISTORY_S and not burst.is_routine else ()
-    # The other errors of files have known causes. This one is as definite as an exception.
-    lacks_file = has_code(line.template, CodeKind.ERRNO, "ENOENT")
+    # The other errors of files have known causes. A web server names the client that asked for the file.
+    lacks_file = has_code(line.template, CodeKind.ERRNO, "ENOENT") and "client" not in line.template
     min_history_s = MIN_HISTORY_S if lacks_file else MIN_PLAIN_HISTORY_S
     is_new = burst.history_s >= min_history_s and not burst.earlier_bins
     is_long = len(burst.bins) >= MIN_PLAIN_BINS and burst.lines >= MIN_PLAIN_LINES
